@@ -154,7 +154,12 @@ void Voters::keep(const Servers& known) {
         if (id == own || (found != peers.end() && *found == server.peer)) continue;
         if (found == peers.end() && !fresh.contains(id)) continue;
         const bool votes = found != peers.end();
-        if (votes && !found->voter && !(term && term->health.may_vote(id))) continue;
+        if (votes && !found->voter) {
+            if (!term || !term->health.may_vote(id)) continue;
+            // A new leader takes everybody for stable, and gossip needs seconds to miss a server. A vote for one
+            // that has just died would cost a cluster of one its majority.
+            if (!ask<cluster::PeersResponse>(server, "Cluster.Peers")) continue;
+        }
         core_.log->set_peer(server.peer, [votes, name = server.name](const Result<uint64_t>& set) {
             if (set)
                 log::info(kVotersComponent, votes ? "a server has a vote" : "a server gets the log",
