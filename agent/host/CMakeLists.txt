@@ -13,6 +13,6 @@ drover_room(NAME agent_host ROOM agent PCH FULL
        plugin_status.cpp plugin_supervisor.cpp recover_queue.cpp supervisor_device.cpp supervisor_launch.cpp
   SUBS agent_launch DEPS base proto model hcl cgroup ports LIBS drover_cgroup_services drover_sdk_wire drover_plugin_proto nlohmann_json::nlohmann_json)
 drover_test(NAME agent_host PCH FULL TIMEOUT 600 SRCS config_schema_test.cpp foreign_plugin_test.cpp host_crash_test.cpp
-       host_device_test.cpp host_failures_test.cpp host_replace_test.cpp host_test.cpp recover_queue_test.cpp DEPS agent_host)
+       host_device_test.cpp host_failures_test.cpp host_replace_test.cpp host_test.cpp plugin_process_test.cpp recover_queue_test.cpp DEPS agent_host)
 add_dependencies(agent_host_test drover-driver-mock drover-device-mock)
 drover_fuzz(NAME config_schema PCH FULL SRCS config_schema_fuzz.cpp DEPS agent_host)

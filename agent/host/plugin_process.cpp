@@ -2,6 +2,7 @@
 // See the header.
 #include "agent/host/plugin_process.h"
 
+#include <poll.h>
 #include <signal.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -42,12 +43,20 @@ void PluginProcess::watch(std::function<void(std::string)> first_line,
                           std::function<void(std::string)> exited) {
     first_line_ = std::move(first_line);
     on_exited_ = std::move(exited);
-    pidfd_.async_wait(Descriptor::wait_read,
-                      [self = shared_from_this()](const boost::system::error_code& error) {
-                          if (!error && !self->detached_) self->on_exit();
-                      });
+    wait_for_exit();
     if (stdout_.is_open()) read_stdout();
     if (stderr_.is_open()) read_stderr();
+}
+
+// With several threads Asio may end a wait because of a descriptor that was closed just before this one was
+// opened. Believing it would launch the plugin a second time, beside the one that lives.
+void PluginProcess::wait_for_exit() {
+    pidfd_.async_wait(Descriptor::wait_read,
+                      [self = shared_from_this()](const boost::system::error_code& error) {
+                          if (error || self->detached_) return;
+                          pollfd end{self->pidfd_.native_handle(), POLLIN, 0};
+                          ::poll(&end, 1, 0) > 0 ? self->on_exit() : self->wait_for_exit();
+                      });
 }
 
 void PluginProcess::read_stdout() {

@@ -50,6 +50,7 @@ class PluginProcess : public std::enable_shared_from_this<PluginProcess> {
 
  private:
     using Descriptor = boost::asio::posix::stream_descriptor;
+    void wait_for_exit();
     void read_stdout();
     void read_stderr();
     void take_stdout(std::string_view bytes);
