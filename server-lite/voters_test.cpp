@@ -4,6 +4,7 @@
 #include "base/host_port.h"
 #include "base/log.h"
 #include "ports/members_port.h"
+#include "proto/cluster/operator.pb.h"
 #include "proto/cluster/root_keys.pb.h"
 #include "server-lite/server_fixture.h"
 
@@ -48,6 +49,13 @@ class VotersTest : public ::testing::Test {
     static int peers(Server& server) {
         return testing::ask<cluster::PeersResponse>(server.port(), "Cluster.Peers", cluster::StatusRequest())
             .addresses_size();
+    }
+    // One that joins is a peer at once, and gets its vote when it has caught up.
+    static int64_t voters(Server& server) {
+        const auto all =
+            testing::ask<cluster::RaftConfiguration>(server.port(), "Operator.Peers", cluster::ListRequest());
+        return std::count_if(all.servers().begin(), all.servers().end(),
+                             [](const auto& one) { return one.voter(); });
     }
     bool logged(const std::string& text) {
         return eventually([&] {
@@ -177,7 +185,7 @@ TEST_F(VotersTest, JoinAServerThatWasAloneAndRunsOn) {
     auto second = start("second", 3), third = start("third", 3);
     join(*second, *first);
     join(*third, *first);
-    EXPECT_TRUE(eventually([&] { return peers(*second) == 3 && peers(*third) == 3; }));
+    EXPECT_TRUE(eventually([&] { return voters(*second) == 3 && voters(*third) == 3; }));
     EXPECT_EQ(leader(*first), first->rpc_address());
     third->stop();  // as if killed: it keeps its place, also several looks later
     ASSERT_TRUE(logged("a server has failed"));
