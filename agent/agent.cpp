@@ -22,6 +22,7 @@
 #include "agent/store/store.h"
 #include "agent/strand.h"
 #include "agent/task/user_pool.h"
+#include "agent/volumes/host_volumes.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"
@@ -81,7 +82,6 @@ class ClientAgent::Impl {
     void make_link();
     void make_service();
     void change_node(const std::function<void(model::Node&)>& change);
-    void log_event(const LogEvent& event);
     void collect_later();
     std::shared_ptr<const model::Node> node() const {
         std::lock_guard lock(node_mutex_);
@@ -122,6 +122,7 @@ class ClientAgent::Impl {
     std::unique_ptr<Services> services_;
     std::unique_ptr<RunnerContext> context_;
     std::unique_ptr<AllocRegistry> registry_;
+    std::shared_ptr<HostVolumes> volumes_;
     std::unique_ptr<ServerLink> link_;
     std::unique_ptr<NodeService> service_;
     boost::asio::steady_timer gc_timer_;
@@ -189,6 +190,7 @@ Status ClientAgent::Impl::start() {
                       .consul = options_.consul,
                       .vaults = options_.vaults,
                       .tokens = neighbours_->tokens(),
+                      .peers = options_.peers,
                       .driver = [this](const std::string& name) { return host_->driver(name); },
                       .node = [this] { return this->node(); },
                       .reserve = [this](const auto& given) { return devices_->reserve(given); },
@@ -212,7 +214,7 @@ Status ClientAgent::Impl::start() {
             run_on(runner->strand(), [runner, event] { runner->driver_event(event); });
         }
     });
-    logd_->on_event([this](const LogEvent& event) { log_event(event); });
+    logd_->on_event([this](const LogEvent& event) { registry_->log_event(event); });
     registry_->load(std::move(contents_.allocs));
     host_->when_settled(kSettleNs, [this] { link_->start(); });
     collect_later();
@@ -316,6 +318,11 @@ void ClientAgent::Impl::make_link() {
         registry_->acknowledged(id, status);
     };
     callbacks.known = [this] { services_->table->renew(); };
+    callbacks.silent = [this](int64_t ns) { registry_->servers_silent(ns); };
+    const auto& root = client_.host_volumes_dir();
+    volumes_ = std::make_shared<HostVolumes>(io_, *removal_pool_, cluster_, identity_,
+                                             root.empty() ? options_.data_dir + "/host_volumes" : root);
+    callbacks.volumes_wait = [this] { volumes_->look(); };
     if (auto* remote = dynamic_cast<RemoteCluster*>(&cluster_)) {
         if (auto known = load_servers(client_.state_dir()))
             remote->set_servers(std::move(*known));
@@ -341,6 +348,7 @@ void ClientAgent::Impl::make_link() {
 void ClientAgent::Impl::make_service() {
     NodeService::Sources sources;
     sources.node_id = identity_.node_id;
+    sources.node_secret = identity_.secret_id;
     sources.registry = registry_.get();
     sources.alloc_root = client_.alloc_dir();
     sources.disable_remote_exec = client_.disable_remote_exec();
@@ -380,24 +388,6 @@ void ClientAgent::Impl::reload(std::shared_ptr<const model::Node> fresh, std::st
 }
 
 // ---- while it runs
-
-void ClientAgent::Impl::log_event(const LogEvent& event) {
-    const auto parts = split(event.stream_id, '/');  // "<alloc id>/<task>/stdout"
-    if (event.other_full || parts.size() != 3) return;
-    const auto runner = registry_->find(parts[0]);
-    if (!runner) return;
-    run_on(runner->strand(), [runner, task = parts[1], which = parts[2], event] {
-        if (event.no_room())
-            return runner->log_disk_full(
-                task, fmt::format("{} waits, the disk of the log files is full: {}", which, event.message));
-        sdk::TaskEvent other;
-        other.task_name = task;
-        other.message =
-            event.full ? fmt::format("{} waits, its log files cannot be written: {}", which, event.message)
-                       : fmt::format("{} goes on, its log files can be written again", which);
-        runner->driver_event(other);
-    });
-}
 
 void ClientAgent::Impl::collect_later() {
     gc_timer_.expires_after(std::chrono::nanoseconds(client_.gc_interval()));

@@ -22,6 +22,9 @@
 namespace drover::agentconfig {
 class AgentConfig;
 }
+namespace drover::http {
+class Client;
+}
 namespace drover::model {
 class MapValue;
 class Node;
@@ -65,6 +68,7 @@ struct ClientOptions {
     std::shared_ptr<const ConsulClient> consul;  // null: drover is the catalogue of all services
     std::map<std::string, std::shared_ptr<const VaultClient>> vaults;  // by the name that jobs have for it
     std::shared_ptr<ports::TaskSockets> sockets;                       // where tasks ask the API
+    std::shared_ptr<const http::Client> peers;                         // asks the agents of other nodes
 };
 
 // What happens to what the agent runs: Orderly leaves all of it running, as a kill -9 does; Dev ends and

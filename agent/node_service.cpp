@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/node_service.h"
 
+#include <openssl/crypto.h>
+
 #include <future>
 #include <thread>
 
@@ -8,7 +10,10 @@
 #include "agent/logs/follow.h"
 #include "agent/services/check_results.h"
 #include "agent/strand.h"
+#include "agent/volumes/disk.h"
 #include "base/clock.h"
+#include "base/files.h"
+#include "model/volumes.h"
 
 namespace drover::agent {
 namespace {
@@ -92,6 +97,18 @@ Result<std::unique_ptr<ports::FrameStream>> NodeService::stream_file(const std::
                                                                      int64_t offset, bool follow) {
     DROVER_TRY(const auto found, runner(alloc_id));
     return follow_file(found->dir(), path, origin, offset, follow ? &watches_ : nullptr);
+}
+
+Result<ports::NodePort::Pieces> NodeService::pack_disk(const std::string& alloc_id,
+                                                       const std::string& token) {
+    const auto right = model::disk_token(sources_.node_secret, alloc_id);
+    if (token.size() != right.size() || CRYPTO_memcmp(token.data(), right.data(), right.size()) != 0)
+        return Error(Code::PermissionDenied, "Permission denied");
+    DROVER_TRY(const auto found, runner(alloc_id));
+    if (!found->over()) return make_error(Code::Unavailable, "allocation {:?} has not ended", alloc_id);
+    DROVER_TRY(auto names, list_dir(found->dir().path()));
+    std::erase(names, "alloc");
+    return agent::pack_disk(found->dir().path(), disk_parts(names));
 }
 
 Result<std::unique_ptr<ports::FrameStream>> NodeService::stream_logs(const ports::LogRequest& request) {

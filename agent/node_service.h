@@ -20,7 +20,7 @@ class DeviceManager;
 class NodeService : public ports::NodePort {
  public:
     struct Sources {
-        std::string node_id;
+        std::string node_id, node_secret;
         AllocRegistry* registry = nullptr;
         std::string alloc_root;
         bool disable_remote_exec = false;
@@ -45,6 +45,7 @@ class NodeService : public ports::NodePort {
                                                             const std::string& origin, int64_t offset,
                                                             bool follow) override;
     Result<std::unique_ptr<ports::FrameStream>> stream_logs(const ports::LogRequest& request) override;
+    Result<Pieces> pack_disk(const std::string& alloc_id, const std::string& token) override;
     Result<model::AllocResourceUsage> alloc_stats(const std::string& alloc_id,
                                                   const std::string& task) override;
     Result<model::AllocChecks> alloc_checks(const std::string& alloc_id) override;

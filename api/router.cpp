@@ -20,9 +20,10 @@ struct Pattern {
 const std::vector<Pattern>& patterns() {
     static const auto* table = [] {
         auto* list = new std::vector<Pattern>;
-        for (auto family : {login_routes(), access_routes(), event_routes(), service_routes(), job_routes(),
-                            namespace_routes(), node_routes(), alloc_routes(), eval_routes(), client_routes(),
-                            agent_routes(), variable_routes(), operator_routes(), cluster_routes()})
+        for (auto family :
+             {login_routes(), access_routes(), event_routes(), service_routes(), job_routes(),
+              namespace_routes(), node_routes(), alloc_routes(), eval_routes(), client_routes(),
+              agent_routes(), variable_routes(), volume_routes(), operator_routes(), cluster_routes()})
             for (const auto& route : family) list->push_back({&route, split(route.pattern.substr(1), '/')});
         return list;
     }();
@@ -143,9 +144,11 @@ void ask_about(const ExchangePtr& exchange, const std::string& region, cluster::
 void judge(const ExchangePtr& exchange, const Route& route) {
     cluster::JudgeRequest request;
     request.set_right(std::string(route.right));
-    const bool of_alloc =
-        route.pattern.starts_with("/v1/client/fs/") || route.pattern.starts_with("/v1/client/alloc");
-    if (of_alloc) request.set_alloc_id(exchange->args.back());
+    const bool action = route.pattern.ends_with("/action");
+    const bool of_alloc = action || route.pattern.starts_with("/v1/client/fs/") ||
+                          route.pattern.starts_with("/v1/client/alloc");
+    if (of_alloc)
+        request.set_alloc_id(action ? exchange->request.param_or("allocID", "") : exchange->args.back());
     request.set_task(exchange->request.param_or("task", ""));
     const auto* node = exchange->services.options.node;
     const auto named = exchange->request.param_or("node_id", "");
@@ -189,7 +192,7 @@ void answer(const ExchangePtr& exchange) {
         route->right.empty() ? handle(exchange, *route) : judge(exchange, *route);
     };
     if (!exchange->services.options.audit || tells_everybody(*match.route)) return go_on();
-    exchange->begin_audit(!reads || match.route->pattern.ends_with("/exec"), go_on);
+    exchange->begin_audit(!reads || match.route->right == "alloc-exec", go_on);
 }
 
 }  // namespace

@@ -84,14 +84,14 @@ TEST_F(HttpServerTest, WhatDoesNotExistIsNotAnsweredForAJob) {
             return response;
         });
     start();
-    for (std::string_view path : {"/v1/job/web/actions", "/v1/volumes"}) {
+    for (std::string_view path : {"/v1/volumes", "/v1/volumes?type=csi"}) {
         const auto answer = get(path);
         EXPECT_HAS(answer, "X-Nomad-Index: 3\r\n");
         EXPECT_HAS(answer, "\r\n\r\n[]");
     }
     EXPECT_HAS(get("/v1/job/web/scale"), "HTTP/1.1 501 ");
-    EXPECT_HAS(ask("DELETE /v1/job/web/versions/1/tag?x=1 HTTP/1.1\r\nConnection: close\r\n\r\n"),
-               "\r\n\r\nDELETE /v1/job/web/versions/1/tag: not supported by this version");
+    EXPECT_HAS(ask("PUT /v1/jobs/statuses?x=1 HTTP/1.1\r\nConnection: close\r\n\r\n"),
+               "\r\n\r\nPUT /v1/jobs/statuses: not supported by this version");
 }
 
 TEST_F(HttpServerTest, ServicesAreFoundByNameJobAndAllocation) {
@@ -197,20 +197,15 @@ TEST_F(HttpServerTest, MetricsAreJsonOrText) {
 TEST_F(HttpServerTest, VersionsAreComparedWithTheOneNamed) {
     cluster_.on<cluster::JobVersionsRequest, cluster::JobVersionsResponse>(
         "Job.Versions", [](const auto& request) -> Result<cluster::JobVersionsResponse> {
-            EXPECT_FALSE(request.diffs());
+            EXPECT_TRUE(request.diffs());
+            if (request.diff_version() == 9 || request.diff_tag() == "x")
+                return make_error(Code::OutOfRange, "the job has no such version");
             cluster::JobVersionsResponse response;
-            for (int version : {2, 1, 0}) {
-                auto& job = *response.add_versions();
-                job.set_id("web");
-                job.set_version(static_cast<uint64_t>(version));
-                job.set_priority(50 + version);
-            }
+            if (request.has_diff_version()) response.add_versions()->set_id("web");
             return response;
         });
     start();
-    const auto answer = get("/v1/job/web/versions?diffs=true&diff_version=0");
-    EXPECT_EQ(count_of(answer, R"("Old":"50")"), 2u) << answer;
-    EXPECT_HAS(answer, R"("New":"52")");
+    EXPECT_HAS(get("/v1/job/web/versions?diffs=true&diff_version=0"), "HTTP/1.1 200 ");
     EXPECT_HAS(get("/v1/job/web/versions?diffs=true&diff_version=9"), "HTTP/1.1 400 ");
     EXPECT_HAS(get("/v1/job/web/versions?diffs=true&diff_version=x"), "HTTP/1.1 400 ");
     EXPECT_HAS(get("/v1/job/web/versions?diffs=true&diff_tag=x"), "HTTP/1.1 400 ");

@@ -5,6 +5,7 @@
 
 #include "agent/agent.h"
 #include "agent/consul/client.h"
+#include "agent/host/config_check.h"
 #include "agent/link/remote_cluster.h"
 #include "agent/services/consul_advert.h"
 #include "agent/vault/client.h"
@@ -20,6 +21,7 @@
 #include "cli/agent_self.h"
 #include "discovery/discovery.h"
 #include "fingerprint/fingerprint.h"
+#include "http/client.h"
 #include "jobspec/agent_config.h"
 #include "ports/cluster_port.h"
 #include "ports/cluster_tls.h"
@@ -169,6 +171,7 @@ Status AgentProcess::start_server() {
     o.tls = tls_;
     o.open_http = is_open();
     o.give_up = [] { ::kill(::getpid(), SIGTERM); };  // as Nomad's agent ends then
+    o.check_config = agent::check_task_config;
     DROVER_TRY(server_, server::Server::start(std::move(o)));
     cluster_ = &server_->port();
     return {};
@@ -198,6 +201,9 @@ Status AgentProcess::start_client() {
     o.vaults = vaults_;
     DROVER_TRY(sockets_, ports::TaskSockets::create());
     o.sockets = sockets_;
+    http::ClientOptions peers;
+    if (tls_->identity()) peers.tls = {.identity = tls_->identity(), .names = tls_->agent_names("")};
+    o.peers = std::make_shared<const http::Client>(std::move(peers));
     DROVER_TRY(client_, agent::ClientAgent::start(std::move(o), *cluster_));
     return {};
 }

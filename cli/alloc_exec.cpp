@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// alloc exec: a program inside a running task, with this terminal. The exit code is the program's.
+// alloc exec, job action: a program inside a running task, with this terminal. The exit code is the
+// program's.
 #include <signal.h>
 #include <unistd.h>
 
@@ -9,9 +10,11 @@
 
 #include "api/client/exec_call.h"
 #include "base/files.h"
+#include "base/strings.h"
 #include "cli/alloc_pick.h"
 #include "cli/exec_terminal.h"
 #include "cli/verbs.h"
+#include "model/status.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
@@ -128,12 +131,35 @@ std::optional<ports::ExecRequest> pick_target(Invocation& in, api::Client& clien
     return request;
 }
 
-}  // namespace
+// In the allocation that is named, else in the job's newest one, and there in the task that has the action.
+std::optional<ports::ExecRequest> pick_action(Invocation& in, api::Client& client) {
+    auto alloc = in.given("alloc") ? pick_alloc(in, client, in.text("alloc"))
+                                   : pick_alloc_of_job(in, client, in.text("job"));
+    if (!alloc || (in.given("task") && !check_task(in, *alloc, in.text("task")))) return std::nullopt;
+    std::vector<std::string> known, tasks;
+    if (const auto* group = model::find_group(alloc->job(), alloc->task_group()))
+        for (const auto& task : group->tasks())
+            for (const auto& action : task.actions()) {
+                known.push_back(fmt::format("{} (task {})", action.name(), task.name()));
+                if (action.name() == in.args[0] && (!in.given("task") || task.name() == in.text("task")))
+                    tasks.push_back(task.name());
+            }
+    if (tasks.size() != 1) {
+        fail(in, "{} of group {} has the action {}. There are: {}",
+             tasks.empty() ? "No task" : "More than one task", quoted(alloc->task_group()),
+             quoted(in.args[0]), known.empty() ? "none" : join(known, ", "));
+        return std::nullopt;
+    }
+    const auto& action = *model::find_action(*alloc, tasks[0], in.args[0]);
+    ports::ExecRequest request;
+    request.alloc_id = alloc->id();
+    request.task = tasks[0];
+    request.command = {action.command()};
+    request.command.insert(request.command.end(), action.args().begin(), action.args().end());
+    return request;
+}
 
-int alloc_exec(Invocation& in) {
-    if (in.args.empty())
-        return usage_error(in, in.on("job") ? "A job ID is required" : "An allocation ID is required");
-    if (in.args.size() < 2) return usage_error(in, "A command is required");
+int run_in_task(Invocation& in, std::optional<ports::ExecRequest> (*pick)(Invocation&, api::Client&)) {
     const bool with_input = in.on("i");
     const bool own_terminal = in.io.in_is_terminal && in.io.out_is_terminal;
     const bool tty = in.given("t") ? in.on("t") : with_input && own_terminal;
@@ -148,7 +174,7 @@ int alloc_exec(Invocation& in) {
     }
     auto client = make_client(in);
     if (!client) return kExitError;
-    auto request = pick_target(in, *client);
+    auto request = pick(in, *client);
     if (!request) return kExitError;
     request->tty = tty;
 
@@ -161,6 +187,20 @@ int alloc_exec(Invocation& in) {
     if (run.detached()) return fail_text(in, "\nConnection closed");
     if (!code) return fail(in, "failed to exec into task: {}", code.error().message());
     return *code;
+}
+
+}  // namespace
+
+int alloc_exec(Invocation& in) {
+    if (in.args.empty())
+        return usage_error(in, in.on("job") ? "A job ID is required" : "An allocation ID is required");
+    if (in.args.size() < 2) return usage_error(in, "A command is required");
+    return run_in_task(in, pick_target);
+}
+
+int job_action(Invocation& in) {
+    if (!in.given("job") && !in.given("alloc")) return usage_error(in, "A job ID is required: -job");
+    return run_in_task(in, pick_action);
 }
 
 }  // namespace drover::cli

@@ -113,6 +113,9 @@ void AllocView::show_basics() {
         pairs.emplace_back("Replacement Alloc ID", limit_id(alloc_.next_allocation(), length_));
     if (!alloc_.preempted_by_allocation().empty())
         pairs.emplace_back("Preempted By", limit_id(alloc_.preempted_by_allocation(), length_));
+    std::vector<std::string> victims;
+    for (const auto& id : alloc_.preempted_allocations()) victims.push_back(limit_id(id, length_));
+    if (!victims.empty()) pairs.emplace_back("Preempted Allocations", join(victims, ", "));
     if (eligible_at_ > in_.io.clock())
         pairs.emplace_back("Reschedule Eligibility", relative_time(eligible_at_, in_.io.clock()));
     if (verbose_) {

@@ -148,6 +148,7 @@ int deployment_unblock(Invocation& in) {
     if (!deployment) return kExitError;
     const auto reply = client->put(deployment_path("unblock", *deployment), "{}");
     if (!reply) return fail(in, "Error unblocking deployment: {}", reply.error().message());
+    in.io.line(fmt::format("Deployment {} unblocked", quoted(deployment->id())));
     return kExitOk;
 }
 

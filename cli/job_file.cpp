@@ -12,6 +12,7 @@
 #include "base/strings.h"
 #include "hcl/parser.h"
 #include "jobspec/job.h"
+#include "jobspec/places.h"
 #include "model/json/json.h"
 #include "proto/model/model.pb.h"
 
@@ -57,6 +58,10 @@ std::string_view source_text(const jobspec::JobSource& source, const hcl::Diagno
     for (const auto& file : source.variable_files)
         if (diagnostic.subject->filename == file.filename) return file.text;
     return {};
+}
+
+std::string shown_name(const std::string& path) {
+    return path == "-" ? "stdin.nomad" : path;
 }
 
 bool is_json(const jobspec::JobSource::VariableFile& file) {
@@ -146,7 +151,7 @@ Status read_job_file(Invocation& in, const std::string& path, model::Job& job,
     submission.set_format("hcl2");
     jobspec::JobSource source;
     source.text = std::move(text);
-    source.filename = path == "-" ? "stdin.nomad" : path;
+    source.filename = shown_name(path);
     source.strict = in.on("hcl2-strict");
     source.environment = jobspec::variables_of_environment();
     source.functions =
@@ -180,11 +185,23 @@ Status read_job_file(Invocation& in, const std::string& path, model::Job& job,
     return {};
 }
 
+void add_config_places(const std::string& path, const model::JobSubmission& submission,
+                       google::protobuf::Map<std::string, std::string>& out) {
+    if (submission.format() == "json") return;
+    const auto places = jobspec::task_config_places(submission.source(), shown_name(path));
+    out.insert(places.begin(), places.end());
+}
+
 std::optional<api::Client> make_client_for(Invocation& in, model::Job& job) {
     auto client = make_client(in);
     if (!client) return client;
     auto options = client->options();
-    if (!job.region().empty())
+    const auto& regions = job.multiregion().regions();
+    if (!regions.empty()) {  // what follows is asked in one of them
+        if (std::none_of(regions.begin(), regions.end(),
+                         [&](const auto& one) { return one.name() == options.region; }))
+            options.region = regions[0].name();
+    } else if (!job.region().empty())
         options.region = job.region();
     else if (!options.region.empty())
         job.set_region(options.region);

@@ -5,6 +5,8 @@
 #include <optional>
 #include <string>
 
+#include <google/protobuf/map.h>
+
 #include "cli/support.h"
 
 namespace drover::model {
@@ -20,6 +22,11 @@ std::vector<Flag> job_file_flags();
 // The error text is what follows "Error getting job struct: ".
 Status read_job_file(Invocation& in, const std::string& path, model::Job& job,
                      model::JobSubmission& submission);
+
+// Adds where the tasks' `config` blocks stand in that file, so that the server can name the place of a
+// mistake.
+void add_config_places(const std::string& path, const model::JobSubmission& submission,
+                       google::protobuf::Map<std::string, std::string>& out);
 
 // The client for requests about this job, in the region and namespace that the job names. Where it names
 // none, those of the flags and the environment become the job's.

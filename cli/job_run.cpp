@@ -73,6 +73,7 @@ int job_run(Invocation& in) {
         request.set_enforce_index(true);
         request.set_job_modify_index(*index);
     }
+    add_config_places(in.args[0], request.submission(), *request.mutable_config_places());
     request.set_policy_override(in.on("policy-override"));
     request.set_preserve_counts(in.on("preserve-counts"));
     request.set_preserve_resources(in.on("preserve-resources"));
@@ -112,6 +113,7 @@ int job_validate(Invocation& in) {
     if (!client) return kExitPlanError;
     cluster::JobPlanRequest request;
     *request.mutable_job() = job;
+    add_config_places(in.args[0], submission, *request.mutable_config_places());
     cluster::JobValidateResponse response;
     auto asked = client->put_message("/v1/validate/job", request, response);
     if (!asked) {
@@ -191,7 +193,12 @@ std::string preemptions_text(const cluster::JobPlanResponse& plan) {
     std::vector<Row> rows = {{"Alloc ID", "Job ID", "Task Group"}};
     for (const auto& alloc : plan.annotations().preempted_allocs())
         rows.push_back({alloc.id(), alloc.job_id(), alloc.task_group()});
-    return rows.size() == 1 ? "" : fmt::format("Preemptions:\n\n{}\n", table(rows));
+    uint64_t all = 0;
+    for (const auto& [group, updates] : plan.annotations().desired_tg_updates()) all += updates.preemptions();
+    const uint64_t shown = rows.size() - 1;
+    std::string text = shown == 0 ? "" : table(rows) + "\n";
+    if (all > shown) text += fmt::format("{} allocations in namespaces that you may not read\n", all - shown);
+    return text.empty() ? "" : "Preemptions:\n\n" + text;
 }
 
 // The command that runs just what was planned, and a word of caution.
@@ -220,6 +227,7 @@ int job_plan(Invocation& in) {
     if (!read) return fail_text(in, read.error().message()), kExitPlanError;
     auto client = make_client_for(in, job);
     if (!client) return kExitPlanError;
+    add_config_places(in.args[0], submission, *request.mutable_config_places());
     request.set_diff(true);
     request.set_explain(in.on("explain"));
     request.set_policy_override(in.on("policy-override"));

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// job scale, job scaling-events: the counts of a job's groups.
+// job scale, job scaling-events, scaling policy: the counts of a job's groups.
 #include "base/strings.h"
 #include "cli/monitor.h"
 #include "cli/verbs.h"
@@ -14,6 +14,22 @@ Result<cluster::JobScaleStatusResponse> scale_status(api::Client& client, const 
     DROVER_CHECK(
         client.get_message(job_path(name.id, "/scale"), status, {{"namespace", name.namespace_name}}));
     return status;
+}
+
+std::string target_text(const model::ScalingPolicy& policy) {
+    std::vector<std::string> parts;
+    for (const char* key : {"Namespace", "Job", "Group", "Task"})
+        if (policy.target().contains(key))
+            parts.push_back(fmt::format("{}:{}", key, policy.target().at(key)));
+    return join(parts, ",");
+}
+
+std::string policies_table(const std::vector<model::ScalingPolicy>& policies, size_t length) {
+    std::vector<Row> rows = {{"ID", "Enabled", "Type", "Target"}};
+    for (const auto& policy : policies)
+        rows.push_back({limit_id(policy.id(), length), true_or_false(policy.enabled()), policy.type(),
+                        target_text(policy)});
+    return policies.empty() ? "No policies found" : table(rows);
 }
 
 }  // namespace
@@ -84,6 +100,42 @@ int job_scaling_events(Invocation& in) {
         rows.push_back(std::move(row));
     }
     in.io.line(table(rows));
+    return kExitOk;
+}
+
+int scaling_policy_list(Invocation& in) {
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    const auto reply =
+        client->get("/v1/scaling/policies", {{"job", in.text("job")}, {"type", in.text("type")}});
+    if (!reply) return fail(in, "Error listing scaling policies: {}", reply.error().message());
+    if (wants_data(in)) return print_data(in, reply->body);
+    const auto policies = read_list<model::ScalingPolicy>(reply->body);
+    if (!policies) return fail(in, "Error listing scaling policies: {}", policies.error().message());
+    in.io.line(policies_table(*policies, id_length(in)));
+    return kExitOk;
+}
+
+int scaling_policy_info(Invocation& in) {
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    const auto found = find_by_id<model::ScalingPolicy>(in, *client, "/v1/scaling/policies", in.args[0],
+                                                        "Error querying scaling policy");
+    if (!found) return kExitError;
+    if (found->empty()) return fail(in, "No scaling policies with prefix or id {} found", quoted(in.args[0]));
+    if (found->size() > 1)
+        return fail(in, "Prefix matched multiple scaling policies\n\n{}", policies_table(*found, kFullId));
+    model::ScalingPolicy policy;
+    if (auto got = client->get_message("/v1/scaling/policy/" + found->front().id(), policy); !got)
+        return fail(in, "Error querying scaling policy: {}", got.error().message());
+    if (wants_data(in)) return print_data(in, model::json::encode(policy));
+    in.io.line(key_values({{"ID", limit_id(policy.id(), id_length(in))},
+                           {"Enabled", true_or_false(policy.enabled())},
+                           {"Target", target_text(policy)},
+                           {"Min", std::to_string(policy.min())},
+                           {"Max", std::to_string(policy.max())}}));
+    in.io.line(in.io.bold("\nPolicy:"));
+    in.io.line(model::json::encode(policy.policy(), {.indent = 4}));
     return kExitOk;
 }
 

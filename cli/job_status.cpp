@@ -212,6 +212,8 @@ void JobStatus::show_failures(const JobFacts& facts) {
     }
     if (!latest || !blocked) return;
     title("Placement Failure");
+    for (const auto& eval : facts.evals)
+        if (const auto place = queue_place_text(eval); !place.empty()) in_.io.line(place + "\n");
     std::map<std::string, const model::AllocationMetric*> groups;
     for (const auto& [name, metrics] : latest->failed_tg_allocs()) groups[name] = &metrics;
     constexpr size_t kGroupsMax = 5;

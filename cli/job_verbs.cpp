@@ -68,13 +68,23 @@ int job_eval(Invocation& in) {
 }
 
 int job_revert(Invocation& in) {
-    auto version = parse_uint(in.args[1]);
-    if (!version)
-        return fail(in, "The job version to revert to must be a number, found {}", quoted(in.args[1]));
     auto client = make_client(in);
     if (!client) return kExitError;
     auto name = resolve_job(in, *client, in.args[0], "Error querying job prefix");
     if (!name) return kExitError;
+    auto version = parse_uint(in.args[1]);
+    if (!version) {
+        cluster::JobVersionsResponse kept;
+        auto got =
+            client->get_message(job_path(name->id, "/versions"), kept, {{"namespace", name->namespace_name}});
+        if (!got) return fail(in, "Error retrieving job versions: {}", got.error().message());
+        for (const auto& job : kept.versions())
+            if (job.has_version_tag() && job.version_tag().name() == in.args[1]) version = job.version();
+        if (!version)
+            return fail(in,
+                        "{} is neither a number nor a tag of job {}: drover job history lists its versions",
+                        quoted(in.args[1]), quoted(name->id));
+    }
     cluster::JobRevertRequest request;
     request.set_job_id(name->id);
     request.set_job_version(*version);
@@ -184,6 +194,8 @@ int job_history(Invocation& in) {
                            {"Stable", job.stable() ? "true" : "false"},
                            {"Submit Date", format_time(job.submit_time())}};
         if (!job.version_tag().name().empty()) pairs.emplace_back("Tag Name", job.version_tag().name());
+        if (const auto& about = job.version_tag().description(); !about.empty())
+            pairs.emplace_back("Tag Description", about);
         auto text = key_values(pairs);
         if (diffs && diff && diff->type() != "None")
             text += fmt::format("\nDiff        = \n{}", diff_text(*diff, {false, in.io.colour}));

@@ -143,8 +143,12 @@ void EvalMonitor::show_end(const model::Evaluation& eval) {
         output(failed_group_title(name, *metrics));
         in_.io.line(metrics_text(*metrics, false, "      "));
     }
-    if (!eval.blocked_eval().empty())
-        output(fmt::format("Evaluation {} {}", id(eval.blocked_eval()), waits_for(eval)));
+    if (eval.blocked_eval().empty()) return;
+    output(fmt::format("Evaluation {} {}", id(eval.blocked_eval()), waits_for(eval)));
+    model::Evaluation blocked;
+    if (eval.type() == model::kJobTypeBatch &&
+        client_.get_message("/v1/evaluation/" + eval.blocked_eval(), blocked))
+        if (const auto place = queue_place_text(blocked); !place.empty()) output(place);
 }
 
 // Whether there is a deployment to follow: not one that had ended before, nor that of a job that is stopped.

@@ -157,9 +157,12 @@ std::string shortage_text(const model::Shortage& shortage) {
         return fmt::format("{}: {}{}", what, what.starts_with("${") ? "found " : "",
                            join({shortage.found().begin(), shortage.found().end()}, ", "));
     const auto unit = shortage.unit().empty() ? "" : " " + shortage.unit();
-    return fmt::format(
-        "{}: {}{} asked, {}{} free on {}", what, shortage.asked(), unit, shortage.free(), unit,
-        shortage.nodes() == 1 ? "1 node" : fmt::format("the best of {} nodes", shortage.nodes()));
+    auto text =
+        fmt::format("{}: {}{} asked, {}{} free on {}", what, shortage.asked(), unit, shortage.free(), unit,
+                    shortage.nodes() == 1 ? "1 node" : fmt::format("the best of {} nodes", shortage.nodes()));
+    if (shortage.preemptible() > 0)
+        text += fmt::format("; preemption would free {}{} more there", shortage.preemptible(), unit);
+    return text;
 }
 
 }  // namespace
@@ -171,7 +174,9 @@ std::string metrics_text(const model::AllocationMetric& metrics, bool scores, st
         out += fmt::format("{}* {}", prefix, text);
     };
     auto sorted = [](const auto& map) { return std::map<std::string, int64_t>(map.begin(), map.end()); };
-    if (metrics.nodes_evaluated() == 0) line("No nodes were eligible for evaluation");
+    // A group that has room itself and waits for its gang was not looked at.
+    const bool for_gang = metrics.shortages_size() == 1 && metrics.shortages(0).what().starts_with("gang ");
+    if (metrics.nodes_evaluated() == 0 && !for_gang) line("No nodes were eligible for evaluation");
     for (const auto& [datacenter, count] : sorted(metrics.nodes_available()))
         if (count == 0) line(fmt::format("No nodes are available in datacenter {}", quoted(datacenter)));
     for (const auto& [name, count] : sorted(metrics.class_filtered()))
@@ -210,6 +215,11 @@ std::string scores_table(const model::AllocationMetric& metrics) {
         rows.push_back(std::move(row));
     }
     return table(rows);
+}
+
+std::string queue_place_text(const model::Evaluation& eval) {
+    if (eval.queue_place() == 0) return "";
+    return fmt::format("Place {} of {} in the queue of batch jobs", eval.queue_place(), eval.queue_length());
 }
 
 std::string waits_for(const model::Evaluation& eval) {

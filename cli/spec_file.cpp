@@ -6,7 +6,7 @@
 
 #include "base/files.h"
 #include "hcl/parser.h"
-#include "jobspec/decode.h"
+#include "jobspec/job_blocks.h"
 #include "model/json/json.h"
 
 namespace drover::cli {
@@ -28,7 +28,7 @@ Status parse_spec_hcl(const std::string& text, const std::string& name, google::
     if (!diagnostics.has_errors()) {
         hcl::EvalContext context;
         context.variables_allowed = false;
-        jobspec::decode_body(*file.body, context, out, diagnostics);
+        jobspec::decode_body(*file.body, context, out, diagnostics, jobspec::with_constraints());
     }
     return diagnostics.status();
 }

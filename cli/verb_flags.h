@@ -28,6 +28,14 @@ inline const Flag kPerPage{"per-page", kInt, "How many entries a page has."};
 inline const Flag kPageToken{"page-token", kText, "Where the page starts: what the last page has printed."};
 inline const Flag kFilter{"filter", kText, "An expression that the entries must satisfy."};
 inline const Flag kSelf{"self", kBool, "The node of the agent that is asked."};
+inline const Flag kStdin{"i", kBool, "Pass stdin on to the command. Default: true.", "true"};
+inline const Flag kTerminal{"t", kBool,
+                            "Give the command a terminal. Default: when stdin and stdout are terminals."};
+inline const Flag kEscape{
+    "e", kText,
+    "The escape character of sessions with a terminal, or \"none\". At the beginning of a "
+    "line, followed by a dot, it closes the session. Default: ~.",
+    "~"};
 
 inline std::vector<Flag> with(std::vector<Flag> flags, std::initializer_list<Flag> more) {
     flags.insert(flags.end(), more);
@@ -38,6 +46,9 @@ void add_acl_verbs(std::vector<Command>& all);
 void add_login_verbs(std::vector<Command>& all);
 void add_job_file_verbs(std::vector<Command>& all);
 void add_job_verbs(std::vector<Command>& all);
+void add_job_life_verbs(std::vector<Command>& all);
+void add_sim_verb(std::vector<Command>& all);
+void add_volume_verbs(std::vector<Command>& all);
 void add_catalogue_verbs(std::vector<Command>& all);
 void add_deployment_verbs(std::vector<Command>& all);
 void add_namespace_verbs(std::vector<Command>& all);

@@ -36,6 +36,11 @@ void add_groups(std::vector<Command>& all) {
     all.back().description = "Jobs are what drover runs: validate, plan, run, inspect and stop them.";
     all.back().common = true;
     all.push_back(group("job periodic", "Periodic jobs"));
+    all.push_back(group("job tag", "Names for versions of a job"));
+    all.push_back(group("scaling", "What jobs tell an autoscaler"));
+    all.push_back(group("scaling policy", "The scaling blocks of jobs"));
+    all.push_back(group("volume", "Host volumes: make, look at, remove"));
+    all.push_back(group("volume claim", "Which allocation keeps which sticky volume"));
     all.push_back(group("alloc", "Allocations: look at, logs, files, commands inside"));
     all.back().description = "Allocations are instances of a job's task groups, placed on nodes.";
     all.back().common = true;
@@ -170,25 +175,16 @@ void add_alloc_verbs(std::vector<Command>& all) {
                    .args_max = 2,
                    .args_error = "This command takes one or two arguments: <allocation> <path>",
                    .run = alloc_fs});
-    all.push_back(
-        {.name = "alloc exec",
-         .synopsis = "Runs a command inside a task",
-         .usage = "[options] <allocation> <command> [<args>...]",
-         .description = "Runs a command inside a running task, with this terminal as its own. The exit "
-                        "code is the command's; 1 when it could not be run or the connection was lost.",
-         .flags = {job,
-                   kGroup,
-                   kTask,
-                   {"i", kBool, "Pass stdin on to the command. Default: true.", "true"},
-                   {"t", kBool, "Give the command a terminal. Default: when stdin and stdout are terminals."},
-                   {"e", kText,
-                    "The escape character of sessions with a terminal, or \"none\". At the beginning of a "
-                    "line, followed by a dot, it closes the session. Default: ~.",
-                    "~"},
-                   kVerbose},
-         .args_max = -1,
-         .own_args = 1,
-         .run = alloc_exec});
+    all.push_back({.name = "alloc exec",
+                   .synopsis = "Runs a command inside a task",
+                   .usage = "[options] <allocation> <command> [<args>...]",
+                   .description =
+                       "Runs a command inside a running task, with this terminal as its own. The exit "
+                       "code is the command's; 1 when it could not be run or the connection was lost.",
+                   .flags = {job, kGroup, kTask, kStdin, kTerminal, kEscape, kVerbose},
+                   .args_max = -1,
+                   .own_args = 1,
+                   .run = alloc_exec});
     all.push_back({.name = "alloc checks",
                    .synopsis = "Shows what the checks of an allocation's services said last",
                    .usage = "[options] <allocation>",
@@ -433,6 +429,7 @@ void add_aliases(std::vector<Command>& all) {
     constexpr std::pair<std::string_view, std::string_view> kAliases[] = {
         {"run", "job run"},
         {"stop", "job stop"},
+        {"start", "job start"},
         {"plan", "job plan"},
         {"validate", "job validate"},
         {"init", "job init"},
@@ -457,7 +454,10 @@ const std::vector<Command>& commands() {
         add_agent(*all);
         add_job_file_verbs(*all);
         add_job_verbs(*all);
+        add_job_life_verbs(*all);
         add_alloc_verbs(*all);
+        add_volume_verbs(*all);
+        add_sim_verb(*all);
         add_node_verbs(*all);
         add_cluster_verbs(*all);
         add_catalogue_verbs(*all);

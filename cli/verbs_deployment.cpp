@@ -55,7 +55,7 @@ void add_deployment_verbs(std::vector<Command>& all) {
             .flags = {kDetach, kVerbose},
             .run = deployment_fail});
     of_one({.name = "deployment unblock",
-            .synopsis = "For jobs of several regions, which drover does not have",
+            .synopsis = "Ends a deployment that only waits for other regions",
             .flags = {kDetach, kVerbose},
             .run = deployment_unblock});
     all.push_back(

@@ -207,12 +207,107 @@ void add_job_verbs(std::vector<Command>& all) {
                    .run = job_eval});
     all.push_back({.name = "job revert",
                    .synopsis = "Makes an earlier version of a job the current one",
-                   .usage = "[options] <job> <version>",
+                   .usage = "[options] <job> <version|tag>",
                    .flags = {kDetach, kVerbose},
                    .args_min = 2,
                    .args_max = 2,
                    .args_error = "This command takes two arguments: <job> <version>",
                    .run = job_revert});
+}
+
+void add_job_life_verbs(std::vector<Command>& all) {
+    constexpr std::string_view kJobArg = "This command takes one argument: <job>";
+    const Flag tag{"name", kText, "The tag's name. Required."};
+    all.push_back({.name = "job start",
+                   .synopsis = "Starts a stopped job again, as it was",
+                   .usage = "[options] <job>",
+                   .flags = {kDetach, kVerbose},
+                   .args_min = 1,
+                   .args_max = 1,
+                   .args_error = kJobArg,
+                   .run = job_start});
+    all.push_back(
+        {.name = "job restart",
+         .synopsis = "Restarts the allocations of a job, some at a time",
+         .usage = "[options] <job>",
+         .description =
+             "Restarts the tasks of the job's running allocations where they are, or with -reschedule "
+             "has the allocations replaced. Each batch runs again before the next one begins. When the "
+             "command is ended, those that have not had their turn stay as they are.",
+         .flags = {{"all-tasks", kBool, "All tasks, also those that have ended."},
+                   {"batch-size", kText, "How many at a time: a number, or a percentage. Default: 1.", "1"},
+                   {"batch-wait", kText, "How long to wait between two batches, or \"ask\". Default: 0s.",
+                    "0s"},
+                   {"group", FlagKind::List, "Only allocations of this group. May be given several times."},
+                   {"task", FlagKind::List, "Only this task. May be given several times."},
+                   {"reschedule", kBool, "Stop the allocations and have new ones placed."},
+                   {"no-shutdown-delay", kBool,
+                    "With -reschedule: ignore the shutdown_delay of groups and tasks."},
+                   {"on-error", kText, "After a batch with a failure: \"ask\" or \"fail\". Default: ask.",
+                    "ask"},
+                   kVerbose,
+                   kYes},
+         .args_min = 1,
+         .args_max = 1,
+         .args_error = kJobArg,
+         .run = job_restart});
+    all.push_back(
+        {.name = "job action",
+         .synopsis = "Runs an action of a job inside its task",
+         .usage = "[options] <action>",
+         .description = "Runs the command of a task's action block, as alloc exec would. The exit code is "
+                        "the command's.",
+         .flags = {{"job", kText, "The job. Its newest running allocation is taken."},
+                   {"alloc", kText, "This allocation instead."},
+                   kGroup,
+                   {"task", kText, "The task that is meant. Not needed when only one has the action."},
+                   kStdin,
+                   kTerminal,
+                   kEscape,
+                   kVerbose},
+         .args_min = 1,
+         .args_max = 1,
+         .args_error = "This command takes one argument: <action>",
+         .run = job_action});
+    all.push_back({.name = "job tag apply",
+                   .synopsis = "Gives a version of a job a name, and keeps it",
+                   .usage = "[options] <job>",
+                   .description =
+                       "A version with a tag is never forgotten, nor is its job. job revert and job "
+                       "history -diff-tag take the name.",
+                   .flags = {tag,
+                             {"description", kText, "What is special about the version."},
+                             {"version", kInt, "The version. Default: the newest."},
+                             kVerbose},
+                   .args_min = 1,
+                   .args_max = 1,
+                   .args_error = kJobArg,
+                   .run = job_tag_apply});
+    all.push_back({.name = "job tag unset",
+                   .synopsis = "Removes a tag from a version of a job",
+                   .usage = "[options] -name <tag> <job>",
+                   .flags = {tag, kVerbose},
+                   .args_min = 1,
+                   .args_max = 1,
+                   .args_error = kJobArg,
+                   .run = job_tag_unset});
+    all.push_back({.name = "scaling policy list",
+                   .synopsis = "Lists the scaling policies of jobs",
+                   .usage = "[options]",
+                   .flags = {{"job", kText, "Only those of this job."},
+                             {"type", kText, "Only those whose type begins so."},
+                             kVerbose,
+                             kJson,
+                             kTemplate},
+                   .run = scaling_policy_list});
+    all.push_back({.name = "scaling policy info",
+                   .synopsis = "Shows a scaling policy",
+                   .usage = "[options] <policy_id>",
+                   .flags = {kVerbose, kJson, kTemplate},
+                   .args_min = 1,
+                   .args_max = 1,
+                   .args_error = "This command takes one argument: <policy_id>",
+                   .run = scaling_policy_info});
 }
 
 }  // namespace drover::cli

@@ -11,6 +11,7 @@ Status detect_nomad(const Input& input, model::Node& node) {
     const auto& client = input.config.client();
     const bool discovery = !client.has_nomad_service_discovery() || client.nomad_service_discovery();
     set_attribute(node, "nomad.service_discovery", discovery ? "true" : "false");
+    set_attribute(node, "plugins.host_volume.mkdir.version", "0.0.1");
     // Services of provider "consul" are welcome: the cluster's own table is their catalogue. Where there is a
     // Consul, the agent says what it is when it has answered.
     if (discovery && input.config.consul().empty()) {

@@ -31,7 +31,7 @@ Core::Core(ServerOptions o)
       timers_(runtime.timers()),
       pool_(runtime.pool(std::max(2u, runtime.cores()))),
       reads_(runtime.pool(std::max(2u, runtime.cores()))),
-      workers_(runtime.pool(scheduler_threads)),
+      workers_(runtime.waiting_pool(scheduler_threads)),
       timers(*timers_),
       pool(*pool_),
       reads(*reads_),

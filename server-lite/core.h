@@ -10,6 +10,7 @@
 #include "server-lite/access/callers.h"
 #include "server-lite/fsm/fsm.h"
 #include "server-lite/raft/consensus.h"
+#include "server-lite/rpc/driver_configs.h"
 #include "server-lite/runtime/awake.h"
 #include "server-lite/runtime/runtime.h"
 #include "server-lite/server.h"
@@ -68,6 +69,7 @@ struct Core final : private raft::Leadership {
     StateStore store;
     Fsm fsm{store, [this](size_t count, const auto& part) { in_parallel(pool, count, part); }};
     mutable Callers callers;  // who may do what; remembers them
+    DriverConfigs driver_configs{options};
     Awake awake{runtime};
 
  private:

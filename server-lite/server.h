@@ -5,6 +5,7 @@
 #pragma once
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 
@@ -13,6 +14,9 @@
 
 namespace drover::agentconfig {
 class AgentConfig;
+}
+namespace drover::model {
+class MapValue;
 }
 namespace drover::ports {
 class ClusterPort;
@@ -33,6 +37,12 @@ struct ServerOptions {
         false;  // whoever reaches the agent's HTTP port may do everything: `server members` says so
 
     std::function<void()> give_up;  // no server could be joined within retry_max; must not block
+
+    // What is wrong with a task's `config` by a schema that an agent has sent; `places` as of ConfigPlaces.
+    // Null: jobs are not checked.
+    using Places = std::map<std::string, std::string>;
+    std::function<Status(const std::string& schema, const model::MapValue& config, const Places& places)>
+        check_config;
 
     // What no operator needs to say.
     Runtime* runtime = nullptr;  // that of this machine; another one outlives the server

@@ -6,13 +6,22 @@
 //                                         directory: in memory, as agent -dev
 //     server_bench state MB DIRECTORY     makes a state of that size there, of allocations that have run
 //     server_bench start DIRECTORY        how long a server takes to start with what is there, and to answer
+//     server_bench containers NODES COUNT DIRECTORY
+//                                         how long until COUNT allocations run on NODES played clients
+//     server_bench blocked JOBS           how long until one of so many batch jobs that wait gets the room
+//     that
+//                                         has become free
 #include <sys/resource.h>
+
+#include <deque>
 
 #include "base/files.h"
 #include "base/log.h"
+#include "base/strings.h"
 #include "proto/raft/command.pb.h"
 #include "server-lite/fsm/fsm.h"
 #include "server-lite/raft_io/snapshot_file.h"
+#include "server-lite/sim/machine.h"
 #include "server-lite/testing.h"
 
 using namespace drover;
@@ -174,6 +183,86 @@ void time_start(const std::string& dir) {
         cpu_seconds() - cpu, usage.ru_maxrss >> 10);
 }
 
+template <class Check>
+void sleep_until(const Check& check) {
+    while (!check()) std::this_thread::sleep_for(std::chrono::milliseconds(20));
+}
+
+// Jobs of 1,000 allocations, with a few under way at a time. Ends the process: taking all of it apart is
+// slow.
+[[noreturn]] void containers(size_t nodes, size_t count, const std::string& dir) {
+    constexpr size_t kPerJob = 1000, kUnderWay = 20'000;
+    const auto server = Server::start(testing::options(dir));
+    if (!server) abort_with(server.error().message(), __FILE__, __LINE__);
+    auto& runtime = system_runtime();
+    const auto timers = runtime.timers();
+    std::atomic<size_t> started = 0;
+    const sim::Site site{.runtime = runtime,
+                         .timers = *timers,
+                         .cluster = (*server)->port(),
+                         .start_time = 0,
+                         .started = [&started](const std::string&) { ++started; }};
+    std::deque<sim::Machine> machines;
+    for (size_t i = 0; i < nodes; ++i) {
+        auto node = sim::simulated_node(runtime, fmt::format("node-{}", i), 2, 2500, 4096);
+        sim::add_simulated_driver(node, "mock");
+        timers->schedule(0,
+                         [&machine = machines.emplace_back(site, std::move(node))] { machine.switch_on(); });
+    }
+    sleep_until([&] {
+        const auto known =
+            testing::ask<cluster::NodeListResponse>((*server)->port(), "Node.List", cluster::ListRequest());
+        return static_cast<size_t>(known.nodes_size()) == nodes;
+    });
+    const double cpu = cpu_seconds();
+    const int64_t start = mono_now();
+    const auto tell = [&] {
+        rusage usage{};
+        ::getrusage(RUSAGE_SELF, &usage);
+        const double seconds = static_cast<double>(mono_now() - start) / 1e9;
+        fmt::print(
+            "{} run after {:.1f} s: {:.0f}/s, {:.0f} s of CPU, {} MB of memory (the played clients "
+            "included)\n",
+            started.load(), seconds, static_cast<double>(started) / seconds, cpu_seconds() - cpu,
+            usage.ru_maxrss >> 10);
+        (void)std::fflush(stdout);
+    };
+    for (size_t asked = 0; asked < count; asked += kPerJob) {
+        sleep_until([&] { return asked < started + kUnderWay; });
+        if (asked > 0 && asked % 200'000 == 0) tell();
+        auto job = testing::service_job(fmt::format("job-{}", asked),
+                                        static_cast<int64_t>(std::min(kPerJob, count - asked)));
+        job.mutable_task_groups(0)->mutable_update()->set_max_parallel(0);
+        submit(**server, job);
+    }
+    sleep_until([&] { return started >= count; });
+    tell();
+    std::_Exit(0);
+}
+
+void blocked(int jobs) {
+    const auto server = Server::start(testing::options());
+    if (!server) abort_with(server.error().message(), __FILE__, __LINE__);
+    testing::FakeClient client((*server)->port());
+    client.node.mutable_node_resources()->mutable_cpu()->set_cpu_shares(10);  // room for one
+    client.register_node();
+    for (int i = 0; i <= jobs; ++i) submit(**server, testing::batch_job(fmt::format("job-{}", i), 1));
+    const auto settle = [] {
+        for (double before = -1; cpu_seconds() - before > 0.005;) {
+            before = cpu_seconds();
+            std::this_thread::sleep_for(std::chrono::milliseconds(200));
+        }
+    };
+    settle();
+    const double cpu = cpu_seconds();
+    const int64_t start = mono_now();
+    client.report(client.allocs(), "complete");
+    client.wait_for_allocs(2);
+    settle();
+    fmt::print("{} jobs wait: the next is placed after {:.1f} ms, {:.1f} ms of CPU until all is quiet\n",
+               jobs, static_cast<double>(client.seen_at().back() - start) / 1e6, (cpu_seconds() - cpu) * 1e3);
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -186,6 +275,12 @@ int main(int argc, char** argv) {
         return made ? 0 : 1;
     }
     if (argc == 3 && argv[1] == std::string_view("start")) return time_start(argv[2]), 0;
+    if (argc == 5 && argv[1] == std::string_view("containers"))
+        containers(parse_uint(argv[2]).value_or(1), parse_uint(argv[3]).value_or(1), argv[4]);
+    if (argc == 3 && argv[1] == std::string_view("blocked")) {
+        blocked(static_cast<int>(parse_uint(argv[2]).value_or(1)));
+        return 0;
+    }
     auto server = Server::start(testing::options(argc > 1 ? argv[1] : ""));
     if (!server) {
         fmt::print(stderr, "{}\n", server.error().message());

@@ -65,17 +65,18 @@ class Canaries : public ::testing::Test {
     std::vector<model::Allocation> old_;
 };
 
-TEST_F(Canaries, AreMissedOnlyInSystemJobs) {
+TEST_F(Canaries, AreAPercentageInSystemJobs) {
     const auto warnings = [&] {
         JobValidateRequest request;
         *request.mutable_job() = job_;
         const auto checked =
             ports::call_sync<JobValidateResponse>(server_->port(), "Job.Validate", std::move(request));
-        return checked ? checked->warnings() : checked.error().message();
+        return checked ? checked->warnings() + checked->error() : checked.error().message();
     };
     EXPECT_EQ(warnings(), "");
     job_.set_type("system");
-    EXPECT_NE(warnings().find("without canaries"), std::string::npos) << warnings();
+    job_.mutable_task_groups(0)->mutable_update()->set_canary(101);
+    EXPECT_NE(warnings().find("a percentage of the nodes"), std::string::npos) << warnings();
 }
 
 TEST_F(Canaries, WaitForAPromotion) {

@@ -5,6 +5,7 @@
 #include <thread>
 
 #include "agent/alloc/diff.h"
+#include "agent/logs/logd_client.h"
 #include "agent/services/services.h"
 #include "agent/stats/host_stats.h"
 #include "agent/strand.h"
@@ -12,6 +13,7 @@
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"
+#include "base/strings.h"
 #include "base/uuid.h"
 #include "model/status.h"
 
@@ -133,9 +135,16 @@ void AllocRegistry::add(model::Allocation alloc, uint64_t index) {
     // it is adopted, and then ended.
     const bool ended = model::client_terminal(alloc) && alloc.client_status() != model::kAllocClientLost;
     const bool may_run = orphans_.contains(id) && !ended;
-    // What it replaces may run still, and its resources are held by this one until then: it ends after that has.
-    const auto before = entries_.find(alloc.previous_allocation());
-    const bool follows = before != entries_.end() && !before->second.terminal;
+    // What it replaces or preempts may run still, and its resources are held by this one until then: it ends
+    // after that has.
+    std::set<std::string> before(alloc.preempted_allocations().begin(), alloc.preempted_allocations().end());
+    before.insert(alloc.previous_allocation());
+    std::erase_if(before, [this](const std::string& other) {
+        const auto found = entries_.find(other);
+        return found == entries_.end() || found->second.terminal;
+    });
+    const bool follows = !before.empty(), replaces = before.contains(alloc.previous_allocation());
+    const std::string first = replaces ? alloc.previous_allocation() : follows ? *before.begin() : "";
     if (model::terminal(alloc) && !may_run && !(follows && !model::client_terminal(alloc))) {
         ignored_[id] = index;
         if (!model::client_terminal(alloc)) {
@@ -161,11 +170,11 @@ void AllocRegistry::add(model::Allocation alloc, uint64_t index) {
     }
     entry.runner = make(std::make_shared<const model::Allocation>(std::move(alloc)));
     if (follows) {
-        entry.waits_for = before->first;
-        waiters_.emplace(before->first, id);
-        run_on(entry.runner->strand(), [runner = entry.runner, other = std::string(short_id(before->first))] {
-            runner->show_wait(
-                fmt::format("Waiting for allocation {}, which this one replaces, to end", other));
+        for (const auto& other : before) waiters_.emplace(other, id);
+        entry.waits_for = std::move(before);
+        run_on(entry.runner->strand(), [runner = entry.runner, other = short_id(first), replaces] {
+            runner->show_wait(fmt::format("Waiting for allocation {}, which this one {}, to end", other,
+                                          replaces ? "replaces" : "preempts"));
         });
     } else {
         begin(entry.runner, entry.orphans);
@@ -184,6 +193,29 @@ void AllocRegistry::acknowledged(const std::string& id, const std::string& clien
     if (auto runner = find(id)) {
         run_on(runner->strand(), [runner, client_status] { runner->acknowledged(client_status); });
     }
+}
+
+void AllocRegistry::servers_silent(int64_t for_ns) {
+    for (const auto& runner : all())
+        run_on(runner->strand(), [runner, for_ns] { runner->servers_silent(for_ns); });
+}
+
+void AllocRegistry::log_event(const LogEvent& event) {
+    const auto parts = split(event.stream_id, '/');  // "<alloc id>/<task>/stdout"
+    if (event.other_full || parts.size() != 3) return;
+    const auto runner = find(parts[0]);
+    if (!runner) return;
+    run_on(runner->strand(), [runner, task = parts[1], which = parts[2], event] {
+        if (event.no_room())
+            return runner->log_disk_full(
+                task, fmt::format("{} waits, the disk of the log files is full: {}", which, event.message));
+        sdk::TaskEvent other;
+        other.task_name = task;
+        other.message =
+            event.full ? fmt::format("{} waits, its log files cannot be written: {}", which, event.message)
+                       : fmt::format("{} goes on, its log files can be written again", which);
+        runner->driver_event(other);
+    });
 }
 
 // ---- from the runners (on their strands)
@@ -238,9 +270,9 @@ void AllocRegistry::release(const std::string& id) {
     const auto [first, last] = waiters_.equal_range(id);
     for (auto waiter = first; waiter != last; ++waiter) {
         const auto found = entries_.find(waiter->second);
-        if (found == entries_.end() || found->second.waits_for != id) continue;  // destroyed meanwhile
-        found->second.waits_for.clear();
-        begin(found->second.runner, std::move(found->second.orphans));
+        if (found == entries_.end() || found->second.waits_for.erase(id) == 0)
+            continue;  // destroyed meanwhile
+        if (found->second.waits_for.empty()) begin(found->second.runner, std::move(found->second.orphans));
     }
     waiters_.erase(first, last);
 }

@@ -19,6 +19,8 @@
 
 namespace drover::agent {
 
+struct LogEvent;
+
 struct CollectRules {
     int32_t allocs_max = 50;  // above: the oldest terminal ones go
     double disk_percent_max = 80;
@@ -38,7 +40,10 @@ class AllocRegistry {
     std::vector<std::string> wanted(const std::map<std::string, uint64_t>& list) const;
     void apply(const std::map<std::string, uint64_t>& list, std::vector<model::Allocation> allocs);
     void acknowledged(const std::string& id, const std::string& client_status);
+    void servers_silent(int64_t for_ns);
     bool has_unfinished() const;
+
+    void log_event(const LogEvent& event);  // of logd, for the task that it is about
 
     // ---- for the API
     std::shared_ptr<AllocRunner> find(const std::string& id) const;  // null when unknown
@@ -58,7 +63,7 @@ class AllocRegistry {
     struct Entry {
         std::shared_ptr<AllocRunner> runner;
         uint64_t index = 0;     // AllocModifyIndex
-        std::string waits_for;  // the allocation it replaces here; begins when that has ended
+        std::set<std::string> waits_for;  // those it replaces or preempts here; begins when they have ended
         AllocRunner::Orphans orphans;
         bool terminal = false;
         int64_t terminal_at_ns = 0;

@@ -270,6 +270,7 @@ void AllocRunner::perform(const alloc_action::Settled&) {
 void AllocRunner::update(std::shared_ptr<const model::Allocation> alloc) {
     if (alloc->alloc_modify_index() <= alloc_->alloc_modify_index() && alloc_->alloc_modify_index() != 0)
         return;
+    const bool is_back = alloc->client_status() == model::kAllocClientUnknown;
     const auto* group = model::find_group(alloc->job(), alloc->task_group());
     const bool same_tasks = group != nullptr && static_cast<size_t>(group->tasks_size()) == tasks_.size() &&
                             std::ranges::all_of(tasks_, [group](const auto& task) {
@@ -290,12 +291,22 @@ void AllocRunner::update(std::shared_ptr<const model::Allocation> alloc) {
         alloc_ = std::move(kept);
     }
     for (auto& [name, task] : tasks_) task->update(alloc_);
+    if (is_back) show(events::reconnected(unix_now()));
     input(alloc_event::Updated{make_alloc_spec(*alloc_)});
     // Servers that went back to a saved state do not know what happened since.
     if (terminal() && !model::client_terminal(*alloc_)) {
         acknowledged("");
         perform(alloc_action::Report{});
     }
+}
+
+// It fails, and does not complete: whenever the servers hear of it, they must not take its work for done.
+void AllocRunner::servers_silent(int64_t for_ns) {
+    const auto* group = model::find_group(alloc_->job(), alloc_->task_group());
+    const int64_t patience = group ? group->disconnect().stop_on_client_after() : 0;
+    if (patience == 0 || for_ns < patience || terminal() || detached_) return;
+    for (auto& [name, task] : tasks_) task->input(task_event::Kill{{events::cut_off(unix_now(), patience)}});
+    look_soon();
 }
 
 void AllocRunner::detach() {

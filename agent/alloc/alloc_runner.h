@@ -46,6 +46,7 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
 
     void update(std::shared_ptr<const model::Allocation> alloc);  // a newer version from the server
     void server_contact() { input(alloc_event::ServerContact{}); }
+    void servers_silent(int64_t for_ns);  // again and again while it lasts
     void acknowledged(const std::string& client_status) { input(alloc_event::Acknowledged{client_status}); }
     // Ends every task, then removes directory, FIFOs and records; destroyed() is called at the end.
     void destroy() { input(alloc_event::Destroy{}); }

@@ -8,7 +8,7 @@ drover_fuzz(NAME handshake SRCS handshake_fuzz.cpp DEPS agent_launch)
 drover_fuzz(NAME plugin_log SRCS plugin_log_fuzz.cpp DEPS agent_launch)
 
 drover_room(NAME agent_host ROOM agent PCH FULL
-  SRCS config_decode.cpp config_schema.cpp config_template.cpp device_client.cpp dial.cpp driver_client.cpp
+  SRCS config_check.cpp config_decode.cpp config_schema.cpp config_template.cpp device_client.cpp dial.cpp driver_client.cpp
        exec_stream.cpp msgpack.cpp plugin_claims.cpp plugin_host.cpp plugin_process.cpp plugin_rpc.cpp plugin_rpc_device.cpp plugin_setup.cpp
        plugin_status.cpp plugin_supervisor.cpp recover_queue.cpp supervisor_device.cpp supervisor_launch.cpp
   SUBS agent_launch DEPS base proto model hcl cgroup ports LIBS drover_cgroup_services drover_sdk_wire drover_plugin_proto nlohmann_json::nlohmann_json)

@@ -8,6 +8,7 @@
 #include "agent/host/config_decode.h"
 #include "agent/host/limits.h"
 #include "hcl/parser.h"
+#include "model/equal.h"
 #include "plugin-sdk/wire/driver_wire.h"
 #include "proto/model/model.pb.h"
 #include "proto/plugin/hclspec.pb.h"
@@ -160,7 +161,14 @@ class Compiler {
 
 Result<ConfigSchema> ConfigSchema::compile(const spec::Spec& spec) {
     DROVER_TRY(Node root, Compiler().compile(spec, "", "", 0));
-    return ConfigSchema(std::make_shared<const Node>(std::move(root)));
+    return ConfigSchema(std::make_shared<const Node>(std::move(root)), model::stable_bytes(spec));
+}
+
+Result<ConfigSchema> ConfigSchema::parse(const std::string& serialized) {
+    spec::Spec message;
+    if (!message.ParseFromString(serialized))
+        return make_error(Code::InvalidArgument, "the schema cannot be read");
+    return compile(message);
 }
 
 Result<ConfigSchema> ConfigSchema::compile(const sdk::HclSpec& in) {
@@ -169,7 +177,15 @@ Result<ConfigSchema> ConfigSchema::compile(const sdk::HclSpec& in) {
     return compile(message);
 }
 
-ConfigSchema::ConfigSchema(std::shared_ptr<const Node> root) : root_(std::move(root)) {}
+ConfigSchema::ConfigSchema(std::shared_ptr<const Node> root, std::string serialized)
+    : root_(std::move(root)), serialized_(std::make_shared<const std::string>(std::move(serialized))) {}
+
+Status ConfigSchema::check(const model::MapValue& config, const Places& places) const {
+    ConfigTemplates templates = ConfigTemplates::unknown();
+    ConfigDecoder decoder(templates, &places);
+    decoder.body(*root_, config);
+    return decoder.status();
+}
 
 Result<hcl::Value> ConfigSchema::decode(const model::MapValue& config, const Variables& variables,
                                         const Places* places) const {

@@ -35,6 +35,10 @@ class ConfigSchema {
 
     static Result<ConfigSchema> compile(const sdk::HclSpec& spec);
 
+    // The spec that it was made of, for the servers; and back.
+    const std::string& serialized() const { return *serialized_; }
+    static Result<ConfigSchema> parse(const std::string& serialized);
+
     // As in config_template.h, which tells what becomes of templates.
     using Variables = std::function<std::map<std::string, std::string>()>;
     using Places = std::map<std::string, std::string>;
@@ -45,10 +49,14 @@ class ConfigSchema {
     // decode() and encode_msgpack().
     Result<std::string> to_msgpack(const model::MapValue& config, const Variables& variables,
                                    const Places* places = nullptr) const;
+    // What decode() would find, as far as that is known before the task has a node: strings with templates
+    // in them pass for anything.
+    Status check(const model::MapValue& config, const Places& places) const;
 
  private:
-    explicit ConfigSchema(std::shared_ptr<const ConfigNode> root);
+    ConfigSchema(std::shared_ptr<const ConfigNode> root, std::string serialized);
     std::shared_ptr<const ConfigNode> root_;
+    std::shared_ptr<const std::string> serialized_;
 };
 
 // By the value's own type: sorted keys, nil for null, integers in their smallest form, other numbers as

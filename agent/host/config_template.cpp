@@ -101,8 +101,15 @@ ConfigTemplates::ConfigTemplates(const Variables& variables) : variables_(variab
     context_.variables_allowed = variables != nullptr;
 }
 
+ConfigTemplates ConfigTemplates::unknown() {
+    ConfigTemplates out(nullptr);
+    out.unknown_ = true;
+    return out;
+}
+
 hcl::Value ConfigTemplates::evaluate(const std::string& text, hcl::Diagnostics& diagnostics) {
     if (text.find("${") == std::string::npos && text.find("%{") == std::string::npos) return hcl::Value(text);
+    if (unknown_) return hcl::Value::unknown();
     if (!context_.variables_allowed) return evaluate_all(text, context_, diagnostics);
     if (variables_) {
         by_name_ = std::exchange(variables_, nullptr)();

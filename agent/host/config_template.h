@@ -20,6 +20,7 @@ class ConfigTemplates {
     // Null: there are none, and asking for one is an error (the agent's plugin blocks).
     using Variables = std::function<std::map<std::string, std::string>()>;
     explicit ConfigTemplates(const Variables& variables);
+    static ConfigTemplates unknown();  // each template becomes a value of which nothing is known
 
     // A string that is one ${ } alone becomes its value, of any type. With variables, what nothing is known
     // of stays as it is written, so that scripts and formats (`${i}`, `${1:-x}`, `%{http_code}`) reach the
@@ -32,6 +33,7 @@ class ConfigTemplates {
     // Of one "${ }"; none: it is the task's.
     std::optional<std::string> piece(const std::string& text, hcl::Diagnostics& diagnostics);
 
+    bool unknown_ = false;
     Variables variables_;  // null once asked
     std::map<std::string, std::string> by_name_;
     hcl::EvalContext context_;

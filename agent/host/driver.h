@@ -53,6 +53,7 @@ struct DriverStatus {
     int64_t updated_at = 0;                         // unix ns
     uint64_t generation = 0;  // 0: not connected now; otherwise counts the plugin's instances
     std::string build;        // which executable the newest instance runs; changes with every upgrade
+    std::string task_config_schema = {};  // of that instance, serialized
 
     friend bool operator==(const DriverStatus&, const DriverStatus&) = default;
 };

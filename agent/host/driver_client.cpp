@@ -80,6 +80,7 @@ void DriverClient::attach(std::shared_ptr<PluginRpc> rpc, ConfigSchema schema, s
         recoveries_->begin(instance->generation);
         status_.generation = instance->generation;
         status_.build = std::move(build);
+        status_.task_config_schema = instance->schema.serialized();
         attributes_outdated_ = true;
         waiters.swap(waiters_);
         for (auto& waiter : waiters) waiter->timer.cancel();

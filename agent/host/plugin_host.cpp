@@ -486,6 +486,7 @@ void PluginHost::apply(const DriverStatus& status, model::Node& node) {
     info.set_healthy(status.healthy);
     info.set_health_description(status.description);
     info.set_update_time(status.updated_at);
+    info.set_task_config_schema(status.task_config_schema);
     (*node.mutable_drivers())[status.name] = std::move(info);
     const std::string key = "driver." + status.name;
     if (status.detected)

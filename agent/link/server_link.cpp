@@ -55,6 +55,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
           watch_timer(strand),
           flush_timer(strand),
           node_timer(strand),
+          silence_timer(strand),
           beat_backoff(t.retry_min_ns, t.retry_max_ns),
           watch_backoff(t.retry_min_ns, t.retry_max_ns),
           flush_backoff(t.retry_min_ns, t.retry_max_ns) {}
@@ -133,6 +134,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
                 self.beat_backoff.reset();
                 self.last_beat = mono_now();
                 self.take(*result);
+                self.expect_answer();
                 if (self.node_dirty) {
                     self.after(self.beat_timer, kNodeChangePauseNs, &Impl::register_node);
                 } else {
@@ -141,6 +143,16 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
                 self.beating = true;
                 if (!self.watching) self.watch();
             });
+    }
+
+    void expect_answer() {
+        answer_due = mono_now() + ttl;
+        after(silence_timer, ttl + kSecond, &Impl::tell_silence);
+    }
+
+    void tell_silence() {
+        if (callbacks.silent && mono_now() > answer_due) callbacks.silent(mono_now() - answer_due);
+        after(silence_timer, kSecond, &Impl::tell_silence);
     }
 
     void beat_failed(const char* what, const Error& error) {
@@ -182,6 +194,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
                 const uint64_t seen = result->meta().index();
                 if (seen < self.index)
                     return self.watch_failed(make_error(Code::Unavailable, "the server lags behind"));
+                if (result->volumes_wait() && self.callbacks.volumes_wait) self.callbacks.volumes_wait();
                 auto ids = self.callbacks.wanted(list);
                 if (ids.empty()) return self.apply(std::move(list), seen, {});
                 self.fetch(std::move(list), seen, std::move(ids));
@@ -310,7 +323,8 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
 
     void stop() {
         stopped = true;
-        for (auto* timer : {&beat_timer, &watch_timer, &flush_timer, &node_timer}) timer->cancel();
+        for (auto* timer : {&beat_timer, &watch_timer, &flush_timer, &node_timer, &silence_timer})
+            timer->cancel();
         auto open = std::move(open_calls);
         for (auto& [serial, cancel] : open) cancel->cancel();
     }
@@ -320,7 +334,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
     const Timing timing;
     Strand strand;
     const std::shared_ptr<WayBack> way_back;
-    Timer beat_timer, watch_timer, flush_timer, node_timer;
+    Timer beat_timer, watch_timer, flush_timer, node_timer, silence_timer;
     Backoff beat_backoff, watch_backoff, flush_backoff;
 
     std::atomic<bool> stopped{false};
@@ -334,6 +348,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
     std::set<std::string> complaints;  // since a heartbeat was answered last
     int64_t ttl = 10 * kSecond;
     int64_t last_beat = 0;
+    int64_t answer_due = 0;  // of the next heartbeat
     std::vector<std::string> servers;
     std::optional<uint64_t> given_up_index;  // when they last gave this node up; none: it is new to them
 
@@ -361,7 +376,9 @@ ServerLink::~ServerLink() {
 
 void ServerLink::start() {
     run_on(impl_->strand, [impl = impl_] {
-        if (!impl->stopped) impl->register_node();
+        if (impl->stopped) return;
+        impl->expect_answer();
+        impl->register_node();
     });
 }
 

@@ -44,6 +44,9 @@ class ServerLink {
         std::function<void(std::vector<std::string> servers)> servers;  // of a heartbeat's answer
         // They know this node, again or for the first time: what it has registered may be gone.
         std::function<void()> known;
+        // Each second while a heartbeat is overdue, with how long it has been.
+        std::function<void(int64_t ns)> silent;
+        std::function<void()> volumes_wait;  // to be made or removed here
     };
     struct Timing {
         int64_t retry_min_ns = 250'000'000;

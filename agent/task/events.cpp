@@ -178,6 +178,18 @@ model::TaskEvent main_dead(int64_t now_ns) {
     return make(now_ns, "Main Tasks Dead", "Main tasks in the group died");
 }
 
+model::TaskEvent reconnected(int64_t now_ns) {
+    return make(now_ns, "Reconnected", "Client reconnected");
+}
+
+model::TaskEvent cut_off(int64_t now_ns, int64_t silent_ns) {
+    auto event =
+        make(now_ns, "Disconnected",
+             fmt::format("No server has answered for {} (stop_on_client_after)", format_duration(silent_ns)));
+    event.set_fails_task(true);
+    return event;
+}
+
 model::TaskEvent restore_failed(int64_t now_ns, std::string_view why) {
     return with_message(
         now_ns, "Failed Restoring Task",

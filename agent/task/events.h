@@ -37,6 +37,8 @@ model::TaskEvent killed(int64_t now_ns, std::string_view error);
 model::TaskEvent sibling_failed(int64_t now_ns, std::string_view sibling);
 model::TaskEvent leader_dead(int64_t now_ns);
 model::TaskEvent main_dead(int64_t now_ns);
+model::TaskEvent reconnected(int64_t now_ns);
+model::TaskEvent cut_off(int64_t now_ns, int64_t silent_ns);  // fails the task
 model::TaskEvent restore_failed(int64_t now_ns, std::string_view why);
 model::TaskEvent left_alone(int64_t now_ns, std::string_view why);
 model::TaskEvent waiting_shutdown_delay(int64_t now_ns, int64_t delay_ns);

@@ -17,6 +17,9 @@ class thread_pool;
 namespace drover::agentconfig {
 class Client;
 }
+namespace drover::http {
+class Client;
+}
 namespace drover::model {
 class AllocatedDeviceResource;
 class Node;
@@ -58,6 +61,7 @@ struct RunnerContext {
     std::shared_ptr<const ConsulClient> consul = {};  // null: none is configured
     std::map<std::string, std::shared_ptr<const VaultClient>> vaults = {};  // by name
     std::shared_ptr<Tokens> tokens = {};                                    // null: no task gets any (tests)
+    std::shared_ptr<const http::Client> peers = {};  // asks the agents of other nodes; null: nobody (tests)
     std::function<Result<std::shared_ptr<Driver>>(const std::string& name)> driver;
     std::function<std::shared_ptr<const model::Node>()> node;  // as it is now
     // What a task needs to use the devices it was given; blocks. Null: no devices (tests).

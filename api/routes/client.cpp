@@ -4,10 +4,11 @@
 // block and runs on the pools.
 #include "api/body_pump.h"
 #include "api/context.h"
-#include "api/exec_socket.h"
 #include "api/router.h"
+#include "api/routes/exec.h"
 #include "api/routes/proxy.h"
 #include "base/strings.h"
+#include "model/volumes.h"
 #include "ports/node_port.h"
 
 namespace drover::api {
@@ -215,33 +216,21 @@ void signal(const ExchangePtr& exchange) {
     });
 }
 
-Result<std::vector<std::string>> parse_command(const std::string& text) {
-    auto value = model::json::parse_value(text);
-    std::vector<std::string> command;
-    bool texts = value && value->has_list_value();
-    if (texts)
-        for (const auto& part : value->list_value().values()) {
-            texts = texts && part.has_string_value();
-            command.push_back(part.string_value());
-        }
-    if (!texts) return make_error(Code::InvalidArgument, "command must be a JSON array of strings");
-    if (command.empty() || command[0].empty()) return make_error(Code::InvalidArgument, "missing command");
-    return command;
-}
-
-void exec(const ExchangePtr& exchange) {
-    if (!exchange->request.same_origin()) return exchange->fail(403, "request origin not allowed by this server");
-    ports::ExecRequest request;
-    request.alloc_id = exchange->args[0];
-    request.task = exchange->request.param_or("task", "");
-    if (request.task.empty()) return exchange->fail(400, "missing task parameter");
-    if (!read_flag(exchange, "tty", request.tty)) return;
-    auto command = parse_command(exchange->request.param_or("command", "[]"));
-    if (!command) return exchange->fail(400, command.error().message());
-    request.command = std::move(*command);
+// For the node of the allocation's successor, which shows a token that the servers gave it.
+void send_disk(const ExchangePtr& exchange) {
     auto* node = exchange->services.options.node;
-    if (!node || !node->has_alloc(request.alloc_id)) return forward_to_alloc(exchange, request.alloc_id);
-    serve_exec(exchange, request.tty, [node, request] { return node->exec(request); });
+    if (!node) return exchange->fail(403, "Permission denied");
+    exchange->run_blocking([exchange, node] {
+        auto pieces = node->pack_disk(exchange->args[0],
+                                      std::string(exchange->request.header(model::kDiskTokenHeader)));
+        if (!pieces && pieces.error().code() == Code::Unavailable)
+            return exchange->fail(409, pieces.error().message());
+        if (!pieces) return fail_client(exchange, pieces.error());
+        send_pieces(exchange, "application/x-tar", [next = std::move(*pieces)](const std::function<void()>&) {
+            auto bytes = next();
+            return std::optional(bytes ? Piece{*bytes, bytes->empty()} : Piece{"", true, true});
+        });
+    });
 }
 
 void collect_alloc(const ExchangePtr& exchange) {
@@ -307,7 +296,8 @@ constexpr Route kClientRoutes[] = {
     {"GET", "/v1/client/fs/logs/*", stream_logs, "read-logs|read-fs"},
     {"GET", "/v1/client/allocation/*/stats", alloc_stats, "read-job"},
     {"GET", "/v1/client/allocation/*/checks", alloc_checks, "read-job"},
-    {"GET", "/v1/client/allocation/*/exec", exec, "alloc-exec"},
+    {"GET", "/v1/client/allocation/*/exec", run_command, "alloc-exec"},
+    {"GET", "/v1/client/allocation/*/snapshot", send_disk},
     {"PUT", "/v1/client/allocation/*/restart", restart, "alloc-lifecycle"},
     {"PUT", "/v1/client/allocation/*/signal", signal, "alloc-lifecycle"},
     {"GET", "/v1/client/allocation/*/gc", collect_alloc, "submit-job|gc-allocation"},

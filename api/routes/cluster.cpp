@@ -182,8 +182,6 @@ constexpr Route kClusterRoutes[] = {
     {"PUT", "/v1/search", search},
     {"GET", "/.well-known/jwks.json", signing_keys},
     {"GET", "/.well-known/openid-configuration", openid_configuration},
-    {"GET", "/v1/volumes", no_items},
-    {"GET", "/v1/scaling/policies", no_items},
     {"PUT", "/v1/search/fuzzy", search_names},
     {"*", "/v1/sentinel/**", paid_by_nomad},
     {"*", "/v1/recommendations", paid_by_nomad},

@@ -103,17 +103,21 @@ void pause_deployment(const ExchangePtr& exchange) {
     decide_on<cluster::DeploymentPauseRequest>(exchange, "Rollouts.Pause");
 }
 
-void fail_deployment(const ExchangePtr& exchange) {  // whatever the body says
+// Whatever the body says.
+void end_deployment(const ExchangePtr& exchange, std::string_view method) {
     cluster::DeploymentFailRequest request;
     read_write(exchange, *request.mutable_write());
     request.set_deployment_id(exchange->args[0]);
-    ask<cluster::DeploymentUpdateResponse>(exchange, "Rollouts.Fail", std::move(request),
+    ask<cluster::DeploymentUpdateResponse>(exchange, method, std::move(request),
                                            answer_written<cluster::DeploymentUpdateResponse>);
 }
 
+void fail_deployment(const ExchangePtr& exchange) {
+    end_deployment(exchange, "Rollouts.Fail");
+}
+
 void unblock_deployment(const ExchangePtr& exchange) {
-    exchange->fail(
-        400, "Only deployments in several regions at once are ever blocked, and this one is in one region");
+    end_deployment(exchange, "Rollouts.Unblock");
 }
 
 constexpr Route kEvalRoutes[] = {
@@ -128,7 +132,7 @@ constexpr Route kEvalRoutes[] = {
     {"PUT", "/v1/deployment/fail/*", fail_deployment},
     {"PUT", "/v1/deployment/pause/*", pause_deployment},
     {"PUT", "/v1/deployment/promote/*", promote_deployment},
-    {"PUT", "/v1/deployment/unblock/*", unblock_deployment, "submit-job|unblock-deployment"},
+    {"PUT", "/v1/deployment/unblock/*", unblock_deployment},
 };
 
 }  // namespace

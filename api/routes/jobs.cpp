@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// /v1/jobs, /v1/job/**, /v1/validate/job. Parsing of HCL (/v1/jobs/parse) is in parse.cpp.
+// /v1/jobs, /v1/job/**, /v1/validate/job, /v1/scaling. Parsing of HCL (/v1/jobs/parse) is in parse.cpp.
 #include "api/context.h"
 #include "api/router.h"
 #include "api/routes/dispatch.h"
+#include "api/routes/exec.h"
+#include "api/routes/multiregion.h"
 #include "api/routes/parse.h"
 #include "base/strings.h"
-#include "model/diff.h"
+#include "proto/cluster/job_versions.pb.h"
 #include "proto/cluster/scaling.pb.h"
 
 namespace drover::api {
@@ -84,17 +86,6 @@ void latest_deployment(const ExchangePtr& exchange) {
         });
 }
 
-// Fills in how each other version differs from the one named; false when there is none.
-bool compare_with(uint64_t version, cluster::JobVersionsResponse& response) {
-    const auto& jobs = response.versions();
-    const auto base =
-        std::find_if(jobs.begin(), jobs.end(), [&](const auto& job) { return job.version() == version; });
-    if (base == jobs.end()) return false;
-    for (const auto& job : jobs)
-        if (job.version() != version) *response.add_diffs() = model::diff_jobs(&*base, &job, true);
-    return true;
-}
-
 void versions(const ExchangePtr& exchange) {
     cluster::JobVersionsRequest request;
     bool diffs = false;
@@ -103,18 +94,63 @@ void versions(const ExchangePtr& exchange) {
     const auto base = parse_uint(base_text);
     if (!base_text.empty() && !base)
         return exchange->fail(400, fmt::format("diff_version \"{}\": a number is expected", base_text));
-    if (auto tag = exchange->request.param_or("diff_tag", ""); diffs && !tag.empty())
-        return exchange->fail(400, fmt::format("diff_tag \"{}\": this version has no tags; diff_version is expected",
-                                               tag));
     request.set_job_id(exchange->args[0]);
-    request.set_diffs(diffs && !base);
-    ask<cluster::JobVersionsResponse>(
-        exchange, "Job.Versions", std::move(request), [diffs, base](const ExchangePtr& on, auto& response) {
-            if (response.versions().empty())
-                return on->fail(404, "job versions not found", meta_headers(response.meta()));
-            if (diffs && base && !compare_with(*base, response))
-                return on->fail(400, fmt::format("diff_version {}: the job has no such version", *base));
-            answer_read(on, response);
+    request.set_diffs(diffs);
+    if (base) request.set_diff_version(*base);
+    request.set_diff_tag(exchange->request.param_or("diff_tag", ""));
+    ports::call<cluster::JobVersionsResponse>(
+        exchange->cluster(), "Job.Versions", std::move(request),
+        [exchange](const Result<cluster::JobVersionsResponse>& response) {
+            if (!response && response.error().code() == Code::OutOfRange)
+                return exchange->fail(400, response.error().message());
+            if (!response) return exchange->fail(response.error());
+            if (response->versions().empty())
+                return exchange->fail(404, "job versions not found", meta_headers(response->meta()));
+            answer_read(exchange, *response);
+        },
+        exchange->cancel);
+}
+
+void tag_version(const ExchangePtr& exchange) {
+    cluster::JobTagRequest request;
+    if (!trim(exchange->request.body).empty() && !read_body(exchange, request)) return;
+    read_write(exchange, *request.mutable_write());
+    request.set_job_id(exchange->args[0]);
+    request.set_name(exchange->args[1]);
+    request.set_unset(exchange->request.method == "DELETE");
+    ask<cluster::JobTagResponse>(exchange, "JobVersions.Tag", std::move(request),
+                                 answer_written<cluster::JobTagResponse>);
+}
+
+void set_stable(const ExchangePtr& exchange) {
+    cluster::JobStabilityRequest request;
+    if (!read_body(exchange, request)) return;
+    if (request.job_id() != exchange->args[0]) return exchange->fail(400, "Job ID does not match");
+    read_write(exchange, *request.mutable_write());
+    ask<cluster::WriteMeta>(exchange, "JobVersions.SetStable", std::move(request),
+                            [](const ExchangePtr& on, auto& meta) {
+                                on->reply_json(model::json::encode(meta), index_header(meta.index()));
+                            });
+}
+
+void list_actions(const ExchangePtr& exchange) {
+    cluster::JobGetRequest request;
+    if (!job_query(exchange, request)) return;
+    ask<cluster::JobGetResponse>(
+        exchange, "Job.Get", std::move(request), [](const ExchangePtr& on, auto& response) {
+            if (!response.has_job()) return on->fail(404, "job not found", meta_headers(response.meta()));
+            google::protobuf::RepeatedPtrField<cluster::JobAction> rows;
+            for (const auto& group : response.job().task_groups())
+                for (const auto& task : group.tasks())
+                    for (const auto& action : task.actions()) {
+                        auto& row = *rows.Add();
+                        row.set_name(action.name());
+                        row.set_command(action.command());
+                        *row.mutable_args() = action.args();
+                        row.set_task_name(task.name());
+                        row.set_task_group_name(group.name());
+                    }
+            on->reply_json(model::json::encode_list(rows), meta_headers(response.meta()));
         });
 }
 
@@ -157,12 +193,19 @@ bool read_job(const ExchangePtr& exchange, Req& request) {
         request.mutable_write()->set_namespace_(request.job().namespace_());
     if (const auto& region = request.job().region(); !region.empty() && region != "global")
         request.mutable_write()->set_region(region);
+    // A multiregion job is asked about in the first of its regions, unless another of them is named.
+    const auto& regions = request.job().multiregion().regions();
+    const auto is_asked = [&](const auto& one) { return one.name() == request.write().region(); };
+    if (!regions.empty() && std::none_of(regions.begin(), regions.end(), is_asked))
+        request.mutable_write()->set_region(regions[0].name());
     return true;
 }
 
 void register_job(const ExchangePtr& exchange) {
     cluster::JobRegisterRequest request;
     if (!read_job(exchange, request)) return;
+    if (!request.job().multiregion().regions().empty())
+        return register_everywhere(exchange, std::move(request));
     ask<JobRegisterResponse>(exchange, "Job.Register", std::move(request),
                              answer_written<JobRegisterResponse>);
 }
@@ -185,6 +228,7 @@ void deregister(const ExchangePtr& exchange) {
     request.set_purge(purge);
     request.set_no_shutdown_delay(no_delay);
     request.set_eval_priority(*number);
+    if (global) return deregister_everywhere(exchange, std::move(request));
     ask<cluster::JobDeregisterResponse>(exchange, "Job.Deregister", std::move(request),
                                         answer_written<cluster::JobDeregisterResponse>);
 }
@@ -248,7 +292,34 @@ void scale_status(const ExchangePtr& exchange) {
         });
 }
 
+bool policy_query(const ExchangePtr& exchange, cluster::ScalingPolicyQuery& request) {
+    request.set_job_id(exchange->request.param_or("job", ""));
+    request.set_type(exchange->request.param_or("type", ""));
+    return read_query(exchange, *request.mutable_query());
+}
+
+void scaling_policies(const ExchangePtr& exchange) {
+    cluster::ScalingPolicyQuery request;
+    if (!policy_query(exchange, request)) return;
+    answer_list<cluster::ScalingPoliciesResponse>(exchange, "Scaling.Policies", std::move(request),
+                                                  &cluster::ScalingPoliciesResponse::policies);
+}
+
+void scaling_policy(const ExchangePtr& exchange) {
+    cluster::ScalingPolicyQuery request;
+    if (!policy_query(exchange, request)) return;
+    request.set_id(exchange->args[0]);
+    ask<cluster::ScalingPoliciesResponse>(
+        exchange, "Scaling.Policy", std::move(request), [](const ExchangePtr& on, auto& response) {
+            if (response.policies().empty())
+                return on->fail(404, "policy not found", meta_headers(response.meta()));
+            on->reply_json(model::json::encode(response.policies(0)), meta_headers(response.meta()));
+        });
+}
+
 constexpr Route kJobRoutes[] = {
+    {"GET", "/v1/scaling/policies", scaling_policies},
+    {"GET", "/v1/scaling/policy/*", scaling_policy},
     {"GET", "/v1/jobs", list_jobs},
     {"PUT", "/v1/jobs", register_job},
     {"PUT", "/v1/jobs/parse", parse_job, "parse-job|submit-job"},
@@ -265,17 +336,17 @@ constexpr Route kJobRoutes[] = {
     {"PUT", "/v1/job/**/revert", revert},
     {"GET", "/v1/job/**/scale", scale_status},
     {"PUT", "/v1/job/**/scale", scale},
-    {"GET", "/v1/job/**/actions", no_items},
+    {"GET", "/v1/job/**/actions", list_actions},
     {"GET", "/v1/jobs/statuses", not_supported},
     {"PUT", "/v1/jobs/statuses", not_supported},
-    // Without these rows, the ones below would take the rest of the path for a part of the job's id.
-    {"GET", "/v1/job/**/action", not_supported},
+    {"GET", "/v1/job/**/action", run_action, "alloc-exec"},
     {"PUT", "/v1/job/**/dispatch", dispatch_job},
     {"PUT", "/v1/job/**/dispatch/payload", dispatch_payload},
     {"PUT", "/v1/job/**/periodic/force", force_periodic},
-    {"PUT", "/v1/job/**/stable", not_supported},
-    {"PUT", "/v1/job/**/versions/*/tag", not_supported},
-    {"DELETE", "/v1/job/**/versions/*/tag", not_supported},
+    {"PUT", "/v1/job/**/stable", set_stable},
+    {"PUT", "/v1/job/**/versions/*/tag", tag_version},
+    {"DELETE", "/v1/job/**/versions/*/tag", tag_version},
+    // Last: these would take the rest of any path for a part of the job's id.
     {"GET", "/v1/job/**", get_job},
     {"PUT", "/v1/job/**", register_job},
     {"DELETE", "/v1/job/**", deregister},

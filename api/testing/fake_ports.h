@@ -225,6 +225,9 @@ class FakeNode final : public ports::NodePort {
         return on_exec(request);
     }
     Status collect_alloc(const std::string&) override { return {}; }
+    Result<Pieces> pack_disk(const std::string&, const std::string&) override {
+        return Error(Code::PermissionDenied, "Permission denied");
+    }
     Status collect_all() override { return {}; }
     std::map<std::string, std::map<std::string, std::string>> stats() const override { return sections; }
     std::string plugin_status_json() const override { return plugins; }

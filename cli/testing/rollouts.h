@@ -49,6 +49,9 @@ inline void fake_rollouts(api::testing::FakeCluster& fake) {
             if (response) response->set_reverted_job_version(0);
             return response;
         });
+    fake.on<cluster::DeploymentFailRequest, DeploymentUpdateResponse>(
+        "Rollouts.Unblock",
+        [answer](const auto& request) { return answer(request.deployment_id(), "unblock"); });
 }
 
 }  // namespace drover::cli::testing

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 drover_room(NAME jobspec PCH FULL
-  SRCS agent_config.cpp agent_config_check.cpp agent_config_plugins.cpp decode.cpp environment.cpp free_form.cpp idle_keys.cpp job.cpp job_blocks.cpp
+  SRCS agent_config.cpp agent_config_check.cpp agent_config_plugins.cpp decode.cpp environment.cpp free_form.cpp idle_keys.cpp job.cpp job_blocks.cpp places.cpp
        values.cpp variables.cpp
   DEPS base proto model hcl)
 drover_test(NAME jobspec PCH FULL LABEL golden

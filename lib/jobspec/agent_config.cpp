@@ -127,21 +127,6 @@ hcl::Diagnostics in_nomads_words(const hcl::Diagnostics& diagnostics, std::strin
     return out;
 }
 
-// Paths as free_form() makes them: each block is one more object in the list of its name.
-void note_places(const hcl::Body& body, const std::string& path, ConfigPlaces& places) {
-    hcl::Diagnostics said;  // by parse_agent_config()
-    const auto all = body.everything(said);
-    const std::string prefix = path.empty() ? "" : path + ".";
-    for (const auto& attribute : all.attributes) places[prefix + attribute.name] = attribute.range.text();
-    std::map<std::string, size_t> counts;
-    for (const auto& block : all.blocks) {
-        std::string at = fmt::format("{}{}[{}]", prefix, block.type, counts[block.type]++);
-        for (const std::string& label : block.labels) at += fmt::format(".{}[0]", label);
-        places[at] = block.def_range.text();
-        note_places(*block.body, at, places);
-    }
-}
-
 }  // namespace
 
 std::map<std::string, ConfigPlaces> plugin_config_places(const std::vector<std::string>& files) {
@@ -156,11 +141,8 @@ std::map<std::string, ConfigPlaces> plugin_config_places(const std::vector<std::
         if (said.has_errors()) continue;
         hcl::BodyPtr rest;
         for (const auto& plugin : parsed.body->partial_content(plugins, &rest, said).blocks)
-            for (const auto& config : plugin.body->partial_content(configs, &rest, said).blocks) {
-                ConfigPlaces& places = out[plugin.labels[0]];
-                places[""] = config.def_range.text();
-                note_places(*config.body, "", places);
-            }
+            for (const auto& config : plugin.body->partial_content(configs, &rest, said).blocks)
+                for (auto& [path, place] : places_in(config)) out[plugin.labels[0]][path] = std::move(place);
     }
     return out;
 }

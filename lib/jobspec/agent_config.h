@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/result.h"
+#include "jobspec/places.h"
 
 namespace drover::agentconfig {
 class AgentConfig;
@@ -24,7 +25,6 @@ Status load_agent_config(const std::string& path, agentconfig::AgentConfig& conf
 // Where the parts of each plugin's config block were written, for errors that come when the plugin has told
 // its schema: plugin -> path in the block ("volume[1].path"; "": the block itself) -> "agent.hcl:29,5-23". Of
 // the files that load_agent_config() has read, in that order; what cannot be read any more is left out.
-using ConfigPlaces = std::map<std::string, std::string>;
 std::map<std::string, ConfigPlaces> plugin_config_places(const std::vector<std::string>& files);
 
 // One file's text, for tests and for the fuzz target; `name` is shown in diagnostics and its ending tells

@@ -169,8 +169,7 @@ class JobDecoder {
     DecodeOptions options_;
 };
 
-JobDecoder::JobDecoder() {
-    options_.hooks["drover.model.Constraint"] = decode_constraint;
+JobDecoder::JobDecoder() : options_(with_constraints()) {
     options_.hooks["drover.model.Affinity"] = decode_affinity;
     hook(&JobDecoder::network);
     hook(&JobDecoder::group);
@@ -275,6 +274,12 @@ void JobDecoder::job(const hcl::Body& body, const hcl::EvalContext& context, mod
 }
 
 }  // namespace
+
+DecodeOptions with_constraints() {
+    DecodeOptions options;
+    options.hooks["drover.model.Constraint"] = decode_constraint;
+    return options;
+}
 
 void decode_job(const hcl::Body& body, const hcl::EvalContext& context, model::Job& job,
                 hcl::Diagnostics& diagnostics) {

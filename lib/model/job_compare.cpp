@@ -8,6 +8,7 @@
 #include "model/equal.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
+#include "template/digest.h"
 
 namespace drover::model {
 
@@ -132,22 +133,30 @@ bool same_message(const google::protobuf::Message& a, const google::protobuf::Me
     return stable_bytes(a) == stable_bytes(b);
 }
 
+namespace {
+
+std::string spec_bytes(Job job) {
+    job.clear_status();
+    job.clear_status_description();
+    job.clear_stable();
+    job.clear_version();
+    job.clear_version_tag();
+    job.clear_create_index();
+    job.clear_modify_index();
+    job.clear_job_modify_index();
+    job.clear_submit_time();
+    job.clear_nomad_token_id();
+    return stable_bytes(job);
+}
+
+}  // namespace
+
 bool spec_changed(const Job& before, const Job& after) {
-    auto spec = [](const Job& job) {
-        Job copy = job;
-        copy.clear_status();
-        copy.clear_status_description();
-        copy.clear_stable();
-        copy.clear_version();
-        copy.clear_version_tag();
-        copy.clear_create_index();
-        copy.clear_modify_index();
-        copy.clear_job_modify_index();
-        copy.clear_submit_time();
-        copy.clear_nomad_token_id();
-        return copy;
-    };
-    return !same_message(spec(before), spec(after));
+    return spec_bytes(before) != spec_bytes(after);
+}
+
+std::string spec_digest(const Job& job) {
+    return templates::digest("sha256", spec_bytes(job));
 }
 
 GroupUpdate group_update(const Job& before, const Job& after, std::string_view group) {

@@ -2,6 +2,7 @@
 // Has a job changed, and can its allocations live on? Used by register (a new version or not) and by the
 // reconciler.
 #pragma once
+#include <string>
 #include <string_view>
 
 #include "model/fwd.h"
@@ -11,6 +12,7 @@ namespace drover::model {
 // True when anything a user writes, or Stop, differs: then it is a new version. Bookkeeping (status,
 // versions, indexes, times) is not looked at. Both canonicalized.
 bool spec_changed(const Job& before, const Job& after);
+std::string spec_digest(const Job& job);  // the same for jobs between which nothing has changed
 
 enum class GroupUpdate { InPlace, Destructive };
 

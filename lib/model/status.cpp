@@ -50,6 +50,14 @@ const Task* find_task(const TaskGroup& group, std::string_view name) {
     return nullptr;
 }
 
+const Action* find_action(const Allocation& alloc, std::string_view task_name, std::string_view name) {
+    const auto* group = find_group(alloc.job(), alloc.task_group());
+    if (const auto* task = group ? find_task(*group, task_name) : nullptr)
+        for (const auto& action : task->actions())
+            if (action.name() == name) return &action;
+    return nullptr;
+}
+
 bool is_periodic(const Job& job) {
     return job.has_periodic();
 }

@@ -113,6 +113,9 @@ bool deployment_active(
 // The number in "job.group[3]"; -1 when the name has none.
 int64_t alloc_index(std::string_view alloc_name);
 
+class Action;
+const Action* find_action(const Allocation& alloc, std::string_view task,
+                          std::string_view name);                    // with its job
 const TaskGroup* find_group(const Job& job, std::string_view name);  // null when absent
 const Task* find_task(const TaskGroup& group, std::string_view name);
 bool is_periodic(const Job& job);       // also one that is switched off: it must not run by itself either

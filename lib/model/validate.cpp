@@ -31,6 +31,36 @@ std::string format_warnings(const std::vector<std::string>& warnings) {
 
 namespace {
 
+constexpr int64_t kKeptRunsMax = 1000;
+constexpr int64_t kGangMax = 10'000;  // allocations: they travel in one entry of the log
+
+void check_multiregion(const Job& job, Findings& findings) {
+    const auto& strategy = job.multiregion().strategy();
+    if (strategy.max_parallel() < 0) findings.add("multiregion max_parallel is negative");
+    if (const auto& rule = strategy.on_failure(); !rule.empty() && rule != "fail_all" && rule != "fail_local")
+        findings.add(
+            "multiregion on_failure \"{}\" is unknown: write fail_all or fail_local, or leave it out", rule);
+    std::set<std::string> seen;
+    for (const auto& region : job.multiregion().regions()) {
+        if (region.name().empty() || !seen.insert(region.name()).second)
+            findings.add("multiregion has the region \"{}\" twice, or one without a name", region.name());
+        if (region.count() < 0) findings.add("multiregion region \"{}\" has a negative count", region.name());
+    }
+}
+
+void check_gangs(const Job& job, Findings& findings) {
+    std::map<std::string, int64_t> sizes;
+    for (const auto& group : job.task_groups())
+        if (!group.gang().empty()) sizes[group.gang()] += std::clamp<int64_t>(group.count(), 0, INT32_MAX);
+    for (const auto& [name, size] : sizes) {
+        if (runs_on_every_node(job.type()))
+            findings.add("gang \"{}\": gangs are for service and batch jobs, this is a {} job", name,
+                         job.type());
+        if (size > kGangMax)
+            findings.add("gang \"{}\" has {} allocations, at most {} are allowed", name, size, kGangMax);
+    }
+}
+
 bool has_null(std::string_view text) {
     return text.find('\0') != std::string_view::npos;
 }
@@ -160,8 +190,11 @@ void check_parameterized(const Job& job, Findings& findings) {
 }
 
 void check_extras(const Job& job, Findings& findings) {
-    if (job.has_multiregion() && !job.multiregion().regions().empty())
-        findings.add("multiregion jobs are not supported: submit the job to each region");
+    check_multiregion(job, findings);
+    check_gangs(job, findings);
+    if (job.periodic().keep_runs() < 0 || job.periodic().keep_runs() > kKeptRunsMax)
+        findings.add("periodic keep_runs is {}: 0 to {} is expected", job.periodic().keep_runs(),
+                     kKeptRunsMax);
     constexpr size_t kDescriptionMax = 1000;
     if (job.ui().description().size() > kDescriptionMax)
         findings.add("the description in the ui block may have {} bytes at most; it has {}", kDescriptionMax,

@@ -203,6 +203,9 @@ void check_policies(const Job& job, const TaskGroup& group, Findings& findings) 
             findings.add("a job of type \"{}\" is not rolled out in steps: remove the update block",
                          job.type());
         findings.append(check_update(group.update()));
+        if (job.type() == kJobTypeSystem && group.update().canary() > 100)
+            findings.add("update canary is {}: of a system job it is a percentage of the nodes, 100 at most",
+                         group.update().canary());
     }
     if (group.has_migrate()) {
         if (job.type() != kJobTypeService)

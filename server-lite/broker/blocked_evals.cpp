@@ -6,15 +6,12 @@
 #include "server-lite/scheduler/quota_room.h"
 
 namespace drover::server {
-namespace {
 
 bool may_help(const model::Evaluation& eval, const std::string& computed_class) {
     if (eval.escaped_computed_class()) return true;
     auto known = eval.class_eligibility().find(computed_class);
     return known == eval.class_eligibility().end() || known->second;
 }
-
-}  // namespace
 
 void BlockedEvals::set_enabled(bool enabled) {
     std::lock_guard lock(mutex_);

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// BlockedEvals: evaluations that wait for room. One per job; each says which computed node classes could
-// never help it, or that it waits for a quota. Room in a class or a quota releases those that it may help,
-// also when the room came while the evaluation was being processed (indexes tell), when the owner asks for
-// it. Thread-safe; holds nothing that the state does not.
+// BlockedEvals: evaluations that wait for room, but for those of BatchQueue. One per job; each says which
+// computed node classes could never help it, or that it waits for a quota. Room in a class or a quota
+// releases those that it may help, also when the room came while the evaluation was being processed (indexes
+// tell), when the owner asks for it. Thread-safe; holds nothing that the state does not.
 #pragma once
 #include <functional>
 #include <map>
@@ -13,6 +13,9 @@
 #include "server-lite/state/state.h"
 
 namespace drover::server {
+
+// Whether a node of this class could ever take what the evaluation waits to place.
+bool may_help(const model::Evaluation& eval, const std::string& computed_class);
 
 class BlockedEvals {
  public:

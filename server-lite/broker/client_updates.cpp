@@ -14,12 +14,18 @@ void add_evals(const Core& core, const State& state, const std::vector<model::Al
     const int64_t now = core.runtime.unix_now();
     std::set<JobId> done;
     for (const auto& update : updates) {
-        if (update.client_status() != model::kAllocClientFailed) continue;
         const auto record = state.alloc(update.id());
-        if (!record || record->alloc->client_status() == model::kAllocClientFailed) continue;
+        if (!record) continue;
         const auto& alloc = *record->alloc;
+        const bool is_back = alloc.client_status() == model::kAllocClientUnknown;
+        const bool fails = update.client_status() == model::kAllocClientFailed &&
+                           alloc.client_status() != model::kAllocClientFailed;
+        if (!is_back && !fails) continue;
         const auto job = state.job(alloc.namespace_(), alloc.job_id());
-        if (!job || job->stop() || model::server_terminal(alloc) || !alloc.followup_eval_id().empty())
+        if (job && is_back && done.insert({alloc.namespace_(), alloc.job_id()}).second)
+            *command.add_evals() = core.new_eval(*job, model::kTriggerReconnect);
+        if (!job || !fails || job->stop() || model::server_terminal(alloc) ||
+            !alloc.followup_eval_id().empty())
             continue;
         const auto* group = model::find_group(*job, alloc.task_group());
         auto failed = alloc;

@@ -112,14 +112,15 @@ std::optional<EvalBroker::Delivery> EvalBroker::dequeue(const std::vector<std::s
     for (;;) {
         {
             std::unique_lock lock(mutex_);
-            available_.wait(lock, [&] {
+            const auto ready = [&] {
                 if (stopped_) return true;
                 for (const auto& type : types)
                     if (auto found = ready_.find(type);
                         enabled_ && found != ready_.end() && !found->second.empty())
                         return true;
                 return false;
-            });
+            };
+            options_.runtime->wait(available_, lock, ready, Runtime::kNoLimit);
             if (stopped_) return std::nullopt;
         }
         if (auto delivery = try_dequeue(types, now())) return delivery;

@@ -15,6 +15,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "server-lite/runtime/runtime.h"
 #include "server-lite/state/state.h"
 
 namespace drover::server {
@@ -22,6 +23,7 @@ namespace drover::server {
 struct BrokerOptions {
     int64_t nack_timeout_ns = 60'000'000'000;
     uint32_t delivery_limit = 3;
+    Runtime* runtime = &system_runtime();  // dequeue() waits there
     int64_t first_redelivery_ns = 1'000'000'000;
     int64_t later_redelivery_ns = 20'000'000'000;
 };

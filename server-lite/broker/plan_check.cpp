@@ -2,6 +2,8 @@
 #include "server-lite/broker/plan_check.h"
 
 #include "model/status.h"
+#include "model/volumes.h"
+#include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/fit.h"
 #include "server-lite/scheduler/quota_room.h"
 
@@ -18,20 +20,7 @@ std::string refusal(const State& state, const std::string& node_id, const OnNode
     if (part.placed.empty() && part.updated.empty()) return {};
     const auto node = state.node(node_id);
     if (!node) return "node does not exist";
-    auto all_updates_are = [&](std::initializer_list<std::string_view> statuses) {
-        if (!part.placed.empty()) return false;
-        return std::all_of(part.updated.begin(), part.updated.end(), [&](const model::Allocation* alloc) {
-            return std::find(statuses.begin(), statuses.end(), alloc->client_status()) != statuses.end();
-        });
-    };
-    if (node->status() == model::kNodeStatusDisconnected)
-        return all_updates_are({model::kAllocClientUnknown})
-                   ? ""
-                   : "node is disconnected and contains invalid updates";
-    if (node->status() == model::kNodeStatusDown)
-        return all_updates_are({model::kAllocClientUnknown, model::kAllocClientLost})
-                   ? ""
-                   : "node is not ready for placements";
+    if (is_cut_off(node.get())) return "node is not ready for placements";
     if (part.placed.empty()) return {};
     if (node->status() != model::kNodeStatusReady) return "node is not ready for placements";
     if (!node_ready(*node)) return "node is not eligible";
@@ -43,9 +32,13 @@ std::string refusal(const State& state, const std::string& node_id, const OnNode
         // AllocRecord::handed_over).
         if (auto previous = state.alloc(alloc->previous_allocation());
             previous && previous->alloc->node_id() == node_id && model::server_terminal(*previous->alloc) &&
-            holds_resources(*previous))
+            holds_resources(*previous) && std::ranges::find(part.stopped, previous) == part.stopped.end())
             subtract_usage(held, *previous->alloc);
         add_usage(placed, *alloc);
+        for (const auto& [name, given] : alloc->volumes())
+            if (const auto volume = state.volumes.get(given.id());
+                !volume || volume->state() != model::kVolumeReady)
+                return fmt::format("volume {} is not ready", given.id());
     }
     return exhausted(*node, held, placed);
 }
@@ -68,7 +61,8 @@ std::string quota_refusal(const State& state, const cmd::Plan& plan) {
 bool CheckedPlan::empty() const {
     return accepted.placements().empty() && accepted.updates().empty() && accepted.stops().empty() &&
            !accepted.has_deployment() && accepted.deployment_updates().empty() && accepted.evals().empty() &&
-           accepted.followups().empty() && accepted.final_evals().empty();
+           accepted.followups().empty() && accepted.final_evals().empty() &&
+           accepted.disconnected().empty() && accepted.reconnected().empty();
 }
 
 CheckedPlan check_plan(const State& state, cmd::Plan plan) {

@@ -88,143 +88,35 @@ Status job_deregister(StateWriter& w, const cmd::JobDeregister& command) {
     return {};
 }
 
-// It was to go on elsewhere, and ended by itself before the scheduler's plan came.
-bool finished_before_moving(const model::Allocation& alloc) {
-    return alloc.desired_transition().migrate() && !model::server_terminal(alloc) &&
-           alloc.client_status() == model::kAllocClientComplete;
-}
-
-void stop_alloc(StateWriter& w, const cmd::AllocStop& stop) {
-    const auto found = w.state().alloc(stop.alloc_id());
-    if (!found) return;
-    if (finished_before_moving(*found->alloc)) return;  // told to stop, it would count as work that is missing
-    change_alloc(w, found, [&](model::Allocation& alloc) {
-        alloc.set_desired_status(stop.desired_status());
-        alloc.set_desired_description(stop.description());
-        if (!model::client_terminal(alloc)) {
-            if (is_gone(w.state(), alloc.node_id()))
-                alloc.set_client_status(std::string(model::kAllocClientLost));
-            else if (!stop.client_status().empty())
-                alloc.set_client_status(stop.client_status());
-        }
-        if (!stop.followup_eval_id().empty()) alloc.set_followup_eval_id(stop.followup_eval_id());
-        if (!stop.preempted_by().empty()) alloc.set_preempted_by_allocation(stop.preempted_by());
-        alloc.set_alloc_modify_index(w.index());
+Status mark_version(StateWriter& w, const cmd::JobVersionMark& mark) {
+    const auto& ns = mark.namespace_();
+    const auto versions = w.state().job_versions(ns, mark.job_id());
+    if (versions.empty()) return make_error(Code::NotFound, "job {:?} not found", mark.job_id());
+    const auto& name = mark.has_tag() ? mark.tag().name() : mark.untag();
+    const auto tagged = std::ranges::find_if(versions, [&](const JobPtr& job) {
+        return job->has_version_tag() && job->version_tag().name() == name;
     });
-}
-
-void place_alloc(StateWriter& w, model::Allocation alloc, const JobPtr& job) {
-    const auto previous = w.state().alloc(alloc.previous_allocation());
-    if (previous && model::runs_to_completion(job->type()) && finished_before_moving(*previous->alloc)) return;
-    alloc.set_create_index(w.index());
-    alloc.set_modify_index(w.index());
-    alloc.set_alloc_modify_index(w.index());
-    alloc.set_create_time(w.time());
-    alloc.set_modify_time(w.time());
-    if (previous) {
-        auto changed = whole_alloc(*previous);
-        changed.set_next_allocation(alloc.id());
-        changed.set_modify_index(w.index());
-        const bool handed_over = model::server_terminal(changed) && changed.node_id() == alloc.node_id();
-        w.put_alloc(
-            {std::make_shared<const model::Allocation>(std::move(changed)), previous->job, handed_over});
-    }
-    w.put_alloc({std::make_shared<const model::Allocation>(std::move(alloc)), job, false});
-}
-
-// What the client and later placements wrote stays: an update only says what is desired now.
-void update_alloc(StateWriter& w, const model::Allocation& update, const JobPtr& job) {
-    const auto found = w.state().alloc(update.id());
-    if (!found) return;
-    model::Allocation alloc = update;
-    const auto old = whole_alloc(*found);
-    *alloc.mutable_task_states() = old.task_states();
-    alloc.set_next_allocation(old.next_allocation());
-    if (update.client_status() != model::kAllocClientLost &&
-        update.client_status() != model::kAllocClientUnknown) {
-        alloc.set_client_status(old.client_status());
-        alloc.set_client_description(old.client_description());
-    }
-    if (old.has_desired_transition()) *alloc.mutable_desired_transition() = old.desired_transition();
-    if (old.deployment_id() == update.deployment_id() && old.has_deployment_status())
-        *alloc.mutable_deployment_status() = old.deployment_status();
-    if (old.has_network_status()) *alloc.mutable_network_status() = old.network_status();
-    alloc.set_create_index(old.create_index());
-    alloc.set_create_time(old.create_time());
-    alloc.set_modify_index(w.index());
-    alloc.set_alloc_modify_index(w.index());
-    alloc.set_modify_time(w.time());
-    w.put_alloc({std::make_shared<const model::Allocation>(std::move(alloc)), job ? job : found->job,
-                 found->handed_over});
-}
-
-void follow_up(StateWriter& w, const cmd::AllocFollowup& followup) {
-    const auto found = w.state().alloc(followup.alloc_id());
-    if (!found) return;
-    change_alloc(w, found, [&](model::Allocation& alloc) {
-        alloc.set_followup_eval_id(followup.eval_id());
-    });
-}
-
-Status plan(StateWriter& w, cmd::Plan& plan) {
-    const auto current = w.state().job(plan.namespace_(), plan.job_id());
-    if (current && plan.job_create_index() != 0 && current->create_index() != plan.job_create_index()) {
-        put_evals(w, plan.final_evals());  // the job was purged, and registered anew with evaluations of its own
+    if (mark.has_untag() && tagged == versions.end())
+        return make_error(Code::NotFound, "job {:?} has no version with the tag {:?}", mark.job_id(), name);
+    const auto found = mark.has_untag() ? *tagged : w.state().job_version(ns, mark.job_id(), mark.version());
+    if (!found)
+        return make_error(Code::NotFound, "job {:?} has no version {}: the newest is {}", mark.job_id(),
+                          mark.version(), versions.front()->version());
+    if (mark.has_stable()) {
+        w.set_job_stable(ns, mark.job_id(), mark.version(), mark.stable());
         return {};
     }
-    if (plan.has_deployment()) {
-        auto deployment = plan.deployment();
-        if (auto existing = w.state().deployment(deployment.id()))
-            for (auto& [name, group] : *deployment.mutable_task_groups()) {
-                auto old = existing->task_groups().find(name);
-                if (old == existing->task_groups().end()) continue;
-                group.set_placed_allocs(old->second.placed_allocs());
-                group.set_healthy_allocs(old->second.healthy_allocs());
-                group.set_unhealthy_allocs(old->second.unhealthy_allocs());
-                group.set_require_progress_by(old->second.require_progress_by());
-            }
-        w.put_deployment(std::move(deployment));
+    if (tagged != versions.end() && (*tagged)->version() != found->version())
+        return make_error(Code::InvalidArgument,
+                          "version {} of job {:?} has the tag {:?} already: unset it first",
+                          (*tagged)->version(), mark.job_id(), name);
+    auto job = *found;
+    job.clear_version_tag();
+    if (mark.has_tag()) {
+        *job.mutable_version_tag() = mark.tag();
+        job.mutable_version_tag()->set_tagged_time(w.time());
     }
-    for (const auto& update : plan.deployment_updates()) deployment_status(w, update);
-    for (const auto& stop : plan.stops()) stop_alloc(w, stop);
-    const auto job = w.state().job_version(plan.namespace_(), plan.job_id(), plan.job_version());
-    for (const auto& update : plan.updates()) update_alloc(w, update, job);
-    const std::set<std::string> as_before(plan.as_before().begin(), plan.as_before().end());
-    if (job && current && !current->stop())
-        for (auto& placed : *plan.mutable_placements()) {
-            const auto previous =
-                as_before.contains(placed.id()) ? w.state().alloc(placed.previous_allocation()) : nullptr;
-            place_alloc(w, std::move(placed), previous ? previous->job : job);
-        }
-    for (const auto& followup : plan.followups()) follow_up(w, followup);
-    put_evals(w, plan.evals());
-    put_evals(w, plan.final_evals());
-    return {};
-}
-
-Status client_update(StateWriter& w, cmd::AllocClientUpdate& command) {
-    for (auto& update : *command.mutable_allocs()) {
-        const auto found = w.state().alloc(update.id());
-        if (!found) continue;
-        change_alloc(w, found, [&](model::Allocation& alloc) {
-            alloc.set_client_status(update.client_status());
-            alloc.set_client_description(update.client_description());
-            alloc.mutable_task_states()->swap(*update.mutable_task_states());
-            if (update.has_network_status()) *alloc.mutable_network_status() = update.network_status();
-            // It may have been on its way while the job was changed in place: then it is of a former deployment.
-            const bool of_this = update.deployment_id() == alloc.deployment_id();
-            if (of_this && update.has_deployment_status() && update.deployment_status().has_healthy()) {
-                const bool canary = alloc.deployment_status().canary();
-                const bool same = alloc.deployment_status().has_healthy() &&
-                                  alloc.deployment_status().healthy() == update.deployment_status().healthy();
-                const uint64_t index = same ? alloc.deployment_status().modify_index() : w.index();
-                *alloc.mutable_deployment_status() = update.deployment_status();
-                alloc.mutable_deployment_status()->set_canary(canary);
-                alloc.mutable_deployment_status()->set_modify_index(index);
-            }
-        });
-    }
-    put_evals(w, command.evals());
+    w.put_job_version(std::move(job));
     return {};
 }
 
@@ -311,6 +203,8 @@ std::string_view event_type(const cmd::Command& command) {
         case Command::kNamespaceChange:
         case Command::kLoginChange:
         case Command::kPeriodicBegins:
+        case Command::kJobVersionMark:
+        case Command::kVolumeChange:
         case Command::kSchedulerConfig:
         case Command::kReap:
         case Command::kClusterId:
@@ -352,7 +246,7 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
             put_evals(w, command.eval_upsert().evals());
             return {};
         case Command::kPlan:
-            return plan(w, *command.mutable_plan());
+            return apply_plan(w, *command.mutable_plan());
         case Command::kNodeUpsert:
             return node_upsert(w, command.node_upsert());
         case Command::kNodeStatus:
@@ -405,6 +299,10 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
             return login_change(w, command.login_change());
         case Command::kJobLaunch:
             return job_launch(w, *command.mutable_job_launch());
+        case Command::kJobVersionMark:
+            return mark_version(w, command.job_version_mark());
+        case Command::kVolumeChange:
+            return volume_change(w, command.volume_change());
         case Command::kJobScaling:
             return job_scaling(w, command.job_scaling());
         case Command::kPeriodicBegins:

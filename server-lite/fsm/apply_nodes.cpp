@@ -45,7 +45,9 @@ Status node_upsert(StateWriter& w, const cmd::NodeUpsert& command) {
         node.set_drain(existing->drain());
         node.set_last_alloc_update_index(existing->last_alloc_update_index());
         node.set_last_missed_heartbeat_index(existing->last_missed_heartbeat_index());
-        if (existing->status() == model::kNodeStatusDown && node.status() != model::kNodeStatusDown) {
+        if ((existing->status() == model::kNodeStatusDown ||
+             existing->status() == model::kNodeStatusDisconnected) &&
+            node.status() != model::kNodeStatusDown) {
             model::NodeEvent event;
             event.set_message("Node re-registered");
             event.set_subsystem("Cluster");

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the files of apply_command share: apply.cpp has jobs, plans, allocations and the list of all commands.
+// What the files of apply_command share: apply.cpp has jobs and the list of all commands.
 #pragma once
 #include "base/result.h"
 #include "proto/raft/command.pb.h"
@@ -10,6 +10,14 @@ namespace drover::server {
 // apply.cpp
 Status job_upsert(StateWriter& w, const cmd::JobUpsert& command);
 void transition(StateWriter& w, const std::string& alloc_id, const model::DesiredTransition& wanted);
+
+// apply_allocs.cpp
+Status apply_plan(StateWriter& w, cmd::Plan& plan);
+Status client_update(StateWriter& w, cmd::AllocClientUpdate& command);
+
+// apply_volumes.cpp
+Status volume_change(StateWriter& w, const cmd::VolumeChange& change);
+void claim_volumes(StateWriter& w, const model::Allocation& alloc);  // that are sticky, of one that is placed
 
 // apply_launches.cpp
 Status job_launch(StateWriter& w, cmd::JobLaunch& launch);

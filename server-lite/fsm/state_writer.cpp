@@ -93,15 +93,20 @@ void StateWriter::put_job(model::Job job, uint32_t versions_kept) {
     }
 }
 
-void StateWriter::set_job_stable(const std::string& ns, const std::string& id, uint64_t version) {
+void StateWriter::set_job_stable(const std::string& ns, const std::string& id, uint64_t version,
+                                 bool stable) {
     auto found = s_.job_version(ns, id, version);
-    if (!found || found->stable()) return;
+    if (!found || found->stable() == stable) return;
     auto job = *found;
-    job.set_stable(true);
+    job.set_stable(stable);
+    put_job_version(std::move(job));
+}
+
+void StateWriter::put_job_version(model::Job job) {
     job.set_modify_index(index_);
     auto frozen = freeze(std::move(job));
-    auto current = s_.job(ns, id);
-    if (current && current->version() == version) put<Jobs>(frozen);
+    auto current = s_.job(frozen->namespace_(), frozen->id());
+    if (current && current->version() == frozen->version()) put<Jobs>(frozen);
     put<Versions>(frozen);
 }
 
@@ -110,6 +115,16 @@ void StateWriter::remove_job(const std::string& ns, const std::string& id) {
     remove<Jobs>(job_key(ns, id));
     remove<PeriodicLaunches>(job_key(ns, id));
     remove<Scaling>(job_key(ns, id));
+    const auto is_its = [&](const model::HostVolumeClaim& claim) {
+        return claim.job_id() == id && claim.namespace_() == ns;
+    };
+    Rows<Volumes>(s_.volumes).each([&](const std::string&, const RowPtr<Volumes>& volume) {
+        if (std::none_of(volume->claims().begin(), volume->claims().end(), is_its)) return;
+        auto freed = *volume;
+        auto& claims = *freed.mutable_claims();
+        claims.erase(std::remove_if(claims.begin(), claims.end(), is_its), claims.end());
+        put<Volumes>(freeze(std::move(freed)));
+    });
     for (const auto& version : s_.job_versions(ns, id)) {
         remove<Versions>(Versions::key(*version));
         remove<Submissions>(Versions::key(*version));
@@ -355,7 +370,8 @@ void StateWriter::put_node(model::Node node) {
     auto before = s_.node(node.id());
     node.set_create_index(before ? before->create_index() : index_);
     node.set_modify_index(index_);
-    if (node.status() == model::kNodeStatusDown) remove_services(Services::ByNode, node.id());
+    if (node.status() == model::kNodeStatusDown || node.status() == model::kNodeStatusDisconnected)
+        remove_services(Services::ByNode, node.id());
     put<Nodes>(freeze(std::move(node)));
 }
 

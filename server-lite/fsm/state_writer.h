@@ -37,7 +37,8 @@ class StateWriter {
 
     // Writes the job as the current one and as its version.
     void put_job(model::Job job, uint32_t versions_kept);
-    void set_job_stable(const std::string& ns, const std::string& id, uint64_t version);
+    void set_job_stable(const std::string& ns, const std::string& id, uint64_t version, bool stable = true);
+    void put_job_version(model::Job job);  // one that exists, with another mark
     void remove_job(const std::string& ns, const std::string& id);
 
     // Stamps indexes and times; a completed evaluation without failures cancels the job's blocked ones.
@@ -46,7 +47,7 @@ class StateWriter {
     void put_alloc(AllocRecord record);  // with the whole allocation; indexes are the caller's business
     void remove_alloc(const std::string& id);
 
-    void put_node(model::Node node);  // of one that is down no service is left
+    void put_node(model::Node node);  // of one that is not heard of no service is left
     void remove_node(const std::string& id);
     void put_deployment(model::Deployment deployment);
     void put_config(model::SchedulerConfiguration config);

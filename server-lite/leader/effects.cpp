@@ -2,6 +2,7 @@
 #include "server-lite/leader/effects.h"
 
 #include "model/status.h"
+#include "model/volumes.h"
 
 namespace drover::server {
 namespace {
@@ -46,6 +47,16 @@ Effects effects_of(const Changes& changes, StatePtr state) {
                 out.deployments.insert(after ? after->id() : before->id());
             } else if constexpr (std::is_same_v<T, Variables>) {
                 out.variables[T::key(after ? *after : *before)] = change.now<Variables>();
+            } else if constexpr (std::is_same_v<T, Config>) {
+                out.rules_changed = true;
+            } else if constexpr (std::is_same_v<T, Volumes>) {
+                if (after && after->state() == model::kVolumeReady)
+                    if (const auto node = state->node(after->node_id())) {
+                        out.nodes.insert(node->id());
+                        out.freed_classes.insert(node->computed_class());
+                    }
+                if (before && before->claims_size() > (after ? after->claims_size() : 0))
+                    out.rules_changed = true;
             } else if constexpr (std::is_same_v<T, RootKeys>) {
                 out.root_keys = true;
             }

@@ -9,12 +9,14 @@
 namespace drover::server {
 namespace {
 constexpr int64_t kReleaseRest = 100 * kMillisecond;
-}
+constexpr int64_t kBatchPatience = 2 * kSecond;
+}  // namespace
 
 Evaluations::Evaluations(Term& term)
     : Duty(term),
-      broker({term.core.options.eval_nack_timeout_ns, term.core.options.eval_delivery_limit},
-             [this] { attention(); }),
+      broker(
+          {term.core.options.eval_nack_timeout_ns, term.core.options.eval_delivery_limit, &term.core.runtime},
+          [this] { attention(); }),
       blocked(
           [this](std::vector<EvalPtr> evals) {
               for (auto& eval : evals) broker.enqueue(std::move(eval), now());
@@ -43,27 +45,76 @@ void Evaluations::end() {
 
 // What waited for room is tried again: room may have come while nobody looked.
 void Evaluations::restore(const State& state) {
+    if (!broker.enabled()) return;
+    batch.room_anywhere(state.index);
     state.evals.each([&](const std::string&, const EvalPtr& eval) {
-        if (eval->status() == model::kEvalStatusPending || eval->status() == model::kEvalStatusBlocked)
+        if (eval->status() == model::kEvalStatusBlocked && BatchQueue::takes(*eval))
+            block(eval, state);
+        else if (eval->status() == model::kEvalStatusPending || eval->status() == model::kEvalStatusBlocked)
             broker.enqueue(eval, now());
     });
+    serve_batch(state);
 }
 
 void Evaluations::changed(const Effects& effects) {
+    const State& state = *effects.state;
+    const auto untrack = [this](const JobId& job) {
+        blocked.untrack(job);
+        batch.remove(job);
+    };
     for (const auto& job : effects.removed_jobs)
-        if (!effects.state->job(job.first, job.second)) blocked.untrack(job);
+        if (!state.job(job.first, job.second)) untrack(job);
     for (const auto& eval : effects.evals) {
-        if (eval->status() == model::kEvalStatusPending)
-            broker.enqueue(eval, now());
-        else if (eval->status() == model::kEvalStatusBlocked)
-            blocked.block(eval);
-        else if (eval->status() == model::kEvalStatusComplete && eval->failed_tg_allocs().empty())
-            blocked.untrack({eval->namespace_(), eval->job_id()});
+        if (eval->status() == model::kEvalStatusBlocked) block(eval, state);
+        if (model::eval_terminal(eval->status())) batch.finished(eval->id());
+        if (eval->status() == model::kEvalStatusComplete && eval->failed_tg_allocs().empty())
+            untrack({eval->namespace_(), eval->job_id()});
     }
-    for (const auto& computed_class : effects.freed_classes)
-        blocked.unblock(computed_class, effects.state->index);
-    for (const auto& quota : effects.freed_quotas) blocked.unblock_quota(quota, effects.state->index);
+    for (const auto& computed_class : effects.freed_classes) blocked.unblock(computed_class, state.index);
+    if (!effects.freed_classes.empty()) batch.room_on(effects.nodes, state.index);
+    for (const auto& quota : effects.freed_quotas) {
+        blocked.unblock_quota(quota, state.index);
+        batch.room_in(quota, state.index);
+    }
+    if (effects.rules_changed) {
+        blocked.unblock("", state.index);  // a class that is hopeless to none
+        batch.room_anywhere(state.index);
+    }
+    serve_batch(state);
+    for (const auto& eval : effects.evals)
+        if (eval->status() == model::kEvalStatusPending && !batch.holds_back(eval))
+            broker.enqueue(eval, now());
     release_blocked();
+}
+
+void Evaluations::block(EvalPtr eval, const State& state) {
+    if (!BatchQueue::takes(*eval)) return blocked.block(std::move(eval));
+    if (!broker.enabled()) return;
+    if (auto other = batch.wait(std::move(eval), state))
+        term_.post([this, other] { reap({{}, {other}, {}}); });
+}
+
+void Evaluations::block_again(EvalPtr eval) {
+    const auto state = term_.core.store.snapshot();
+    block(std::move(eval), *state);
+    serve_batch(*term_.core.store.snapshot());
+    release_blocked();
+}
+
+void Evaluations::skip(const std::string& eval_id) {
+    batch.finished(eval_id);
+    serve_batch(*term_.core.store.snapshot());
+}
+
+void Evaluations::serve_batch(const State& state) {
+    for (auto& eval : batch.next(state)) broker.enqueue(std::move(eval), now());
+    const uint64_t turn = batch.turn();
+    if (turn == 0 || batch_watched_.exchange(true)) return;
+    term_.after(kBatchPatience, [this, turn] {
+        batch_watched_ = false;
+        for (auto& eval : batch.lose_patience(turn)) broker.enqueue(std::move(eval), now());
+        serve_batch(*term_.core.store.snapshot());
+    });
 }
 
 void Evaluations::config_changed(std::function<void()> then) {
@@ -74,6 +125,7 @@ void Evaluations::config_changed(std::function<void()> then) {
         if (broker.enabled() != enable) {
             broker.set_enabled(enable);
             blocked.set_enabled(enable);
+            batch.clear();
             if (enable) restore(*term_.core.store.snapshot());  // taken after enabling: none falls between
         }
         then();

@@ -6,6 +6,7 @@
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/leader/term.h"
+#include "server-lite/scheduler/disconnect.h"
 
 namespace drover::server {
 namespace {
@@ -34,8 +35,8 @@ void Heartbeats::begin(const State& state) {
 void Heartbeats::changed(const Effects& effects) {
     for (const auto& id : effects.nodes) {
         const auto node = effects.state->node(id);
-        if (node && node->status() != model::kNodeStatusDown) continue;
-        clear(id);
+        if (!is_cut_off(node.get())) continue;
+        if (!node || node->status() == model::kNodeStatusDown) clear(id);
         term_.post([this, id] { look_at_lost(id); });
     }
 }
@@ -94,11 +95,15 @@ void Heartbeats::mark_down(const std::string& node_id) {
     const auto state = term_.core.store.snapshot();
     const auto node = state->node(node_id);
     if (!node || node->status() == model::kNodeStatusDown) return;
+    // A node for which some job waits is only disconnected, and looked at again until none does.
+    const bool waited_for = is_waited_for(*state, *node, term_.core.runtime.unix_now());
+    if (waited_for) start(node_id, term_.core.config.min_heartbeat_ttl());
+    if (waited_for && node->status() == model::kNodeStatusDisconnected) return;
     log::warn("server.heartbeat", "node TTL expired", {{"node_id", node_id}});
     cmd::Command command;
     auto& status = *command.mutable_node_status();
     status.set_node_id(node_id);
-    status.set_status(std::string(model::kNodeStatusDown));
+    status.set_status(std::string(waited_for ? model::kNodeStatusDisconnected : model::kNodeStatusDown));
     status.set_missed_heartbeat(true);
     status.mutable_event()->set_message("Node heartbeat missed");
     status.mutable_event()->set_subsystem("Cluster");
@@ -119,7 +124,7 @@ void Heartbeats::mark_down(const std::string& node_id) {
 void Heartbeats::look_at_lost(const std::string& node_id) {
     const auto state = term_.core.store.snapshot();
     const auto node = state->node(node_id);
-    if (node && node->status() != model::kNodeStatusDown) return;
+    if (!is_cut_off(node.get())) return;
     std::set<JobId> seen;
     cmd::Command command;
     auto& evals = *command.mutable_eval_upsert();
@@ -127,6 +132,7 @@ void Heartbeats::look_at_lost(const std::string& node_id) {
         const auto& alloc = *record->alloc;
         const uint64_t known_since =
             std::max(alloc.create_index(), node ? node->modify_index() : state->table(TableId::Nodes));
+        if (node && is_unknown(alloc)) continue;  // the scheduler has seen to it
         if (model::terminal(alloc) || awaits_evaluation(*state, alloc, known_since) ||
             !seen.insert({alloc.namespace_(), alloc.job_id()}).second)
             continue;

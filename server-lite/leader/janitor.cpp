@@ -44,6 +44,8 @@ struct Collector {
     const GcCutoffs& cutoffs;
     cmd::Reap out;
     std::set<std::string> allocs, evals;
+    std::map<std::string, uint64_t> kept_from =
+        {};  // by periodic job: the create index of the oldest run that stays
 
     // True when the evaluation and all its allocations may go; those that may are noted either way.
     bool eval(const model::Evaluation& e, int64_t cutoff) {
@@ -64,12 +66,29 @@ struct Collector {
         return true;
     }
 
+    // Whether it is one of the last runs of a periodic job that asks to keep them.
+    bool is_kept_run(const model::Job& job) {
+        const auto parent = job.parent_id().empty() ? nullptr : state.job(job.namespace_(), job.parent_id());
+        if (!parent || parent->periodic().keep_runs() == 0) return false;
+        const auto [first, fresh] = kept_from.try_emplace(Jobs::key(*parent));
+        if (fresh) {
+            std::vector<uint64_t> runs;
+            for (const auto& child : state.job_children(job.namespace_(), job.parent_id()))
+                runs.push_back(child->create_index());
+            std::ranges::sort(runs, std::greater());
+            if (std::ssize(runs) > parent->periodic().keep_runs())
+                first->second = runs[static_cast<size_t>(parent->periodic().keep_runs() - 1)];
+        }
+        return job.create_index() >= first->second;
+    }
+
     void jobs() {
         state.jobs.each([&](const std::string&, const JobPtr& job) {
             if (job->has_version_tag() || job->submit_time() > cutoffs.job) return;
             const bool never_ends = model::is_periodic(*job) || model::is_parameterized(*job);
             if (never_ends ? !job->stop() : job->status() != model::kJobStatusDead) return;
             if (!job->stop() && !model::runs_to_completion(job->type())) return;
+            if (is_kept_run(*job)) return;
             for (const auto& version : state.job_versions(job->namespace_(), job->id()))
                 if (version->has_version_tag()) return;
             std::set<std::string> ids, of;

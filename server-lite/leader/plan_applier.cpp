@@ -18,7 +18,8 @@ Result<PlanResult> PlanApplier::submit(cmd::Plan plan) {
     if (over_) return Error(Code::Cancelled, "plan queue is disabled");
     queue_.emplace(priority, &mine);
     for (;;) {
-        changed_.wait(lock, [&] { return mine.result || unanswered_ == 0; });
+        term_.core.runtime.wait(
+            changed_, lock, [&] { return mine.result || unanswered_ == 0; }, Runtime::kNoLimit);
         if (mine.result) return std::move(*mine.result);
         // Nobody is at it, and at least this one waits.
         std::vector<Pending*> batch;

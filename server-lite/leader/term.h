@@ -24,6 +24,7 @@
 #include "server-lite/leader/launcher.h"
 #include "server-lite/leader/plan_applier.h"
 #include "server-lite/leader/region_copy.h"
+#include "server-lite/leader/region_rollouts.h"
 #include "server-lite/leader/restart_turns.h"
 #include "server-lite/leader/variable_locks.h"
 #include "server-lite/leader/workers.h"
@@ -71,6 +72,7 @@ class Term final : public std::enable_shared_from_this<Term> {
     Launcher launcher{*this};
     Health health{*this};
     RegionCopy copy{*this};
+    RegionRollouts regions{*this};
 
  private:
     bool over() const;
@@ -78,9 +80,9 @@ class Term final : public std::enable_shared_from_this<Term> {
     const uint64_t number_;
     uint64_t restored_ = 0;  // State.restored, of the state that the duties know
     std::atomic<bool> over_{false};
-    const std::array<Duty*, 15> duties_{&founder,  &plans,   &evaluations, &workers,     &heartbeats,
-                                        &locks,    &keys,    &signer,      &deployments, &drainer,
-                                        &restarts, &janitor, &launcher,    &health,      &copy};
+    const std::array<Duty*, 16> duties_{&founder,  &plans,  &evaluations, &workers, &heartbeats, &locks,
+                                        &keys,     &signer, &deployments, &drainer, &restarts,   &janitor,
+                                        &launcher, &health, &copy,        &regions};
 };
 
 }  // namespace drover::server

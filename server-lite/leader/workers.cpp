@@ -50,6 +50,7 @@ void Workers::process(const EvalBroker::Delivery& delivery) {
         const auto state = core.store.snapshot();
         const auto eval = state->eval(id);
         if (!eval || model::eval_terminal(eval->status())) {
+            evaluations.skip(id);
             broker.ack(id, delivery.token, evaluations.now());
             return;
         }
@@ -59,8 +60,7 @@ void Workers::process(const EvalBroker::Delivery& delivery) {
         const bool more = decision.more;
         share_time(decision.plan, core.runtime.mono_now() - began.mono);
         if (still_waits(*eval, decision)) {
-            evaluations.blocked.block(std::make_shared<const model::Evaluation>(std::move(decision.eval)));
-            evaluations.release_blocked();
+            evaluations.block_again(std::make_shared<const model::Evaluation>(std::move(decision.eval)));
             broker.ack(id, delivery.token, evaluations.now());
             return;
         }

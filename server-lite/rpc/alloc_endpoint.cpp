@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Alloc service, and the question whose turn it is to restart.
 #include "model/status.h"
+#include "model/volumes.h"
 #include "proto/cluster/restart.pb.h"
 #include "server-lite/leader/term.h"
 #include "server-lite/rpc/endpoints.h"
+#include "server-lite/scheduler/disconnect.h"
 
 namespace drover::server {
 namespace {
@@ -36,6 +38,20 @@ Status alloc_list(const cluster::AllocListRequest& r, const State& s, const Sigh
     };
     return each_by_age(
         s.allocs, r.query(), [](const AllocPtr& a) { return a->alloc->create_index(); }, add);
+}
+
+// Where the disk of the one before it is, if that is to move to another node and can be had.
+void tell_previous_disk(const State& state, model::Allocation& alloc) {
+    const auto* group = model::find_group(alloc.job(), alloc.task_group());
+    const auto previous =
+        group && group->ephemeral_disk().migrate() ? state.alloc(alloc.previous_allocation()) : nullptr;
+    if (!previous || previous->alloc->node_id() == alloc.node_id()) return;
+    const auto node = state.node(previous->alloc->node_id());
+    if (is_cut_off(node.get()) || !model::terminal(*previous->alloc)) return;
+    auto& source = *alloc.mutable_previous_disk();
+    source.set_http_address(node->http_addr());
+    source.set_tls(node->tls_enabled());
+    source.set_token(model::disk_token(node->secret_id(), previous->alloc->id()));
 }
 
 void alloc_stop(Core& core, const cluster::AllocStopRequest& r,
@@ -85,6 +101,7 @@ void register_alloc_endpoints(Endpoints& e) {
             return keys;
         },
         [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+            const auto askers = s.nodes.in(Nodes::BySecret, r.query().auth_token());
             uint64_t index = 0;
             size_t bytes = 0;
             for (const auto& id : r.alloc_ids())
@@ -94,6 +111,7 @@ void register_alloc_endpoints(Endpoints& e) {
                         break;
                     }
                     auto& alloc = *out.add_allocs() = full_alloc(*record);
+                    if (!askers.empty() && askers[0]->id() == alloc.node_id()) tell_previous_disk(s, alloc);
                     bytes += alloc.ByteSizeLong();
                     index = std::max(index, record->alloc->modify_index());
                 }

@@ -32,10 +32,12 @@ struct Queues {
 Queues queues(const Core& core) {
     const auto term = core.term();
     if (!term) return {};
+    const auto& [blocked, batch] = std::tie(term->evaluations.blocked, term->evaluations.batch);
     return {term->evaluations.broker.stats(),
-            term->evaluations.blocked.size(),
-            term->evaluations.blocked.escaped(),
-            term->evaluations.blocked.for_quota(),
+            blocked.size() + batch.size(),
+            blocked.escaped() + batch.count([](const auto& eval) { return eval.escaped_computed_class(); }),
+            blocked.for_quota() +
+                batch.count([](const auto& eval) { return !eval.quota_limit_reached().empty(); }),
             term->plans.depth(),
             term->heartbeats.active()};
 }

@@ -5,6 +5,7 @@
 #include "proto/cluster/rollouts.pb.h"
 #include "server-lite/leader/term.h"
 #include "server-lite/rpc/endpoints.h"
+#include "server-lite/scheduler/multiregion.h"
 #include "server-lite/state/canaries.h"
 
 namespace drover::server {
@@ -95,6 +96,21 @@ void fail_rollout(Core& core, const cluster::DeploymentFailRequest& r, Deploymen
            r.write().request_id(), std::move(done));
 }
 
+void unblock_rollout(Core& core, const cluster::DeploymentFailRequest& r, DeploymentDone done) {
+    const auto deployment = under_way(*core.store.snapshot(), r.deployment_id(), "unblock");
+    if (!deployment) return done(deployment.error());
+    if ((*deployment)->status() != model::kDeploymentBlocked)
+        return done(
+            make_error(Code::FailedPrecondition,
+                       "the deployment is {}: only one that is done and waits for other regions is blocked",
+                       (*deployment)->status()));
+    cmd::DeploymentUpdate update;
+    update.mutable_update()->set_deployment_id(r.deployment_id());
+    update.mutable_update()->set_status(std::string(model::kDeploymentSuccessful));
+    update.mutable_update()->set_description("Deployment completed successfully");
+    decide(core, std::move(update), r.write().request_id(), std::move(done));
+}
+
 void set_alloc_health(Core& core, const cluster::DeploymentAllocHealthRequest& r, DeploymentDone done) {
     const auto state = core.store.snapshot();
     const auto deployment = state->deployment(r.deployment_id());
@@ -147,7 +163,15 @@ void register_deployment_endpoints(Endpoints& e) {
     add_decision(e, "Rollouts.Promote", promote_canaries);
     add_decision(e, "Rollouts.Pause", pause_rollout);
     add_decision(e, "Rollouts.Fail", fail_rollout);
+    add_decision(e, "Rollouts.Unblock", unblock_rollout);
     add_decision(e, "Deployment.SetAllocHealth", set_alloc_health);
+    e.inquire<cluster::RolloutProgressRequest, cluster::RolloutProgressResponse>(
+        "Rollouts.Progress", [&core = e.core()](auto r, auto done) {
+            cluster::RolloutProgressResponse response;
+            response.set_status(multiregion_progress(*core.store.snapshot(), namespace_of(r->query()),
+                                                     r->job_id(), r->digest()));
+            done(std::move(response));
+        });
 }
 
 }  // namespace drover::server

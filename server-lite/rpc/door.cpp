@@ -13,7 +13,6 @@
 namespace drover::server {
 namespace {
 
-constexpr int kHopsMax = 2;                          // into another region, and to its leader
 constexpr int64_t kLeaderlessNs = 5 * kSecond;       // that a caller waits for a leader, or another region
 constexpr int64_t kRegionNs = 10 * kSecond;          // that a server of another region has for an answer
 constexpr int64_t kLookNs = 50 * kMillisecond;       // how often is looked for one, while somebody waits

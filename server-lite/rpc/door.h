@@ -41,6 +41,8 @@ class Door final : public ports::ClusterPort {
     // Where servers of another region are (host:port), at least one; or why it cannot be asked.
     using Region = std::function<Result<std::vector<std::string>>(const std::string& region)>;
 
+    static constexpr int kHopsMax = 2;  // into another region, and to its leader
+
     Door(Core& core, Region region);
     ~Door() override;
     void call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,

@@ -39,6 +39,9 @@ Endpoints::Endpoints(Core& core, ports::ClusterPort& cluster) : core_(core), clu
     register_login_endpoints(*this);
     register_replication_endpoints(*this);
     register_job_endpoints(*this);
+    register_job_plan_endpoints(*this);
+    register_job_version_endpoints(*this);
+    register_volume_endpoints(*this);
     register_dispatch_endpoints(*this);
     register_eval_endpoints(*this);
     register_deployment_endpoints(*this);
@@ -55,6 +58,16 @@ Endpoints::Endpoints(Core& core, ports::ClusterPort& cluster) : core_(core), clu
     register_namespace_endpoints(*this);
     register_cluster_endpoints(*this);
     register_operator_endpoints(*this);
+}
+
+void propose_for_index(Core& core, cmd::Command command,
+                       std::function<void(Result<cluster::WriteMeta>)> done) {
+    core.propose(std::move(command), [done = std::move(done)](Result<uint64_t> index) {
+        if (!index) return done(std::move(index).error());
+        cluster::WriteMeta meta;
+        meta.set_index(*index);
+        done(std::move(meta));
+    });
 }
 
 const std::string& right_of(std::string_view method) {

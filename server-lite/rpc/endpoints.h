@@ -159,6 +159,9 @@ void register_access_endpoints(Endpoints& endpoints);
 void register_login_endpoints(Endpoints& endpoints);
 void register_replication_endpoints(Endpoints& endpoints);
 void register_job_endpoints(Endpoints& endpoints);
+void register_job_plan_endpoints(Endpoints& endpoints);
+void register_job_version_endpoints(Endpoints& endpoints);
+void register_volume_endpoints(Endpoints& endpoints);
 void register_dispatch_endpoints(Endpoints& endpoints);
 void register_eval_endpoints(Endpoints& endpoints);
 void register_deployment_endpoints(Endpoints& endpoints);
@@ -184,6 +187,13 @@ std::string namespace_of(const Options& options) {
 // The evaluation that the log entry of this index made for a job; empty when it made none.
 std::string eval_made_at(uint64_t index, const State& state, const std::string& ns,
                          const std::string& job_id);
+
+// For writes whose whole answer is their index.
+void propose_for_index(Core& core, cmd::Command command,
+                       std::function<void(Result<cluster::WriteMeta>)> done);
+
+// Fills in where a batch job stands in the queue. Only the leader knows.
+void tell_place(const Core& core, model::Evaluation& eval);
 
 // InvalidArgument for what is too long, or has other characters than names may have. `what`: "policy".
 Status check_name(std::string_view what, const std::string& name);

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Eval service, and reading deployments.
+#include "model/status.h"
+#include "server-lite/leader/term.h"
 #include "server-lite/rpc/endpoints.h"
 
 namespace drover::server {
@@ -95,6 +97,11 @@ void add_stubs(Records records, cluster::AllocListResponse& out) {
 
 }  // namespace
 
+void tell_place(const Core& core, model::Evaluation& eval) {
+    if (const auto term = eval.status() == model::kEvalStatusBlocked ? core.term() : nullptr)
+        term->evaluations.batch.tell_place(eval);
+}
+
 void register_eval_endpoints(Endpoints& e) {
     using namespace cluster;
     using Keys = Endpoints::Keys;
@@ -107,10 +114,10 @@ void register_eval_endpoints(Endpoints& e) {
     };
     e.look_up<EvalGetRequest, EvalGetResponse>(
         "Eval.Get", [](const auto& r) { return Keys{watch::row<Evals>(r.eval_id())}; },
-        [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+        [&core](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto eval = s.eval(r.eval_id());
             if (!eval) return s.table(TableId::Evals);
-            *out.mutable_eval() = *eval;
+            tell_place(core, *out.mutable_eval() = *eval);
             if (r.related()) add_related(s, *out.mutable_eval());
             return eval->modify_index();
         });

@@ -7,6 +7,8 @@
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/rpc/namespace_admission.h"
+#include "server-lite/scheduler/multiregion.h"
+#include "server-lite/scheduler/scheduler.h"
 #include "server-lite/scheduler/unmet.h"
 
 namespace drover::server {
@@ -16,21 +18,7 @@ using model::Job;
 
 constexpr size_t kJobIdBytesMax = 2048;  // it stands in the path of URLs, with up to three bytes for each
 
-// What the job counts on and this version does not do (docs/scope.md).
-void note_gaps(const Job& job, std::vector<std::string>& notes) {
-    if (!model::runs_on_every_node(job.type())) return;
-    for (const auto& group : job.task_groups())
-        if (group.update().canary() > 0)
-            notes.push_back(
-                fmt::format("group \"{}\": this version updates system jobs without canaries", group.name()));
-}
-
 }  // namespace
-
-void note_what_is_missing(const State& state, const Job& job, std::vector<std::string>& notes) {
-    note_gaps(job, notes);
-    note_unmet(state, job, notes);
-}
 
 model::CanonicalizeOptions defaults_of(const Core& core, const State& state, const std::string& ns) {
     model::CanonicalizeOptions out;
@@ -67,11 +55,31 @@ Status admit_schedule(const Core& core, const Job& job) {
                       "the job would never run: all times that its crons name are over");
 }
 
-Status admit(Core& core, const State& state, Job& job, const std::string& ns, std::string& warnings) {
+Status may_mount(const Core& core, const State& state, const std::string& token, const Job& job) {
+    if (!core.callers.enabled()) return {};
+    DROVER_TRY(const auto caller, core.callers.of(state, token));
+    const auto write = *acl::capability(acl::Scope::HostVolume, "mount-readwrite");
+    const auto read = *acl::capability(acl::Scope::HostVolume, "mount-readonly") | write;
+    for (const auto& group : job.task_groups())
+        for (const auto& [name, volume] : group.volumes()) {
+            bool writes = !volume.read_only();
+            for (const auto& task : group.tasks())
+                for (const auto& mount : task.volume_mounts())
+                    writes |= mount.volume() == name && mount.propagation_mode() == "bidirectional";
+            if (volume.type() != "csi" &&
+                !caller->rights.may({acl::Scope::HostVolume, writes ? write : read}, volume.source()))
+                return permission_denied();
+        }
+    return {};
+}
+
+Status admit(Core& core, const State& state, Job& job, const std::string& ns,
+             const DriverConfigs::Places& places, std::string& warnings) {
     if (job.id().empty() && job.name().empty() && job.task_groups().empty())
         return make_error(Code::InvalidArgument, "missing job for registration");
     DROVER_CHECK(model::check_size(job));
     if (job.namespace_().empty()) job.set_namespace_(ns);
+    DROVER_CHECK(fit_to_region(job, core.region));
     // "global" is also what Nomad's clients write into jobs that name no region.
     if (job.region().empty() || job.region() == "global") job.set_region(core.region);
     if (job.region() != core.region)
@@ -80,7 +88,7 @@ Status admit(Core& core, const State& state, Job& job, const std::string& ns, st
     auto notes = model::job_warnings(job);
     model::canonicalize(job, defaults_of(core, state, job.namespace_()));
     if (notes.empty()) notes = model::job_warnings(job);
-    note_what_is_missing(state, job, notes);
+    note_unmet(state, job, notes);
     warnings = notes.empty() ? "" : model::format_warnings(notes);
     if (job.id().size() > kJobIdBytesMax)
         return make_error(Code::InvalidArgument, "job ID has {} bytes, at most {} are allowed",
@@ -89,6 +97,9 @@ Status admit(Core& core, const State& state, Job& job, const std::string& ns, st
         return make_error(Code::InvalidArgument, "job ID contains a null character");
     DROVER_CHECK(model::validate(job, {core.config.job_max_priority(), core.config.job_max_count()}));
     DROVER_CHECK(admit_schedule(core, job));
+    if (const auto scheduler = scheduler_of(job); !scheduler) return scheduler.error();
+    if (const auto mistakes = core.driver_configs.mistakes(state, job, places); !mistakes.empty())
+        return Error(Code::InvalidArgument, model::format_errors(mistakes));
     DROVER_CHECK(admit_to_namespace(state, job));
     if (job.node_pool() != model::kNodePoolDefault && job.node_pool() != model::kNodePoolAll) {
         bool known = false;

@@ -10,7 +10,11 @@
 namespace drover::server {
 
 // Everything that must be said about a job before it may be stored. Fills in what was left out, and `warnings`.
-Status admit(Core& core, const State& state, model::Job& job, const std::string& ns, std::string& warnings);
+Status admit(Core& core, const State& state, model::Job& job, const std::string& ns,
+             const DriverConfigs::Places& places, std::string& warnings);
+
+// PermissionDenied unless the token's policies let it mount each host volume of the job as the job wants to.
+Status may_mount(const Core& core, const State& state, const std::string& token, const model::Job& job);
 
 // Whether a periodic job, which is valid otherwise, will be launched: its time zone exists, and there is a
 // time left.
@@ -22,8 +26,5 @@ model::CanonicalizeOptions defaults_of(const Core& core, const State& state, con
 // A job's type stays. Whether it is launched by itself may only change while it is stopped: nothing would end
 // what it has started.
 Status may_follow(const model::Job& existing, const model::Job& job);
-
-// Adds what the job counts on and does not get: what this version does not do, and see unmet.h.
-void note_what_is_missing(const State& state, const model::Job& job, std::vector<std::string>& notes);
 
 }  // namespace drover::server

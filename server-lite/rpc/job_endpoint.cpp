@@ -1,20 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Job service.
+// The Job service, but for its dry runs (job_plan_endpoint.cpp).
 #include "base/clock.h"
 #include "base/strings.h"
 #include "base/uuid.h"
-#include "model/canonicalize.h"
 #include "model/diff.h"
 #include "model/job_compare.h"
-#include "model/next_launch.h"
 #include "model/status.h"
-#include "model/validate.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/fsm/apply.h"
 #include "server-lite/rpc/endpoints.h"
 #include "server-lite/rpc/job_admission.h"
 #include "server-lite/rpc/namespace_admission.h"
-#include "server-lite/scheduler/scheduler.h"
 
 namespace drover::server {
 namespace {
@@ -85,8 +80,11 @@ void job_register(Core& core, const cluster::JobRegisterRequest& request,
         return done(make_error(Code::PermissionDenied, "job registration, dispatch, and scale are disabled"));
     Job job = request.job();
     std::string warnings;
-    if (auto status = admit(core, *state, job, namespace_of(request.write()), warnings); !status)
+    if (auto status =
+            admit(core, *state, job, namespace_of(request.write()), request.config_places(), warnings);
+        !status)
         return done(std::move(status).error());
+    if (auto may = may_mount(core, *state, request.write().auth_token(), job); !may) return done(may.error());
     preserve(job, state->job(job.namespace_(), job.id()).get(), request);
     cmd::JobUpsert upsert;
     if (wants_eval(job)) {
@@ -134,83 +132,6 @@ void job_deregister(Core& core, const cluster::JobDeregisterRequest& request,
     });
 }
 
-// Of each group, the first that is placed: where, and how the best nodes scored.
-void explain_placements(const State& state, const cmd::Plan& plan, cluster::JobPlanResponse& response) {
-    std::set<std::string> told;
-    for (const auto& placed : plan.placements()) {
-        if (!told.insert(placed.task_group()).second) continue;
-        auto& out = *response.add_explained();
-        out.set_name(placed.name());
-        out.set_task_group(placed.task_group());
-        out.set_node_id(placed.node_id());
-        out.set_node_name(placed.node_name());
-        *out.mutable_metrics() = placed.metrics();
-        for (auto& score : *out.mutable_metrics()->mutable_score_meta_data())
-            if (const auto node = state.node(score.node_id())) score.set_node_name(node->name());
-    }
-}
-
-// The scheduler on a private copy in which the job is registered: what it would do, and nothing else happens.
-void job_plan(Core& core, const cluster::JobPlanRequest& request,
-              std::function<void(Result<cluster::JobPlanResponse>)> done) {
-    auto copy = std::make_shared<State>(*core.store.snapshot());
-    Job job = request.job();
-    cluster::JobPlanResponse response;
-    if (auto status = admit(core, *copy, job, namespace_of(request.write()), *response.mutable_warnings());
-        !status)
-        return done(std::move(status).error());
-    const auto existing = copy->job(job.namespace_(), job.id());
-    if (existing) response.set_job_modify_index(existing->job_modify_index());
-    response.set_index(response.job_modify_index());
-    if (model::is_periodic_active(job))
-        response.set_next_periodic_launch(
-            model::next_launch(job.periodic(), core.runtime.unix_now()).value_or(0));
-    cmd::Command command;
-    command.set_time(core.runtime.unix_now());
-    auto& upsert = *command.mutable_job_upsert();
-    *upsert.mutable_job() = job;
-    *upsert.mutable_eval() = core.new_eval(job, model::kTriggerJobRegister);
-    upsert.mutable_eval()->set_annotate_plan(true);
-    Changes ignored;
-    if (auto status = apply_command(*copy, copy->index + 1, command, ignored); !status)
-        return done(std::move(status).error());
-    // Also of periodic and parameterized jobs, as if an instance were launched: Nomad's CLI needs the annotations.
-    const auto eval = copy->eval(upsert.eval().id());
-    auto decision = schedule({copy, eval, core.runtime.unix_now(), std::hash<std::string>()(eval->id())});
-    *response.mutable_annotations() = decision.eval.plan_annotations();
-    *response.mutable_failed_tg_allocs() = decision.eval.failed_tg_allocs();
-    for (const auto& followup : decision.plan.evals()) *response.add_created_evals() = followup;
-    if (decision.blocked) *response.add_created_evals() = *decision.blocked;
-    if (request.explain()) explain_placements(*copy, decision.plan, response);
-    if (request.diff()) {
-        *response.mutable_diff() = model::diff_jobs(existing.get(), &job, true);
-        model::annotate_diff(*response.mutable_diff(), response.annotations());
-    }
-    done(std::move(response));
-}
-
-void job_validate(Core& core, const cluster::JobValidateRequest& request,
-                  std::function<void(Result<cluster::JobValidateResponse>)> done) {
-    if (auto status = model::check_size(request.job()); !status) return done(std::move(status).error());
-    Job job = request.job();
-    if (job.namespace_().empty()) job.set_namespace_(namespace_of(request.write()));
-    auto notes = model::job_warnings(job);
-    const auto state = core.store.snapshot();
-    model::canonicalize(job, defaults_of(core, *state, job.namespace_()));
-    note_what_is_missing(*state, job, notes);
-    cluster::JobValidateResponse response;
-    response.set_driver_config_validated(true);
-    auto errors =
-        model::validation_errors(job, {core.config.job_max_priority(), core.config.job_max_count()});
-    if (auto may = admit_to_namespace(*state, job); !may) errors.push_back(may.error().message());
-    if (errors.empty())
-        if (auto may = admit_schedule(core, job); !may) errors.push_back(may.error().message());
-    for (const auto& error : errors) response.add_validation_errors(error);
-    if (!errors.empty()) response.set_error(model::format_errors(errors));
-    if (!notes.empty()) response.set_warnings(model::format_warnings(notes));
-    done(std::move(response));
-}
-
 void job_evaluate(Core& core, const cluster::JobEvaluateRequest& request,
                   std::function<void(Result<JobRegisterResponse>)> done) {
     const auto state = core.store.snapshot();
@@ -255,6 +176,8 @@ void job_revert(Core& core, const cluster::JobRevertRequest& request,
                                request.job_id(), ns, request.job_version()));
     if (auto may = may_follow(*current, *wanted); !may) return done(std::move(may).error());
     if (auto may = admit_to_namespace(*state, *wanted); !may) return done(std::move(may).error());
+    if (auto may = may_mount(core, *state, request.write().auth_token(), *wanted); !may)
+        return done(may.error());
     cmd::JobUpsert upsert;
     *upsert.mutable_job() = *wanted;
     upsert.mutable_job()->set_stop(false);
@@ -326,8 +249,24 @@ Result<uint64_t> job_versions(const cluster::JobVersionsRequest& request, const 
         *response.add_versions() = full_job(*job);
         index = std::max(index, job->modify_index());
     }
-    for (size_t i = 0; request.diffs() && i + 1 < versions.size(); ++i)
-        *response.add_diffs() = model::diff_jobs(versions[i + 1].get(), versions[i].get(), true);
+    if (!request.diffs()) return index;
+    if (!request.has_diff_version() && request.diff_tag().empty()) {
+        for (size_t i = 0; i + 1 < versions.size(); ++i)
+            *response.add_diffs() = model::diff_jobs(versions[i + 1].get(), versions[i].get(), true);
+        return index;
+    }
+    const auto base = std::ranges::find_if(versions, [&](const JobPtr& job) {
+        return request.has_diff_version() ? job->version() == request.diff_version()
+                                          : job->version_tag().name() == request.diff_tag();
+    });
+    if (base == versions.end())
+        return request.has_diff_version()
+                   ? make_error(Code::OutOfRange, "diff_version {}: the job has no such version",
+                                request.diff_version())
+                   : make_error(Code::OutOfRange, "diff_tag {:?}: the job has no version with this tag",
+                                request.diff_tag());
+    for (const auto& job : versions)
+        if (job != *base) *response.add_diffs() = model::diff_jobs(base->get(), job.get(), true);
     return index;
 }
 
@@ -372,10 +311,6 @@ void register_job_endpoints(Endpoints& e) {
     e.write<JobDeregisterRequest, JobDeregisterResponse>(
         "Job.Deregister", [&core](auto r, auto done) { job_deregister(core, *r, done); },
         changed_before<JobDeregisterResponse, JobDeregisterRequest>);
-    e.inquire<JobPlanRequest, JobPlanResponse>("Job.Plan",
-                                               [&core](auto r, auto done) { job_plan(core, *r, done); });
-    e.inquire<JobValidateRequest, JobValidateResponse>(
-        "Job.Validate", [&core](auto r, auto done) { job_validate(core, *r, done); });
     e.write<JobEvaluateRequest, JobRegisterResponse>(
         "Job.Evaluate", [&core](auto r, auto done) { job_evaluate(core, *r, done); },
         changed_before<JobRegisterResponse, JobEvaluateRequest>);
@@ -422,12 +357,12 @@ void register_job_endpoints(Endpoints& e) {
     e.read<JobGetRequest, EvalListResponse>(
         "Job.Evaluations",
         [](const auto& r) { return Endpoints::Keys{watch::group<Evals>(Evals::ByJob, key_of(r))}; },
-        [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+        [&core](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             auto evals = s.job_evals(ns_of(r), r.job_id());
             std::sort(evals.begin(), evals.end(), [](const EvalPtr& a, const EvalPtr& b) {
                 return std::pair(a->create_index(), a->id()) < std::pair(b->create_index(), b->id());
             });
-            for (const auto& eval : evals) *out.add_evals() = *eval;
+            for (const auto& eval : evals) tell_place(core, *out.add_evals() = *eval);
             return s.table(TableId::Evals);
         });
     e.read<JobAllocationsRequest, DeploymentListResponse>(

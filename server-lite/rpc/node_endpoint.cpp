@@ -6,11 +6,13 @@
 #include "base/clock.h"
 #include "base/uuid.h"
 #include "model/status.h"
+#include "model/volumes.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/broker/client_updates.h"
 #include "server-lite/leader/term.h"
 #include "server-lite/rpc/endpoints.h"
 #include "server-lite/rpc/servers.h"
+#include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/feasible.h"
 
 namespace drover::server {
@@ -128,7 +130,7 @@ void node_update_status(Core& core, const cluster::NodeUpdateStatusRequest& r,
     auto& update = *command.mutable_node_status();
     update.set_node_id(r.node_id());
     update.set_status(r.status());
-    if (node->status() == model::kNodeStatusDown) {
+    if (is_cut_off(node.get())) {
         update.mutable_event()->set_message("Node reregistered by heartbeat");
         update.mutable_event()->set_subsystem("Cluster");
         update.mutable_event()->set_timestamp(core.runtime.unix_now());
@@ -153,7 +155,7 @@ void node_update_allocs(Core& core, const cluster::NodeUpdateAllocsRequest& r,
     const auto node = state->node(r.node_id());
     if (!node) return done(make_error(Code::NotFound, "node not found"));
     if (auto status = check_secret(*node, r.secret_id()); !status) return done(std::move(status).error());
-    if (node->status() == model::kNodeStatusDown)
+    if (is_cut_off(node.get()))
         return done(make_error(Code::FailedPrecondition,
                                "node {} is not allowed to update allocs while in status {}", node->id(),
                                node->status()));
@@ -295,6 +297,7 @@ model::NodeListStub stub_of(const Node& node, const cluster::NodeListRequest& r)
     stub.set_status(node.status());
     stub.set_status_description(node.status_description());
     *stub.mutable_drivers() = node.drivers();
+    for (auto& [name, driver] : *stub.mutable_drivers()) driver.clear_task_config_schema();
     *stub.mutable_host_volumes() = node.host_volumes();
     if (r.resources()) {
         *stub.mutable_node_resources() = node.node_resources();
@@ -358,7 +361,8 @@ void register_node_endpoints(Endpoints& e) {
     e.poll<NodeClientAllocsRequest, NodeClientAllocsResponse>(
         "Node.GetClientAllocs",
         [](const auto& r) {
-            return Keys{watch::placements(r.node_id()), watch::row<Nodes>(r.node_id())};
+            return Keys{watch::placements(r.node_id()), watch::row<Nodes>(r.node_id()),
+                        watch::group<Volumes>(Volumes::ByNode, r.node_id())};
         },
         [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto node = s.node(r.node_id());
@@ -366,9 +370,13 @@ void register_node_endpoints(Endpoints& e) {
                 return make_error(Code::NotFound,
                                   "node not found");  // at once: the client must register again
             DROVER_CHECK(check_secret(*node, r.secret_id()));
-            const uint64_t index = std::max(s.usage_of(r.node_id()).placed_index, node->create_index());
+            const uint64_t index = std::max(
+                {s.usage_of(r.node_id()).placed_index, node->create_index(), s.table(TableId::Volumes)});
             for (const auto& record : s.node_allocs(r.node_id()))
                 (*out.mutable_allocs())[record->alloc->id()] = record->alloc->alloc_modify_index();
+            s.volumes.each_in(Volumes::ByNode, r.node_id(), [&](const RowPtr<Volumes>& volume) {
+                if (model::awaits_node(*volume)) out.set_volumes_wait(true);
+            });
             return index;
         });
     e.list<NodeListRequest, NodeListResponse>("Node.List", {TableId::Nodes}, node_list);

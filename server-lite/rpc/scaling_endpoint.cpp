@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Scaling service: the counts of a job's groups.
+// The Scaling service: the counts of a job's groups, and the policies that an autoscaler changes them by.
+#include "base/hash.h"
 #include "model/status.h"
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/scaling.pb.h"
 #include "server-lite/rpc/endpoints.h"
+#include "server-lite/scheduler/place.h"
 
 namespace drover::server {
 namespace {
@@ -136,6 +138,57 @@ Result<uint64_t> scale_status(const cluster::JobGetRequest& request, const State
     return index;
 }
 
+// Policies are not stored apart from their jobs. Their ids follow from what they scale, so they stay the same
+// over all versions.
+template <class Fn>
+void each_policy(const model::Job& job, Fn&& fn) {
+    const auto visit = [&](model::ScalingPolicy policy, const std::string& group, const std::string& task) {
+        const auto name =
+            fmt::format("{}\n{}\n{}\n{}\n{}", job.namespace_(), job.id(), group, task, policy.type());
+        policy.set_id(Seeded(fnv64(name.data(), name.size())).uuid());
+        policy.set_namespace_(job.namespace_());
+        if (job.stop()) policy.set_enabled(false);
+        policy.set_create_index(job.create_index());
+        policy.set_modify_index(job.job_modify_index());
+        fn(std::move(policy));
+    };
+    if (!job.parent_id().empty()) return;  // its runs are not scaled, the job itself is
+    for (const auto& group : job.task_groups()) {
+        if (group.has_scaling()) visit(group.scaling(), group.name(), "");
+        for (const auto& task : group.tasks())
+            for (const auto& policy : task.scaling_policies()) visit(policy, group.name(), task.name());
+    }
+}
+
+Status list_policies(const cluster::ScalingPolicyQuery& r, const State& s, const Sight& sight,
+                     cluster::ScalingPoliciesResponse& out) {
+    s.jobs.each([&](const std::string&, const JobPtr& job) {
+        if (!sight.sees(job->namespace_()) || (!r.job_id().empty() && job->id() != r.job_id())) return;
+        each_policy(*job, [&](model::ScalingPolicy policy) {
+            if (!policy.type().starts_with(r.type()) || !policy.id().starts_with(r.query().prefix())) return;
+            policy.clear_policy();
+            *out.add_policies() = std::move(policy);
+        });
+    });
+    return {};
+}
+
+// The autoscaler asks by the id alone, whatever the namespace.
+Result<uint64_t> find_policy(const Endpoints& e, const cluster::ScalingPolicyQuery& r, const State& s,
+                             cluster::ScalingPoliciesResponse& out) {
+    auto query = r.query();
+    query.set_namespace_("*");
+    DROVER_TRY(const auto sight, e.sight(query, right_of("Scaling.Policy")));
+    s.jobs.each([&](const std::string&, const JobPtr& job) {
+        each_policy(*job, [&](model::ScalingPolicy policy) {
+            if (policy.id() == r.id() && sight.sees(job->namespace_()))
+                *out.add_policies() = std::move(policy);
+        });
+        return out.policies().empty();
+    });
+    return out.policies().empty() ? s.table(TableId::Jobs) : out.policies(0).modify_index();
+}
+
 }  // namespace
 
 void register_scaling_endpoints(Endpoints& e) {
@@ -149,6 +202,11 @@ void register_scaling_endpoints(Endpoints& e) {
                                    watch::table(TableId::Scaling)};
         },
         scale_status);
+    e.list<cluster::ScalingPolicyQuery, cluster::ScalingPoliciesResponse>("Scaling.Policies", {TableId::Jobs},
+                                                                          list_policies);
+    e.read<cluster::ScalingPolicyQuery, cluster::ScalingPoliciesResponse>(
+        "Scaling.Policy", [](const auto&) { return Endpoints::Keys{watch::table(TableId::Jobs)}; },
+        [&e](const auto& r, const State& s, auto& out) { return find_policy(e, r, s, out); });
 }
 
 }  // namespace drover::server

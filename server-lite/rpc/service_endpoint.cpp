@@ -53,7 +53,7 @@ void update_services(Core& core, const cluster::NodeUpdateServicesRequest& r,
     const auto node = state->node(r.node_id());
     if (!node) return done(make_error(Code::NotFound, "node not found"));
     if (auto status = check_secret(*node, r.secret_id()); !status) return done(std::move(status).error());
-    if (node->status() == model::kNodeStatusDown)
+    if (node->status() == model::kNodeStatusDown || node->status() == model::kNodeStatusDisconnected)
         return done(make_error(Code::FailedPrecondition, "node {} is down: it has no services", node->id()));
     if (r.services_size() > kServicesMax)
         return done(make_error(Code::InvalidArgument, "{} services in one call: at most {} are expected",

@@ -40,11 +40,8 @@ void LogThread::run(const std::function<int64_t()>& turn) {
         const int64_t rest = gave_up_ ? kNoHurry : turn();
         events.clear();  // what they hold may be waited for: who has asked
         lock.lock();
-        const auto due = [this] { return stopping_ || !events_.empty(); };
-        if (rest == kNoHurry)
-            wake_.wait(lock, due);
-        else
-            wake_.wait_for(lock, std::chrono::nanoseconds(rest), due);
+        runtime_.wait(
+            wake_, lock, [this] { return stopping_ || !events_.empty(); }, rest);
     }
     auto events = std::exchange(events_, {});
     lock.unlock();

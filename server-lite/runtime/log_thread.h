@@ -18,9 +18,9 @@ class LogThread {
  public:
     using Done = raft::Consensus::Done;
     static constexpr size_t kEventsMax = 100'000;
-    static constexpr int64_t kNoHurry = INT64_MAX;
+    static constexpr int64_t kNoHurry = Runtime::kNoLimit;
 
-    explicit LogThread(Runtime& runtime) : thread_(runtime.pool(1)) {}
+    explicit LogThread(Runtime& runtime) : runtime_(runtime), thread_(runtime.waiting_pool(1)) {}
     ~LogThread() { stop(); }
 
     // From now on the thread runs the events that have come, then `turn`, and waits for more; but no longer
@@ -44,6 +44,7 @@ class LogThread {
  private:
     void run(const std::function<int64_t()>& turn);
 
+    Runtime& runtime_;
     const std::unique_ptr<WorkPool> thread_;
     std::mutex mutex_;
     std::condition_variable wake_, room_;

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Runtime: time, chance and threads, as a server is given them from outside: those of this machine, or what a
 // test or a simulation makes of them. Nothing else in server-lite asks a clock, rolls a die or starts a
-// thread (tools/tidy.py sees to it); what only blocks until others have something for it, may.
+// thread (tools/tidy.py sees to it).
 #pragma once
+#include <condition_variable>
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <mutex>
 #include <string>
 
 namespace drover::server {
@@ -42,6 +44,17 @@ class Runtime {
     virtual std::unique_ptr<TimerQueue> timers() = 0;
     virtual std::unique_ptr<WorkPool> pool(unsigned threads) = 0;
     virtual unsigned cores() = 0;
+
+    // For work that lasts, and calls wait() in between.
+    virtual std::unique_ptr<WorkPool> waiting_pool(unsigned threads) { return pool(threads); }
+    // Blocks until `ready`, which is asked under the lock whenever `changed` is notified, or until `limit` ns
+    // have passed.
+    static constexpr int64_t kNoLimit = INT64_MAX;
+    virtual void wait(std::condition_variable& changed, std::unique_lock<std::mutex>& lock,
+                      const std::function<bool()>& ready, int64_t limit) {
+        if (limit == kNoLimit) return changed.wait(lock, ready);
+        changed.wait_for(lock, std::chrono::nanoseconds(limit), ready);
+    }
 };
 
 // This machine's.

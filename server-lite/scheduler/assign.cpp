@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What exactly an allocation gets on the node chosen for it: ports, reserved cores, devices. Called by
-// place.cpp.
+// place_select.cpp.
 #include "base/strings.h"
 #include "server-lite/scheduler/device_offer.h"
 #include "server-lite/scheduler/fit.h"
@@ -19,11 +19,12 @@ std::pair<int64_t, int64_t> dynamic_ports(const model::Node& node) {
     return {low, has.max_dynamic_port() >= low ? has.max_dynamic_port() : 32000};
 }
 
-std::string Placer::assign(const GroupView& v, const Column& column, model::AllocatedResources& out) {
-    auto why = assign_ports(v, column, out);
-    if (why.empty()) why = assign_cores(v, column, out);
+std::string Placer::assign(const GroupView& v, const model::Node& node, const NodeUsage& usage,
+                           model::AllocatedResources& out) {
+    auto why = assign_ports(v, node, usage, out);
+    if (why.empty()) why = assign_cores(v, node, usage, out);
     if (!why.empty() || v.devices.empty()) return why;
-    auto offer = offer_devices(v.devices, *column.node, column.usage->devices);
+    auto offer = offer_devices(v.devices, node, usage.devices);
     if (!offer) return kNoDevices;
     auto next = offer->given.begin();
     for (const auto& task : v.group->tasks())
@@ -32,16 +33,16 @@ std::string Placer::assign(const GroupView& v, const Column& column, model::Allo
     return {};
 }
 
-std::string Placer::assign_ports(const GroupView& v, const Column& column, model::AllocatedResources& out) {
+std::string Placer::assign_ports(const GroupView& v, const model::Node& node, const NodeUsage& usage,
+                                 model::AllocatedResources& out) {
     const auto asks = [](const model::Task& task) { return !task.resources().networks().empty(); };
     const auto& tasks = v.group->tasks();
     if (v.group->networks().empty() && std::none_of(tasks.begin(), tasks.end(), asks)) return {};
-    const auto& node = *column.node;
     const auto reserved = reserved_ports(node);
     Ports taken;  // by this offer
     const auto [low, high] = dynamic_ports(node);
     auto free = [&](const std::string& ip, int64_t port) {
-        return port_free(column.usage->ports, reserved, ip, port) && !taken.contains({ip, port});
+        return port_free(usage.ports, reserved, ip, port) && !taken.contains({ip, port});
     };
     auto pick = [&](const std::string& ip) -> int64_t {  // 0: none is free
         const int64_t range = high - low + 1;
@@ -110,9 +111,10 @@ std::string Placer::assign_ports(const GroupView& v, const Column& column, model
     return {};
 }
 
-std::string Placer::assign_cores(const GroupView& v, const Column& column, model::AllocatedResources& out) {
+std::string Placer::assign_cores(const GroupView& v, const model::Node& node, const NodeUsage& usage,
+                                 model::AllocatedResources& out) {
     if (v.cores == 0) return {};
-    auto free = free_cores(*column.node, *column.usage);
+    auto free = free_cores(node, usage);
     for (const auto& task : v.group->tasks()) {
         if (task.resources().cores() == 0) continue;
         auto& cpu = *(*out.mutable_tasks())[task.name()].mutable_cpu();
@@ -122,7 +124,7 @@ std::string Placer::assign_cores(const GroupView& v, const Column& column, model
             cpu.add_reserved_cores(*free.begin());
             free.erase(free.begin());
         }
-        cpu.set_cpu_shares(mhz_per_core(*column.node) * task.resources().cores());
+        cpu.set_cpu_shares(mhz_per_core(node) * task.resources().cores());
     }
     return {};
 }

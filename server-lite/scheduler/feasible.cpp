@@ -9,6 +9,7 @@
 #include "server-lite/scheduler/device_offer.h"
 #include "server-lite/scheduler/shortage.h"
 #include "server-lite/scheduler/version.h"
+#include "server-lite/scheduler/volume_match.h"
 
 namespace drover::server {
 
@@ -204,7 +205,10 @@ std::string computed_class(const model::Node& node) {
     return fmt::format("v1:{}", hash);
 }
 
-GroupFeasibility::GroupFeasibility(const model::Job& job, const model::TaskGroup& group) : group_(group) {
+GroupFeasibility::GroupFeasibility(const model::Job& job, const model::TaskGroup& group, const State* state)
+    : group_(group) {
+    for (const auto& [name, volume] : group.volumes())
+        if (!state || !is_matched_late(*state, job, volume)) volumes_.push_back(&volume);
     auto take = [&](const auto& constraints) {
         for (const auto& c : constraints) {
             const bool escapes = escapes_class(c);
@@ -250,7 +254,7 @@ std::string GroupFeasibility::node_reason(const model::Node& node) const {
     }
     for (const auto* c : by_node_constraints_)
         if (!check_constraint(*c, node)) return constraint_text(*c);
-    if (!offer_devices(devices_, node, {})) return "missing devices";
+    if (!devices_.empty() && !offer_devices(devices_, node, {})) return "missing devices";
     for (const auto& network : group_.networks()) {
         const auto& mode = network.mode();
         bool found = mode.empty() || mode == "host" || mode == "none";
@@ -263,12 +267,12 @@ std::string GroupFeasibility::node_reason(const model::Node& node) const {
                     return fmt::format("missing host network \"{}\" for port \"{}\"", port.host_network(),
                                        port.label());
     }
-    for (const auto& [name, volume] : group_.volumes()) {
-        if (volume.type() == "csi")
-            return fmt::format("CSI plugin for volume {} is missing", volume.source());
-        auto have = node.host_volumes().find(volume.source());
-        if (have == node.host_volumes().end() || (have->second.read_only() && !volume.read_only()))
-            return "missing compatible host volumes";
+    for (const auto* volume : volumes_) {
+        if (volume->type() == "csi")
+            return fmt::format("CSI plugin for volume {} is missing", volume->source());
+        auto have = node.host_volumes().find(volume->source());
+        if (have == node.host_volumes().end() || (have->second.read_only() && !volume->read_only()))
+            return kNoVolumes;
     }
     return {};
 }
@@ -298,9 +302,9 @@ void GroupFeasibility::explain(const std::string& reason, const model::Node& nod
     };
     if (reason == "missing drivers")
         for (const auto& driver : drivers_) note("driver " + driver, driver_trouble(node, driver));
-    if (reason == "missing compatible host volumes")
-        for (const auto& [name, volume] : group_.volumes())
-            note("host volume " + volume.source(), volume_trouble(node, volume));
+    if (reason == kNoVolumes)
+        for (const auto* volume : volumes_)
+            note("host volume " + volume->source(), volume_trouble(node, *volume));
     for (const auto* list : {&by_class_constraints_, &by_node_constraints_})
         for (const auto* c : *list) {
             if (constraint_text(*c) != reason) continue;

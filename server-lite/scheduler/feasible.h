@@ -43,7 +43,8 @@ std::string computed_class(const model::Node& node);
 // All checks for one group of a job, with those that depend on the class alone done once a class.
 class GroupFeasibility {
  public:
-    GroupFeasibility(const model::Job& job, const model::TaskGroup& group);
+    // With a state, the volumes that VolumeMatch answers for are left to it.
+    GroupFeasibility(const model::Job& job, const model::TaskGroup& group, const State* state = nullptr);
     // Empty when feasible, else the reason as metrics show it ("missing drivers", "${attr.x} = y", ...).
     const std::string& reason(const model::Node& node);
     // Notes what the node has in place of what it lacks, for a reason that reason() gave for it.
@@ -60,6 +61,7 @@ class GroupFeasibility {
     std::vector<const model::Constraint*> by_class_constraints_, by_node_constraints_;
     std::vector<std::string> drivers_;
     std::vector<const model::RequestedDevice*> devices_;
+    std::vector<const model::VolumeRequest*> volumes_;
     bool escaped_ = false;
     std::unordered_map<std::string, std::string> by_class_;
     std::string last_;

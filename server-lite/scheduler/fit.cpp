@@ -49,6 +49,10 @@ std::string exhausted(const model::Node& node, const NodeUsage& held, const Node
     }
     for (const auto& device : placed.devices)
         if (placed.devices.count(device) > 1 || held.devices.contains(device)) return "device oversubscribed";
+    for (const auto& [id, alone] : placed.writers) {
+        const size_t others = placed.writers_of(id) - 1 + held.writers_of(id);
+        if (alone ? others > 0 : held.writers.contains({id, true})) return "volume " + id + " has a writer";
+    }
     return {};
 }
 

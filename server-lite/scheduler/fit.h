@@ -8,9 +8,10 @@
 
 namespace drover::server {
 
-// Empty when `placed` fits the node next to what is `held` there, else what is exhausted: "cpu", "memory", "disk",
-// "cores", "max allocs", "network: reserved port collision ...", "device oversubscribed". Only what is placed may
-// collide: of the others two may hold the same port for a while, or one that the node has come to keep for itself.
+// Empty when `placed` fits the node next to what is `held` there, else what is exhausted: "cpu", "memory",
+// "disk", "cores", "max allocs", "network: reserved port collision ...", "device oversubscribed", "volume
+// ...". Only what is placed may collide: of the others two may hold the same port for a while, or one that
+// the node has come to keep for itself.
 std::string exhausted(const model::Node& node, const NodeUsage& held, const NodeUsage& placed);
 
 using Ports = decltype(NodeUsage::ports);

@@ -1,38 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Service and batch jobs: reconcile, then place what is wanted.
-#include "base/clock.h"
 #include "model/status.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/scheduler.h"
 
 namespace drover::server::detail {
 namespace {
-
-constexpr int64_t kFollowUpWindow = 5 * kSecond;  // delayed reschedules this close share an evaluation
-
-void add_follow_ups(Work& work, std::vector<LaterWish> later) {
-    std::sort(later.begin(), later.end(), [](const auto& a, const auto& b) { return a.at < b.at; });
-    model::Evaluation* current = nullptr;
-    for (const auto& wish : later) {
-        if (!current || wish.at - current->wait_until() > kFollowUpWindow) {
-            current = work.out.plan.add_evals();
-            current->set_id(work.seeded.uuid());
-            current->set_namespace_(work.eval.namespace_());
-            current->set_priority(work.eval.priority());
-            current->set_type(work.job->type());
-            current->set_triggered_by("alloc-reschedule");
-            current->set_job_id(work.job->id());
-            current->set_job_modify_index(work.job->job_modify_index());
-            current->set_status(std::string(model::kEvalStatusPending));
-            current->set_status_description("created for delayed rescheduling");
-            current->set_previous_eval(work.eval.id());
-            current->set_wait_until(wish.at);
-        }
-        auto& followup = *work.out.plan.add_followups();
-        followup.set_alloc_id(wish.alloc->alloc->id());
-        followup.set_eval_id(current->id());
-    }
-}
 
 // Nodes on which a replacement had better not run again.
 std::set<std::string> penalty_nodes(const PlaceWish& wish) {
@@ -48,59 +21,147 @@ bool makes_room(const PlaceWish& wish) {
     return wish.stop && holds_resources(*wish.stop->alloc);
 }
 
-// Knows an older version of the job, and what the plan has done so far.
-std::unique_ptr<Placer> placer_of(const Work& work, const model::Job& job) {
-    auto placer = std::make_unique<Placer>(work.state, job, work.seeded);
-    for (const auto& stop : work.out.plan.stops()) placer->stopped(*work.state.alloc(stop.alloc_id()));
-    for (const auto& alloc : work.out.plan.placements()) placer->placed(alloc);
-    return placer;
-}
+class Placements {
+ public:
+    Placements(Work& work, const Steer& steer) : work_(work), plan_(work.out.plan), steer_(steer) {}
 
-// False: there was no room. `former`: of the version that it runs, where that is not the newest.
-bool place(Work& work, const PlaceWish& wish, Placer* former) {
-    const auto& group = *wish.group;
-    Placer& placer = former ? *former : *work.placer;
-    // The first failure speaks for the rest of the group, except for those that make room themselves.
-    if (work.failed.contains(group.name()) && !makes_room(wish)) {
-        add_failure(work, group.name(), {});
-        return false;
+    void run(std::vector<PlaceWish> wishes) {
+        // What keeps the job as it is goes first, then what makes room for itself, before others take the
+        // room.
+        const auto newest = std::stable_partition(wishes.begin(), wishes.end(),
+                                                  [](const PlaceWish& wish) { return wish.as_before; });
+        std::stable_partition(newest, wishes.end(), makes_room);
+        std::map<std::string, std::vector<const PlaceWish*>> gangs;
+        for (const auto& wish : wishes)
+            if (!wish.in_stead && !wish.group->gang().empty()) gangs[wish.group->gang()].push_back(&wish);
+        std::map<std::string, int64_t> unplaced;  // of those that are neither moved nor updated
+        for (const auto& wish : wishes) {
+            if (wish.in_stead) continue;
+            if (plan_.placements_size() >= work_.placements_max) {
+                work_.out.more = true;
+                return;
+            }
+            if (!wish.group->gang().empty()) {
+                if (const auto gang = gangs.extract(wish.group->gang()))
+                    place_gang(gang.key(), gang.mapped());
+                continue;
+            }
+            const bool moved = wish.previous && wish.previous->alloc->desired_transition().migrate();
+            const bool updated = wish.stop && !wish.reschedule;
+            if (!place(wish) && !moved && !updated) ++unplaced[wish.group->name()];
+        }
+        for (const auto& wish : wishes) {
+            if (!wish.in_stead || unplaced[wish.group->name()]-- <= 0) continue;
+            place(wish);
+            auto& desired = work_.desired[wish.group->name()];
+            desired.set_ignore(desired.ignore() - 1);
+            desired.set_destructive_update(desired.destructive_update() + 1);
+        }
     }
-    if (wish.stop) placer.stopped(*wish.stop->alloc);
-    PlaceRequest request{&group, penalty_nodes(wish), "", ""};
-    if (wish.previous && group.ephemeral_disk().sticky())
-        request.preferred_node = wish.previous->alloc->node_id();
-    model::AllocationMetric metric;
-    auto option = placer.select(request, metric);
-    if (!option) {
-        if (wish.stop) placer.restored(*wish.stop->alloc);
-        add_failure(work, group.name(), std::move(metric));
-        return false;
+
+ private:
+    // One that knows the version of the job that the wish is to run, and what the plan has done so far.
+    Placer& placer_for(const PlaceWish& wish) {
+        if (!wish.as_before) {
+            older_ = nullptr;  // its placer does not hear of what follows
+            return *work_.placer;
+        }
+        if (older_ == wish.previous->job) return *former_;
+        older_ = wish.previous->job;
+        former_ = std::make_unique<Placer>(work_.state, *older_, work_.seeded);
+        for (const auto& stop : plan_.stops()) former_->stopped(*work_.state.alloc(stop.alloc_id()));
+        for (const auto& alloc : plan_.placements()) former_->placed(alloc);
+        return *former_;
     }
-    auto alloc = new_alloc(work, group, wish.name, std::move(*option), std::move(metric));
-    if (former)
-        work.out.plan.add_as_before(alloc.id());
-    else
-        alloc.set_deployment_id(work.deployment_id);
-    if (wish.canary) alloc.mutable_deployment_status()->set_canary(true);
-    if (wish.previous) {
-        alloc.set_previous_allocation(wish.previous->alloc->id());
-        // What moved, was lost or updated did not fail: its successor has all attempts again.
-        if (wish.reschedule)
-            *alloc.mutable_reschedule_tracker() = next_tracker(*wish.previous->alloc, group, work.now);
+
+    // False: there was no room.
+    bool place(const PlaceWish& wish) {
+        const auto& group = *wish.group;
+        // The first failure speaks for the rest of the group, except for those that make room themselves.
+        if (work_.failed.contains(group.name()) && !makes_room(wish)) {
+            add_failure(work_, group.name(), {});
+            return false;
+        }
+        Placer& placer = placer_for(wish);
+        if (wish.stop) placer.stopped(*wish.stop->alloc);
+        PlaceRequest request{&group, penalty_nodes(wish), "", "", wish.name};
+        if (wish.previous && (group.ephemeral_disk().sticky() || group.ephemeral_disk().migrate()))
+            request.preferred_node = wish.previous->alloc->node_id();
+        if (steer_) steer_(placer, request);
+        model::AllocationMetric metric;
+        auto option = placer.select(request, metric);
+        if (!option) {
+            if (wish.stop) placer.restored(*wish.stop->alloc);
+            add_failure(work_, group.name(), std::move(metric));
+            return false;
+        }
+        if (wish.as_before)
+            for (const auto& victim : option->victims) placer.stopped(*victim);
+        auto alloc = new_alloc(work_, group, wish.name, std::move(*option), std::move(metric));
+        if (wish.as_before)
+            plan_.add_as_before(alloc.id());
+        else
+            alloc.set_deployment_id(work_.deployment_id);
+        if (wish.canary) alloc.mutable_deployment_status()->set_canary(true);
+        if (wish.previous) {
+            alloc.set_previous_allocation(wish.previous->alloc->id());
+            // What moved, was lost or updated did not fail: its successor has all attempts again.
+            if (wish.reschedule)
+                *alloc.mutable_reschedule_tracker() = next_tracker(*wish.previous->alloc, group, work_.now);
+        }
+        if (wish.stop) plan_stop(work_, *wish.stop->alloc, wish.stop->description, wish.stop->client_status);
+        placer.placed(alloc);
+        if (wish.as_before) {
+            if (wish.stop) work_.placer->stopped(*wish.stop->alloc);
+            work_.placer->placed(alloc);
+        }
+        *plan_.add_placements() = std::move(alloc);
+        return true;
     }
-    if (wish.stop) plan_stop(work, *wish.stop->alloc, wish.stop->description, wish.stop->client_status);
-    placer.placed(alloc);
-    if (former) {
-        if (wish.stop) work.placer->stopped(*wish.stop->alloc);
-        work.placer->placed(alloc);
+
+    // All of them, or none: then nothing is stopped or preempted for them either.
+    void place_gang(const std::string& gang, const std::vector<const PlaceWish*>& wishes) {
+        const int placements = plan_.placements_size(), stops = plan_.stops_size(),
+                  olds = plan_.as_before_size();
+        const auto failed =
+            std::ranges::find_if(wishes, [this](const PlaceWish* wish) { return !place(*wish); });
+        if (failed == wishes.end()) {
+            plan_.set_all_at_once(true);  // nor may the applier take a part
+            return;
+        }
+        for (; plan_.placements_size() > placements; plan_.mutable_placements()->RemoveLast())
+            work_.placer->withdrawn(*plan_.placements().rbegin());
+        for (; plan_.stops_size() > stops; plan_.mutable_stops()->RemoveLast())
+            work_.placer->restored(*work_.state.alloc(plan_.stops().rbegin()->alloc_id()));
+        while (plan_.as_before_size() > olds) plan_.mutable_as_before()->RemoveLast();
+        older_ = nullptr;
+
+        const auto& lacking = (*failed)->group->name();
+        for (const auto* wish : wishes)
+            if (wish != *failed) add_failure(work_, wish->group->name(), {});
+        std::set<std::string> told;
+        for (const auto* wish : wishes) {
+            if (!told.insert(wish->group->name()).second) continue;
+            auto& metric = work_.failed.at(wish->group->name());
+            if (wish->group->name() != lacking)
+                *metric.mutable_quota_exhausted() = work_.failed.at(lacking).quota_exhausted();
+            auto& shortage = *metric.add_shortages();
+            shortage.set_what(fmt::format("gang {}", gang));
+            shortage.add_found(fmt::format("room for {} of its {} allocations, then none for group {}",
+                                           failed - wishes.begin(), wishes.size(), lacking));
+        }
     }
-    *work.out.plan.add_placements() = std::move(alloc);
-    return true;
-}
+
+    Work& work_;
+    cmd::Plan& plan_;
+    const Steer& steer_;
+    JobPtr older_;
+    std::unique_ptr<Placer> former_;  // of that
+};
 
 }  // namespace
 
-void schedule_generic(Work& work) {
+void schedule_generic(Work& work, const Steer& steer) {
     const auto& eval = work.eval;
     ReconcileInput input{work.state,
                          eval,
@@ -118,34 +179,10 @@ void schedule_generic(Work& work) {
     add_deployment(work, std::move(wanted.deployment));
     for (const auto& stop : wanted.stop) plan_stop(work, *stop.alloc, stop.description, stop.client_status);
     for (const auto& record : wanted.in_place) add_in_place(work, *record);
+    for (const auto& record : wanted.disconnected) work.out.plan.add_disconnected(record->alloc->id());
+    for (const auto& record : wanted.reconnected) work.out.plan.add_reconnected(record->alloc->id());
     add_follow_ups(work, std::move(wanted.later));
-    // What keeps the job as it is goes first, then what makes room for itself, before others take the room.
-    const auto newest = std::stable_partition(wanted.place.begin(), wanted.place.end(),
-                                              [](const PlaceWish& wish) { return wish.as_before; });
-    std::stable_partition(newest, wanted.place.end(), makes_room);
-    JobPtr older;
-    std::unique_ptr<Placer> former;           // of that
-    std::map<std::string, int64_t> unplaced;  // of those that are neither moved nor updated
-    for (const auto& wish : wanted.place) {
-        if (wish.in_stead) continue;
-        if (work.out.plan.placements_size() >= work.placements_max) {
-            work.out.more = true;
-            return;
-        }
-        if (wish.as_before && older != wish.previous->job)
-            former = placer_of(work, *(older = wish.previous->job));
-        const bool moved = wish.previous && wish.previous->alloc->desired_transition().migrate();
-        const bool updated = wish.stop && !wish.reschedule;
-        if (!place(work, wish, wish.as_before ? former.get() : nullptr) && !moved && !updated)
-            ++unplaced[wish.group->name()];
-    }
-    for (const auto& wish : wanted.place) {
-        if (!wish.in_stead || unplaced[wish.group->name()]-- <= 0) continue;
-        place(work, wish, nullptr);
-        auto& desired = work.desired[wish.group->name()];
-        desired.set_ignore(desired.ignore() - 1);
-        desired.set_destructive_update(desired.destructive_update() + 1);
-    }
+    Placements(work, steer).run(std::move(wanted.place));
 }
 
 }  // namespace drover::server::detail

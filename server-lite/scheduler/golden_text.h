@@ -1,13 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
-// How the stories of golden_test.cpp tell why something was not placed.
+// How the stories of golden_test.cpp tell what was decided, and why something was not placed.
 #pragma once
 #include <map>
 #include <string>
 
+#include "base/clock.h"
 #include "base/strings.h"
-#include "proto/model/model.pb.h"
+#include "server-lite/scheduler/scheduler.h"
 
 namespace drover::server {
+
+// Protobuf's maps have another order in each run.
+template <class Map>
+auto by_name(const Map& map) {
+    return std::map(map.begin(), map.end());
+}
 
 inline std::string no_room_text(const std::string& group, const model::AllocationMetric& metric) {
     std::string line = fmt::format("no room for {}: {} evaluated", group, metric.nodes_evaluated());
@@ -25,11 +32,75 @@ inline std::string no_room_text(const std::string& group, const model::Allocatio
 inline std::string shortages_text(const model::AllocationMetric& metric) {
     std::string out;
     for (const auto& s : metric.shortages()) {
-        const auto amounts = fmt::format("{} {} asked, {} free", s.asked(), s.unit(), s.free());
+        auto amounts = fmt::format("{} {} asked, {} free", s.asked(), s.unit(), s.free());
+        if (s.preemptible() > 0) amounts += fmt::format(", {} more by preemption", s.preemptible());
         out += fmt::format("{} on {}, first {}: {}\n", s.what(), s.nodes(), s.node_id(),
                            s.asked() == 0 ? join({s.found().begin(), s.found().end()}, " | ") : amounts);
     }
     return out;
+}
+
+inline std::string describe(const State& state, const Decision& decision, int64_t now) {
+    const auto where = [&](const std::string& id) {
+        return fmt::format("{} on {}", state.alloc(id)->alloc->name(), state.alloc(id)->alloc->node_id());
+    };
+    std::vector<std::string> lines;
+    for (const auto& a : decision.plan.placements()) {
+        std::string line = fmt::format("place {} on {}", a.name(), a.node_id());
+        if (!a.metrics().score_meta_data().empty())
+            for (const auto& score : a.metrics().score_meta_data())
+                if (score.node_id() == a.node_id()) {
+                    line += fmt::format(" score {:.3f}", score.norm_score());
+                    if (score.scores().contains("devices"))
+                        line += fmt::format(" (devices {:.3f})", score.scores().at("devices"));
+                }
+        if (a.deployment_status().canary()) line += " as a canary";
+        if (!a.previous_allocation().empty()) line += " instead of the one before";
+        if (std::count(decision.plan.as_before().begin(), decision.plan.as_before().end(), a.id()) > 0)
+            line += ", in its version";
+        for (const auto& port : a.allocated_resources().shared().ports())
+            line += port.label() == "s" ? fmt::format(" {}={}:{}", port.label(), port.host_ip(), port.value())
+                                        : fmt::format(" {} in range, to it: {}", port.label(),
+                                                      port.to() == port.value() && port.value() >= 20000 &&
+                                                          port.value() <= 32000);
+        for (const auto& [task, given] : a.allocated_resources().tasks())
+            for (auto core : given.cpu().reserved_cores()) line += fmt::format(" core {}", core);
+        for (const auto& [task, given] : a.allocated_resources().tasks())
+            for (const auto& device : given.devices())
+                for (const auto& id : device.device_ids()) line += " " + id;
+        for (const auto& [block, volume] : a.volumes()) line += " with " + volume.id();
+        for (const auto& id : a.preempted_allocations())
+            line += ", preempts " + state.alloc(id)->alloc->name();
+        lines.push_back(line);
+    }
+    for (const auto& id : decision.plan.disconnected()) lines.push_back("unknown " + where(id));
+    for (const auto& id : decision.plan.reconnected()) lines.push_back("keep " + where(id));
+    for (const auto& s : decision.plan.stops())
+        if (s.preempted_by().empty())
+            lines.push_back(fmt::format("stop {} {}({})", state.alloc(s.alloc_id())->alloc->name(),
+                                        s.client_status().empty() ? "" : s.client_status() + " ",
+                                        s.description()));
+    for (const auto& a : decision.plan.updates()) lines.push_back(fmt::format("in place {}", a.name()));
+    std::sort(lines.begin(), lines.end());
+    for (const auto& e : decision.plan.evals())
+        lines.push_back(e.wait_until() == 0 ? fmt::format("next: {} of {}", e.triggered_by(), e.job_id())
+                                            : fmt::format("later: {} in {}", e.triggered_by(),
+                                                          format_duration(e.wait_until() - now)));
+    for (const auto& [name, m] : by_name(decision.eval.failed_tg_allocs()))
+        lines.push_back(no_room_text(name, m));
+    if (decision.plan.has_deployment())
+        for (const auto& [name, group] : by_name(decision.plan.deployment().task_groups()))
+            lines.push_back(fmt::format("deployment of version {}: {} of {}{}",
+                                        decision.plan.deployment().job_version(), name, group.desired_total(),
+                                        group.desired_canaries() > 0
+                                            ? fmt::format(" after {} canaries", group.desired_canaries())
+                                            : ""));
+    for (const auto& update : decision.plan.deployment_updates())
+        lines.push_back(fmt::format("deployment {}: {}", update.status(), update.description()));
+    lines.push_back(
+        fmt::format("eval {}{}", decision.eval.status(), decision.blocked ? ", a blocked one waits" : ""));
+    if (decision.eval.status() == "failed") lines.back() += ": " + decision.eval.status_description();
+    return join(lines, "\n") + "\n";
 }
 
 }  // namespace drover::server

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/place.h"
 
-#include <cmath>
+#include <numeric>
 
 #include "base/strings.h"
 #include "model/status.h"
@@ -9,6 +9,7 @@
 #include "server-lite/scheduler/device_offer.h"
 #include "server-lite/scheduler/fit.h"
 #include "server-lite/scheduler/place_inside.h"
+#include "server-lite/scheduler/preempt.h"
 
 namespace drover::server {
 
@@ -31,38 +32,68 @@ Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool c
     : state_(state), job_(job), seeded_(seeded), quota_(state, job), contended_(contended) {
     spread_algorithm_ = state.config().scheduler_algorithm() == "spread";
     oversubscription_ = state.config().memory_oversubscription_enabled();
-    state.nodes.each([&](const std::string&, const NodePtr& node) {
+    preempts_ = may_preempt(state.config(), job.type());
+    std::vector<const NodePtr*> sorted;
+    state.nodes.each([&](const std::string& id, const NodePtr& node) {
         if (!in_pool(job, *node)) return;
         ++in_pool_;
         if (!node_ready(*node) || !in_datacenters(job, *node)) return;
         ++available_by_dc_[node->datacenter()];
-        nodes_.push_back(node);
+        sorted.push_back(&node);
+        by_id_.emplace_back(id, 0);
     });
-    for (size_t i = nodes_.size(); i > 1; --i) std::swap(nodes_[i - 1], nodes_[seeded.below(i)]);
-    columns_.reserve(nodes_.size());
-    const auto add_column = [&](const NodePtr& node) {
-        index_of_[node->id()] = columns_.size();
-        columns_.push_back({node, model::available(*node), &state.usage_of(node->id()), {}, nullptr});
+    // Of nodes that are equally good the first column wins.
+    std::vector<size_t> order(sorted.size());
+    std::iota(order.begin(), order.end(), 0);
+    for (size_t i = order.size(); i > 1; --i) std::swap(order[i - 1], order[seeded.below(i)]);
+    for (size_t i = 0; i < order.size(); ++i) by_id_[order[i]].second = i;
+    nodes_.resize(sorted.size());
+    columns_.resize(sorted.size());
+    const auto column_for = [&](const NodePtr& node) -> Column {
+        return {node, model::available(*node), &state.usage_of(node->id()), {}, nullptr};
     };
-    for (const auto& node : nodes_) add_column(node);
-    for (const auto& record : state.job_allocs(job.namespace_(), job.id())) {
-        if (!holds_resources(*record)) continue;
-        const auto& id = record->alloc->node_id();
-        if (const auto node = index_of_.contains(id) ? nullptr : state.node(id)) add_column(node);
-        if (auto* column = column_of(id)) ++column->job_groups[record->alloc->task_group()];
+    for (size_t i = 0; i < sorted.size(); ++i)
+        columns_[by_id_[i].second] = column_for(nodes_[by_id_[i].second] = *sorted[i]);
+
+    existing_ = state.job_allocs(job.namespace_(), job.id());
+    std::map<std::string_view, NodePtr> others;
+    for (const auto& record : existing_)
+        if (holds_resources(*record) && !column_of(record->alloc->node_id()))
+            if (auto node = state.node(record->alloc->node_id())) others.emplace(node->id(), node);
+    for (const auto& [id, node] : others) {
+        by_id_.emplace_back(id, columns_.size());
+        columns_.push_back(column_for(node));
     }
+    std::inplace_merge(by_id_.begin(), by_id_.begin() + std::ssize(nodes_), by_id_.end());
+    for (const auto& record : existing_)
+        if (auto* column = holds_resources(*record) ? column_of(record->alloc->node_id()) : nullptr)
+            ++column->job_groups[record->alloc->task_group()];
 }
 
-Placer::Column* Placer::column_of(const std::string& node_id) {
-    const auto at = index_of_.find(node_id);
-    return at == index_of_.end() ? nullptr : &columns_[at->second];
+Placer::Column* Placer::column_of(std::string_view node_id) {
+    const auto at = std::ranges::lower_bound(by_id_, node_id, {}, [](const auto& one) { return one.first; });
+    return at == by_id_.end() || at->first != node_id ? nullptr : &columns_[at->second];
 }
 
+size_t Placer::index_of(const Column& column) const {
+    return static_cast<size_t>(&column - columns_.data());
+}
+
+// With all that the plan has done until now.
 Placer::GroupView& Placer::view(const model::TaskGroup& group) {
     auto& slot = groups_[group.name()];
-    if (slot) return *slot;
-    slot = std::make_unique<GroupView>(job_, group);
+    if (!slot) describe(*(slot = std::make_unique<GroupView>(state_, job_, group)));
     GroupView& v = *slot;
+    if (v.spreads.empty() && v.properties.empty()) return v;
+    for (; v.changes_seen < changes_.size(); ++v.changes_seen) {
+        const auto& change = changes_[v.changes_seen];
+        count_use(v, *change.node, change.group, change.by);
+    }
+    return v;
+}
+
+void Placer::describe(GroupView& v) {
+    const auto& group = *v.group;
     v.ask = model::ask_of(group, oversubscription_);
     v.need = model::comparable(v.ask);
     auto add_affinities = [&](const auto& list) {
@@ -100,57 +131,19 @@ Placer::GroupView& Placer::view(const model::TaskGroup& group) {
         for (const auto& port : network.reserved_ports())
             if (!port.ignore_collision()) v.static_ports.push_back(&port);
 
-    auto add_spreads = [&](const auto& list) {
-        for (const auto& spread : list) {
-            SpreadView s;
-            s.spread = &spread;
-            s.weight = spread.has_weight() ? spread.weight() : 50;
-            spread_weights_ += s.weight;
-            double sum = 0;
-            for (const auto& target : spread.spread_target()) {
-                s.desired[target.value()] = target.percent() * static_cast<double>(group.count()) / 100.0;
-                sum += s.desired[target.value()];
-            }
-            if (sum > 0 && sum < static_cast<double>(group.count()))
-                s.desired["*"] = static_cast<double>(group.count()) - sum;
-            v.spreads.push_back(std::move(s));
-        }
-    };
-    add_spreads(job_.spreads());
-    add_spreads(group.spreads());
-    if (!v.spreads.empty() || !v.properties.empty()) {
-        for (const auto& record : state_.job_allocs(job_.namespace_(), job_.id()))
-            if (auto node = state_.node(record->alloc->node_id()); node && !model::terminal(*record->alloc))
-                count_use(v, *node, record->alloc->task_group(), 1);
-        for (const auto& change : changes_) count_use(v, *change.node, change.group, change.by);
-    }
-
-    v.reasons.resize(columns_.size(), "node takes nothing new");
-    v.affinity.resize(columns_.size());
-    v.scored.resize(columns_.size());
-    for (size_t i = 0; i < nodes_.size(); ++i) {
-        const auto& node = *columns_[i].node;
-        v.reasons[i] = v.feasibility.reason(node);
-        if (!v.reasons[i].empty()) {
-            v.filtered.set_nodes_filtered(v.filtered.nodes_filtered() + 1);
-            ++(*v.filtered.mutable_constraint_filtered())[v.reasons[i]];
-            if (!node.node_class().empty()) ++(*v.filtered.mutable_class_filtered())[node.node_class()];
-            continue;
-        }
-        double matched = 0;
-        for (const auto* a : v.affinities)
-            if (check_affinity(*a, node)) matched += a->has_weight() ? a->weight() : 50;
-        v.affinity[i] = v.affinity_weights > 0 ? matched / v.affinity_weights : 0;
-    }
-    v.filtered.set_nodes_evaluated(static_cast<int64_t>(nodes_.size()));
-    v.filtered.set_nodes_in_pool(in_pool_);
-    v.filtered.set_node_pool(job_.node_pool());
-    for (const auto& [dc, count] : available_by_dc_) (*v.filtered.mutable_nodes_available())[dc] = count;
-    return v;
+    for (const auto* list : {&job_.spreads(), &group.spreads()})
+        for (const auto& spread : *list)
+            spread_weights_ += v.spreads.emplace_back(spread, group.count()).weight();
+    if (v.spreads.empty() && v.properties.empty()) return;
+    for (const auto& record : existing_)
+        if (const auto node =
+                model::terminal(*record->alloc) ? nullptr : state_.node(record->alloc->node_id()))
+            count_use(v, *node, record->alloc->task_group(), 1);
 }
 
-Placer::Room Placer::room(const GroupView& v, const Column& column) const {
-    if (column.node->node_max_allocs() > 0 && column.usage->allocs >= column.node->node_max_allocs())
+Placer::Room Placer::room(const GroupView& v, const Column& column, const NodeUsage& usage) const {
+    if (!v.volumes.empty() && !v.volumes.on(*column.node, usage)) return {kNoVolumes};
+    if (column.node->node_max_allocs() > 0 && usage.allocs >= column.node->node_max_allocs())
         return {"max allocs"};
     const auto& groups = column.job_groups;
     if (v.distinct_hosts_job && !groups.empty()) return {"distinct_hosts"};
@@ -167,239 +160,51 @@ Placer::Room Placer::room(const GroupView& v, const Column& column) const {
         const auto reserved = reserved_ports(*column.node);
         for (const model::Port* port : v.static_ports) {
             const std::string ip = address_of(*column.node, port->host_network());
-            if (ip.empty() || !port_free(column.usage->ports, reserved, ip, port->value()))
+            if (ip.empty() || !port_free(usage.ports, reserved, ip, port->value()))
                 return {fmt::format("network: reserved port collision {}={}", port->label(), port->value())};
         }
     }
     Room out;
     if (!v.devices.empty()) {
-        const auto offer = offer_devices(v.devices, *column.node, column.usage->devices);
+        const auto offer = offer_devices(v.devices, *column.node, usage.devices);
         if (!offer) return {kNoDevices};
         out.devices = offer->matched;
     }
-    model::Comparable total = column.usage->used;
+    model::Comparable total = usage.used;
     total.add(v.need);
     if (v.cores > 0) {
         total.cpu += v.cores * mhz_per_core(*column.node);
-        if (static_cast<int64_t>(free_cores(*column.node, *column.usage).size()) < v.cores) return {"cores"};
+        if (static_cast<int64_t>(free_cores(*column.node, usage).size()) < v.cores) return {"cores"};
     }
     out.exhausted = column.available.exhausted_by(total);
     return out;
 }
 
-double Placer::spread_boost(GroupView& v, const Column& column) const {
-    double total = 0, lowest = -1;
-    for (auto& s : v.spreads) {
-        auto value = resolve_target(s.spread->attribute(), *column.node);
-        if (!value) {
-            total += -1;
-            continue;
-        }
-        const auto used = s.use.find(*value);
-        const double use = used == s.use.end() ? 0 : static_cast<double>(used->second);
-        if (!s.desired.empty() || !s.spread->spread_target().empty()) {
-            double other_use = use;
-            auto desired = s.desired.find(*value);
-            if (desired == s.desired.end()) {
-                desired = s.desired.find("*");
-                other_use = 0;
-                for (const auto& [v2, n] : s.use)
-                    if (!s.desired.contains(v2)) other_use += static_cast<double>(n);
-            }
-            if (desired == s.desired.end()) {
-                total += -1;
-            } else if (desired->second == 0) {
-                total += lowest;
-            } else {
-                const double boost = (desired->second - (other_use + 1)) / desired->second * s.weight /
-                                     std::max(1.0, spread_weights_);
-                lowest = std::min(lowest, boost);
-                total += boost;
-            }
-            continue;
-        }
-        if (s.use.empty()) continue;  // even spread, nothing used yet
-        double least = 1e18, most = 0;
-        for (const auto& [v2, n] : s.use) {
-            least = std::min(least, static_cast<double>(n));
-            most = std::max(most, static_cast<double>(n));
-        }
-        if (used == s.use.end()) least = 0;
-        if (use != least)
-            total += least == 0 ? -1 : (least - use) / least;
-        else if (least == most)
-            total += -1;
-        else
-            total += least == 0 ? 1 : (most - least) / least;
-    }
-    return total;
-}
-
-Placer::Scored Placer::score(GroupView& v, size_t at, bool penalty) {
-    const Column& column = columns_[at];
+Placer::Scored Placer::score(const GroupView& v, const Column& column, const NodeUsage& usage) const {
     Scored s;
-    s.valid = true;
-    Room space = room(v, column);
-    s.exhausted = std::move(space.exhausted);
-    s.fits = s.exhausted.empty();
-    if (!s.fits) return s;
-    model::Comparable total = column.usage->used;
+    Room space = room(v, column, usage);
+    s.lacks = std::move(space.exhausted);
+    if (!s.lacks.empty()) return s;
+    model::Comparable total = usage.used;
     total.add(v.need);
-    total.cpu += v.cores * mhz_per_core(*column.node);
-    int parts = 1;
-    s.binpack = spread_algorithm_ ? model::score_spread(column.available, total)
-                                  : model::score_binpack(column.available, total);
-    double sum = s.binpack;
-    auto append = [&](double value) {
-        sum += value;
-        ++parts;
+    if (v.cores > 0) total.cpu += v.cores * mhz_per_core(*column.node);
+    const auto append = [&](double value) {
+        s.sum += value;
+        ++s.parts;
     };
+    append(s.binpack = spread_algorithm_ ? model::score_spread(column.available, total)
+                                         : model::score_binpack(column.available, total));
     if (v.device_weights > 0) append(s.devices = space.devices / v.device_weights);
-    if (auto same = column.job_groups.find(v.group->name());
-        same != column.job_groups.end() && same->second > 0) {
+    if (const auto same = column.job_groups.find(v.group->name()); same != column.job_groups.end()) {
         const auto desired = static_cast<double>(std::max<int64_t>(1, v.group->count()));
-        s.anti_affinity = -static_cast<double>(same->second + 1) / desired;
-        append(s.anti_affinity);
+        append(s.anti_affinity = -static_cast<double>(same->second + 1) / desired);
     }
-    if (penalty) append(s.penalty = -1);
-    if (!v.affinities.empty()) append(s.affinity = v.affinity[at]);
-    if (!v.spreads.empty())
-        if ((s.spread = spread_boost(v, column)) != 0) append(s.spread);
-    s.score = sum / parts;
+    if (v.affinities.empty()) return s;
+    double matched = 0;
+    for (const auto* a : v.affinities)
+        if (check_affinity(*a, *column.node)) matched += a->has_weight() ? a->weight() : 50;
+    append(s.affinity = v.affinity_weights > 0 ? matched / v.affinity_weights : 0);
     return s;
-}
-
-namespace {
-constexpr size_t kScoresKept = 5;
-constexpr double kAlike = 0.05;  // scores of nodes that are about as good differ by less
-}
-
-std::optional<PlaceOption> Placer::select(const PlaceRequest& request, model::AllocationMetric& metric) {
-    GroupView& v = view(*request.group);
-    std::vector<std::pair<double, size_t>> best;  // highest first
-    size_t best_max = kScoresKept;
-    std::vector<size_t> out_of_room;
-    auto consider = [&](size_t i) {
-        if (!v.reasons[i].empty()) return;
-        Scored scratch;
-        Scored* s = &v.scored[i];
-        if (request.penalty_nodes.contains(columns_[i].node->id()))
-            s = &(scratch = score(v, i, true));
-        else if (!s->valid)
-            *s = score(v, i, false);
-        if (!s->fits) {
-            out_of_room.push_back(i);
-            return;
-        }
-        if (best.size() == best_max && s->score <= best.back().first) return;
-        auto place = std::upper_bound(best.begin(), best.end(), s->score,
-                                      [](double score, const auto& b) { return score > b.first; });
-        best.insert(place, {s->score, i});
-        if (best.size() > best_max) best.pop_back();
-    };
-    if (!request.only_node.empty()) {
-        if (auto at = index_of_.find(request.only_node); at != index_of_.end()) consider(at->second);
-    } else {
-        for (size_t i = 0; i < nodes_.size(); ++i) consider(i);
-    }
-    if (contended_) {
-        const auto worse = std::find_if(best.begin(), best.end(),
-                                        [&](const auto& b) { return b.first < best.front().first - kAlike; });
-        for (auto alike = static_cast<size_t>(worse - best.begin()); alike > 1; --alike)
-            std::swap(best[alike - 1], best[seeded_.below(alike)]);
-    }
-    const auto preferred = index_of_.find(request.preferred_node);
-    if (preferred != index_of_.end() && v.reasons[preferred->second].empty() &&
-        room(v, columns_[preferred->second]).exhausted.empty())
-        best.insert(best.begin(), {best.empty() ? 0 : best.front().first, preferred->second});
-
-    metric = v.filtered;
-    if (!request.only_node.empty()) {
-        auto at = index_of_.find(request.only_node);
-        const bool filtered = at == index_of_.end() || !v.reasons[at->second].empty();
-        metric.set_nodes_evaluated(1);
-        metric.set_nodes_filtered(filtered ? 1 : 0);
-        metric.clear_constraint_filtered();
-        metric.clear_class_filtered();
-        if (at != index_of_.end() && filtered)
-            (*metric.mutable_constraint_filtered())[v.reasons[at->second]] = 1;
-    }
-    auto exhaust = [&](size_t i, const std::string& why) {
-        const auto& node = *columns_[i].node;
-        if (is_filter(why)) {
-            metric.set_nodes_filtered(metric.nodes_filtered() + 1);
-            ++(*metric.mutable_constraint_filtered())[why];
-            if (!node.node_class().empty()) ++(*metric.mutable_class_filtered())[node.node_class()];
-            return;
-        }
-        metric.set_nodes_exhausted(metric.nodes_exhausted() + 1);
-        ++(*metric.mutable_dimension_exhausted())[why];
-        if (!node.node_class().empty()) ++(*metric.mutable_class_exhausted())[node.node_class()];
-    };
-    for (size_t i : out_of_room)
-        exhaust(i, request.penalty_nodes.contains(columns_[i].node->id()) ? room(v, columns_[i]).exhausted
-                                                                          : v.scored[i].exhausted);
-    // With a reason for each value of a property a plan would grow with the square of the job's count.
-    if (constexpr size_t kReasonsMax = 16; metric.constraint_filtered().size() > kReasonsMax) {
-        google::protobuf::Map<std::string, int64_t> folded;
-        for (const auto& [why, nodes] : metric.constraint_filtered())
-            folded[why.starts_with("distinct_property") ? why.substr(0, why.find('=')) : why] += nodes;
-        *metric.mutable_constraint_filtered() = std::move(folded);
-    }
-    if (metric.nodes_exhausted() > 0)
-        for (const auto& task : request.group->tasks()) {
-            auto& asked = (*metric.mutable_resources_exhausted())[task.name()];
-            asked.set_cpu(task.resources().cpu());
-            asked.set_memory_mb(task.resources().memory_mb());
-        }
-
-    std::optional<PlaceOption> option;
-    std::set<size_t> tried;
-    const auto take_first = [&] {
-        for (const auto& [value, i] : best) {
-            if (option || !tried.insert(i).second) continue;
-            model::AllocatedResources resources = v.ask;
-            auto why = assign(v, columns_[i], resources);
-            if (why.empty())
-                option = PlaceOption{columns_[i].node, std::move(resources)};
-            else
-                exhaust(i, why);
-        }
-    };
-    take_first();
-    // What only assign() sees, such as free dynamic ports, is missing on all of them: then the others, however many.
-    if (!option && best.size() >= best_max) {
-        best_max = nodes_.size();
-        best.clear();
-        for (size_t i = 0; i < nodes_.size(); ++i) consider(i);
-        take_first();
-    }
-    if (option)
-        if (const auto lacks = quota_.lacks(&option->resources); !lacks.empty()) {
-            metric.mutable_quota_exhausted()->Assign(lacks.begin(), lacks.end());
-            option.reset();
-        }
-    for (const auto& [value, i] : best) {
-        const bool chosen = option && option->node == columns_[i].node;
-        if (static_cast<size_t>(metric.score_meta_data_size()) >= kScoresKept && !chosen) continue;
-        const bool penalty = request.penalty_nodes.contains(columns_[i].node->id());
-        const Scored s = penalty ? score(v, i, true) : v.scored[i].valid ? v.scored[i] : score(v, i, false);
-        auto& meta = *metric.add_score_meta_data();
-        meta.set_node_id(columns_[i].node->id());
-        meta.set_norm_score(s.score);
-        auto& scores = *meta.mutable_scores();
-        scores["binpack"] = s.binpack;
-        if (v.device_weights > 0) scores["devices"] = s.devices;
-        scores["job-anti-affinity"] = s.anti_affinity;
-        scores["node-reschedule-penalty"] = s.penalty;
-        scores["node-affinity"] = s.affinity;
-        if (!v.spreads.empty()) scores["allocation-spread"] = s.spread;
-    }
-    if (option)
-        metric.clear_resources_exhausted();
-    else
-        explain(request, metric);
-    return option;
 }
 
 std::map<std::string, bool> Placer::class_eligibility() const {

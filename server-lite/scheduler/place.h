@@ -1,17 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// Placer: finds the best node for one allocation after the other. Capacities and usage of all candidate nodes
-// stand in columns; every feasible node is scored, and after a placement only what changed is scored again.
-// Keeps in mind what the plan has stopped and placed so far. Pure: what looks random comes from the seed.
+// Placer: finds the best node for one allocation after the other. Every feasible node is scored once for a
+// group; after a placement only the nodes that it changed are scored again, so that a placement among 10,000
+// nodes costs little more than among 100. Keeps in mind what the plan has stopped and placed so far. Pure:
+// what looks random comes from the seed.
 #pragma once
 #include <map>
 #include <memory>
 #include <set>
 #include <string>
-#include <unordered_map>
 #include <vector>
 
 #include "server-lite/scheduler/feasible.h"
 #include "server-lite/scheduler/quota_room.h"
+#include "server-lite/scheduler/volume_match.h"
 #include "server-lite/state/state.h"
 
 namespace drover::server {
@@ -35,11 +36,14 @@ struct PlaceRequest {
     std::set<std::string> penalty_nodes;  // where it failed before
     std::string preferred_node;           // tried first (sticky disks)
     std::string only_node;                // system jobs
+    std::string name = {};                // of the allocation: its volumes may depend on it
 };
 
 struct PlaceOption {
     NodePtr node;
     model::AllocatedResources resources;
+    VolumeMatch::Given volumes = {};
+    std::vector<AllocPtr> victims = {};  // it fits only when these have left
 };
 
 class Placer {
@@ -49,13 +53,17 @@ class Placer {
     Placer(const State& state, const model::Job& job, Seeded& seeded, bool contended = false);
     ~Placer();
 
-    // The best node, or none: then `metric` says why. It is filled either way.
+    // The best node, or none: then `metric` says why. It is filled either way. Where the configuration lets
+    // the job preempt others, it does so only when no node has room.
     std::optional<PlaceOption> select(const PlaceRequest& request, model::AllocationMetric& metric);
     // What the plan does meanwhile.
     void stopped(const AllocRecord& record);
     void restored(const AllocRecord& record);  // a stop was withdrawn
     void placed(const model::Allocation& alloc);
+    void withdrawn(const model::Allocation& alloc);  // a placement was
 
+    // Whether the node has room for it now.
+    bool fits(const PlaceRequest& request, const model::Node& node);
     // Whether the node could ever run the group.
     bool suits(const model::TaskGroup& group, const model::Node& node);
     // Which of the group's allocations could be placed where they are under the new job, each next to those
@@ -71,29 +79,63 @@ class Placer {
 
  private:
     struct Column;
+    struct Eviction;
     struct GroupView;
+    struct Ranking;
     struct Room;
     struct Scored;
-    struct SpreadView;
+    using Candidate = std::pair<double, size_t>;  // score, column
 
-    Column* column_of(const std::string& node_id);  // null: nothing is or may be placed there
+    // place.cpp: what one node is to a group
+    Column* column_of(std::string_view node_id);  // null: nothing is or may be placed there
+    size_t index_of(const Column& column) const;
     GroupView& view(const model::TaskGroup& group);
-    Scored score(GroupView& group, size_t at, bool penalty);
-    // Whether the group fits on the node next to what is there.
-    Room room(const GroupView& group, const Column& column) const;
-    // Why there was no place, in numbers; see shortage.h.
+    void describe(GroupView& group);
+    // Whether the group fits on the node next to `usage`.
+    Room room(const GroupView& group, const Column& column, const NodeUsage& usage) const;
+    Scored score(const GroupView& group, const Column& column, const NodeUsage& usage) const;
+
+    // place_rank.cpp: all nodes in order
+    Ranking& ranking(GroupView& group);
+    void rank_all(GroupView& group);
+    void rank(size_t at, Scored scored);
+    double spread_boost(GroupView& group, const std::vector<int>& values) const;
+    double spread_boost(GroupView& group, const model::Node& node) const;
+    std::vector<Candidate> best(const PlaceRequest& request);
+
+    // place_select.cpp: the choice
+    std::optional<PlaceOption> select_among_all(const PlaceRequest& request, model::AllocationMetric& metric);
+    std::optional<PlaceOption> select_only(const PlaceRequest& request, model::AllocationMetric& metric);
+    // What the node lacks after all; empty when `out` has what the allocation gets there.
+    std::string take(const GroupView& group, const Column& column, const NodeUsage& usage,
+                     std::optional<PlaceOption>& out);
+    Eviction eviction(const GroupView& group, const Column& column);
+    std::optional<PlaceOption> evict(const PlaceRequest& request, const Column& column,
+                                     model::AllocationMetric& metric);
+    std::optional<PlaceOption> evict_somewhere(const PlaceRequest& request, model::AllocationMetric& metric);
+    void note_score(const PlaceRequest& request, GroupView& group, const Column& column, const Scored& scored,
+                    model::AllocationMetric& metric) const;
+
+    // place_explain.cpp: why there was no place, in numbers; see shortage.h
     void explain(const PlaceRequest& request, model::AllocationMetric& metric);
     void explain_room(const GroupView& group, const Column& column, Shortages& lacking) const;
     void explain_ports(const GroupView& group, const Column& column, Shortages& lacking) const;
     void explain_absence(Shortages& lacking) const;
-    double spread_boost(GroupView& group, const Column& column) const;
-    void put(const model::Allocation& alloc);
-    void touch(Column* column, const model::Allocation& alloc, int by);
+    void explain_preemption(const GroupView& group, model::Shortage& shortage);
+
+    // place_plan.cpp: what the plan does
+    void change(const model::Allocation& alloc, int by);
     // An allocation of the job came to the node or left it: for what is shared out by the nodes' properties.
-    static void count_use(GroupView& view, const model::Node& node, const std::string& group, int by);
-    std::string assign(const GroupView& group, const Column& column, model::AllocatedResources& out);
-    std::string assign_ports(const GroupView& group, const Column& column, model::AllocatedResources& out);
-    std::string assign_cores(const GroupView& group, const Column& column, model::AllocatedResources& out);
+    void count_use(GroupView& view, const model::Node& node, const std::string& group, int by);
+    std::vector<AllocPtr> preemptible(const Column& column) const;
+
+    // assign.cpp
+    std::string assign(const GroupView& group, const model::Node& node, const NodeUsage& usage,
+                       model::AllocatedResources& out);
+    std::string assign_ports(const GroupView& group, const model::Node& node, const NodeUsage& usage,
+                             model::AllocatedResources& out);
+    std::string assign_cores(const GroupView& group, const model::Node& node, const NodeUsage& usage,
+                             model::AllocatedResources& out);
 
     const State& state_;
     const model::Job& job_;
@@ -102,17 +144,22 @@ class Placer {
     bool contended_ = false;
     bool spread_algorithm_ = false;
     bool oversubscription_ = false;
+    bool preempts_ = false;
     std::vector<NodePtr> nodes_;
     // Of nodes_, then of others that take nothing new and have some of the job's allocations.
     std::vector<Column> columns_;
-    std::unordered_map<std::string, size_t> index_of_;
+    std::vector<std::pair<std::string_view, size_t>> by_id_;  // the columns, in the order of their nodes' ids
     std::map<std::string, std::unique_ptr<GroupView>> groups_;
+    std::unique_ptr<Ranking> ranking_;  // of the group that was placed last: a job may have thousands
+    std::vector<AllocPtr> existing_;    // of the job
+    std::set<std::string> preempted_;   // by the plan
+    std::map<std::pair<std::string, std::string>, int64_t> preempted_of_;  // how many, by job and group
     struct Change {
         NodePtr node;
         std::string group;
         int by;
     };
-    std::vector<Change> changes_;  // what the plan did so far, for groups that are looked at later
+    std::vector<Change> changes_;  // what the plan did so far; a group reads on when it is looked at
     std::map<std::string, int64_t> available_by_dc_;
     int64_t in_pool_ = 0;
     double spread_weights_ = 0;

@@ -108,32 +108,57 @@ void Placer::explain_absence(Shortages& lacking) const {
     });
 }
 
+void Placer::explain_preemption(const GroupView& v, model::Shortage& shortage) {
+    const auto* column = shortage.asked() > 0 ? column_of(shortage.node_id()) : nullptr;
+    if (!column) return;
+    NodeUsage held, rest = *column->usage;
+    for (const auto& record : preemptible(*column)) {
+        add_usage(held, *record->alloc);
+        subtract_usage(rest, *record->alloc);
+    }
+    std::map<std::string, int64_t> amounts = {{"cpu", held.used.cpu},
+                                              {"memory", held.used.memory_mb},
+                                              {"disk", held.used.disk_mb},
+                                              {"cores", std::ssize(held.cores)},
+                                              {"allocations", held.allocs}};
+    for (const auto* request : v.devices)
+        amounts["device " + request->name()] = free_devices(*request, *column->node, rest.devices) -
+                                               free_devices(*request, *column->node, column->usage->devices);
+    shortage.set_preemptible(amounts[shortage.what()]);
+}
+
 void Placer::explain(const PlaceRequest& request, model::AllocationMetric& metric) {
     if (metric.quota_exhausted_size() > 0) return;  // which has its numbers; the nodes have room
-    const GroupView& v = view(*request.group);
+    GroupView& v = view(*request.group);
     Shortages lacking;
     std::unordered_map<std::string_view, int> looked_at;
     int ports_looked_at = 0;
-    const auto look = [&](size_t i) {
-        const auto& node = *columns_[i].node;
-        if (const auto& reason = v.reasons[i]; !reason.empty()) {
-            if (++looked_at[reason] > kLookedAt) return;
-            v.feasibility.explain(reason, node, lacking);
-            if (reason == "missing devices") explain_devices(v.devices, node, {}, lacking);
+    const auto look = [&](const Column& column, const Scored& s) {
+        const auto& node = *column.node;
+        if (!s.feasible) {
+            if (++looked_at[s.lacks] > kLookedAt) return;
+            v.feasibility.explain(s.lacks, node, lacking);
+            if (s.lacks == "missing devices") explain_devices(v.devices, node, {}, lacking);
             return;
         }
-        const auto why = v.scored[i].valid ? v.scored[i].exhausted : room(v, columns_[i]).exhausted;
-        if (is_filter(why)) return;
-        explain_room(v, columns_[i], lacking);
-        const bool ports = why.empty() || why.starts_with("network");
-        if (ports && ++ports_looked_at <= kPortsLookedAt) explain_ports(v, columns_[i], lacking);
+        if (std::pair<std::string, std::string> trouble;
+            s.lacks == kNoVolumes && !v.volumes.on(node, *column.usage, &trouble))
+            lacking.instead("host volume " + trouble.first, trouble.second, node);
+        if (is_filter(s.lacks)) return;
+        explain_room(v, column, lacking);
+        const bool ports = s.lacks.empty() || s.lacks.starts_with("network");
+        if (ports && ++ports_looked_at <= kPortsLookedAt) explain_ports(v, column, lacking);
     };
-    if (request.only_node.empty())
-        for (size_t i = 0; i < nodes_.size(); ++i) look(i);
-    else if (const auto at = index_of_.find(request.only_node); at != index_of_.end())
-        look(at->second);
+    if (request.only_node.empty()) {
+        for (size_t i = 0; i < nodes_.size(); ++i) look(columns_[i], ranking_->scored[i]);
+    } else if (const auto* column = column_of(request.only_node);
+               column && index_of(*column) < nodes_.size()) {
+        const auto& reason = v.feasibility.reason(*column->node);
+        look(*column, reason.empty() ? score(v, *column, *column->usage) : Scored{false, reason});
+    }
     if (nodes_.empty()) explain_absence(lacking);
     lacking.put(metric);
+    for (auto& shortage : *metric.mutable_shortages()) explain_preemption(v, shortage);
 }
 
 }  // namespace drover::server

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// The inside of Placer, shared by place.cpp (scores), place_plan.cpp (what the plan does) and assign.cpp
-// (ports, cores, devices). Nobody else includes it.
+// The inside of Placer, shared by the files that place.h names. Nobody else includes it.
 #pragma once
 #include "server-lite/scheduler/place.h"
+#include "server-lite/scheduler/spread.h"
+#include "server-lite/scheduler/standings.h"
 
 namespace drover::server {
 
@@ -31,31 +32,67 @@ struct Placer::Room {
     double devices = 0;     // weights of the device affinities that would hold
 };
 
-// Whether that is a constraint on where the job's other allocations are, not a lack of room.
+// Whether that is a constraint on volumes or on where the job's other allocations are, not a lack of room.
 inline bool is_filter(std::string_view exhausted) {
     return exhausted == "distinct_hosts" || exhausted.starts_with("distinct_property") ||
-           exhausted.starts_with("missing property");
+           exhausted.starts_with("missing property") || exhausted == kNoVolumes;
 }
 
+// All of a score but the penalty and the spread, which change without the node.
 struct Placer::Scored {
-    bool valid = false;  // the rest is up to date
-    bool fits = false;
-    std::string exhausted;  // when not
-    double score = 0;
-    double binpack = 0, devices = 0, anti_affinity = 0, penalty = 0, affinity = 0, spread = 0;
+    bool feasible = true;
+    std::string lacks;  // why it is not feasible, or has no room; empty when it fits
+    double binpack = 0, devices = 0, anti_affinity = 0, affinity = 0;
+    double sum = 0;  // of those that count
+    int parts = 0;   // how many do
 };
 
-struct Placer::SpreadView {
-    const model::Spread* spread = nullptr;
-    std::map<std::string, double> desired;  // by value; "*" for the rest
-    std::map<std::string, int64_t> use;
-    double weight = 0;
+// The mean of the parts that count.
+inline double final_score(double sum, int parts, bool penalty, double spread) {
+    return (sum - penalty + spread) / (parts + penalty + (spread != 0));
+}
+
+struct Placer::Eviction {
+    bool known = false;
+    std::vector<AllocPtr> victims;  // none: that does not help
+    int64_t priority = 0;           // the highest of theirs
+    Scored scored;                  // without them
+};
+
+// Nodes that take no allocation of a group, counted as metrics show them.
+class Unfit {
+ public:
+    void count(const model::Node& node, bool filtered, const std::string& why, int by);
+    void put(model::AllocationMetric& metric) const;
+
+ private:
+    using Counts = std::map<std::string, int64_t>;
+    int64_t filtered_ = 0, exhausted_ = 0;
+    Counts filters_, folded_filters_, dimensions_, filtered_classes_, exhausted_classes_;
+};
+
+struct Placer::Ranking {
+    Ranking(GroupView& of, size_t nodes) : view(&of), scored(nodes), kind(nodes), standings(nodes) {}
+    GroupView* view;
+    std::vector<Scored> scored;  // per column
+    // Nodes of one kind have the same value for each spread block. A kind has two shelves of the standings:
+    // the second is for nodes that have some of the group already, whose scores have one part more.
+    std::vector<size_t> kind;              // per column
+    std::vector<std::vector<int>> values;  // per kind
+    Standings standings;
+    Unfit unfit;
+    std::vector<size_t> stale;  // columns to be scored again
+    // For each distinct_property, the columns that have each value.
+    std::vector<std::map<std::string, std::vector<size_t>>> sharing;
+    std::vector<Eviction> evictions;  // per column, once there was no room anywhere
 };
 
 struct Placer::GroupView {
-    GroupView(const model::Job& job, const model::TaskGroup& g) : group(&g), feasibility(job, g) {}
+    GroupView(const State& state, const model::Job& job, const model::TaskGroup& g)
+        : group(&g), feasibility(job, g, &state), volumes(state, job, g) {}
     const model::TaskGroup* group;
     GroupFeasibility feasibility;
+    VolumeMatch volumes;
     model::AllocatedResources ask;
     model::Comparable need;
     int64_t cores = 0;
@@ -64,7 +101,7 @@ struct Placer::GroupView {
     double device_weights = 0;  // of all affinities of the devices asked for
     std::vector<const model::Affinity*> affinities;
     double affinity_weights = 0;
-    std::vector<SpreadView> spreads;
+    std::vector<SpreadUse> spreads;
     bool distinct_hosts_job = false, distinct_hosts_group = false;
     struct Property {
         std::string target;
@@ -73,10 +110,7 @@ struct Placer::GroupView {
         std::map<std::string, int64_t> use;
     };
     std::vector<Property> properties;
-    std::vector<std::string> reasons;  // per column; empty: feasible
-    std::vector<double> affinity;      // per column
-    std::vector<Scored> scored;        // per column
-    model::AllocationMetric filtered;  // what feasibility alone says
+    size_t changes_seen = 0;  // of Placer::changes_
 };
 
 }  // namespace drover::server

@@ -2,61 +2,74 @@
 // What the plan does while it is made: who leaves, who comes, and who may stay where it is under the new
 // version of the job. Part of Placer.
 #include "server-lite/scheduler/place_inside.h"
+#include "server-lite/scheduler/preempt.h"
 
 namespace drover::server {
 
 void Placer::count_use(GroupView& v, const model::Node& node, const std::string& group, int by) {
     const bool same_group = group == v.group->name();
-    auto count = [&](const std::string& target, std::map<std::string, int64_t>& use) {
-        if (auto value = resolve_target(target, node); value && (use[*value] += by) <= 0) use.erase(*value);
-    };
     if (same_group)
-        for (auto& s : v.spreads) count(s.spread->attribute(), s.use);
-    for (auto& p : v.properties)
-        if (same_group || !p.group_only) count(p.target, p.use);
+        for (auto& spread : v.spreads) spread.count(node, by);
+    for (size_t i = 0; i < v.properties.size(); ++i) {
+        auto& p = v.properties[i];
+        const auto value = same_group || !p.group_only ? resolve_target(p.target, node) : std::nullopt;
+        if (!value) continue;
+        const int64_t use = p.use[*value] += by;
+        if (use <= 0) p.use.erase(*value);
+        if (!ranking_ || ranking_->view != &v || std::max(use, use - by) < p.allowed) continue;
+        const auto& sharing = ranking_->sharing[i][*value];
+        ranking_->stale.insert(ranking_->stale.end(), sharing.begin(), sharing.end());
+    }
 }
 
-void Placer::touch(Column* column, const model::Allocation& alloc, int by) {
+// The allocation comes to its node (1) or leaves it (-1).
+void Placer::change(const model::Allocation& alloc, int by) {
+    auto* column = column_of(alloc.node_id());
     if (column) {
-        auto& count = column->job_groups[alloc.task_group()];
-        count += by;
-        if (count <= 0) column->job_groups.erase(alloc.task_group());
+        (by > 0 ? add_usage : subtract_usage)(column->change_usage(), alloc);
+        if (ranking_ && index_of(*column) < nodes_.size()) ranking_->stale.push_back(index_of(*column));
     }
-    if (const auto at = index_of_.find(alloc.node_id()); at != index_of_.end())
-        for (auto& [name, v] : groups_) v->scored[at->second].valid = false;
+    if (alloc.job_id() != job_.id() || alloc.namespace_() != job_.namespace_()) {
+        preempted_of_[{alloc.job_id(), alloc.task_group()}] -= by;
+        if (by < 0)
+            preempted_.insert(alloc.id());
+        else
+            preempted_.erase(alloc.id());
+        return;
+    }
+    if (column && (column->job_groups[alloc.task_group()] += by) <= 0)
+        column->job_groups.erase(alloc.task_group());
     // A node that takes nothing new, as it drains or is down, has its share of the properties all the same.
-    auto node = column ? column->node : state_.node(alloc.node_id());
-    if (!node) return;
-    for (auto& [name, v] : groups_) {
-        if (v->spreads.empty() && v->properties.empty()) continue;
-        count_use(*v, *node, alloc.task_group(), by);
-        for (auto& s : v->scored) s.valid = false;
-    }
-    changes_.push_back({std::move(node), alloc.task_group(), by});
+    if (auto node = column ? column->node : state_.node(alloc.node_id()))
+        changes_.push_back({std::move(node), alloc.task_group(), by});
 }
 
 void Placer::stopped(const AllocRecord& record) {
     quota_.leaves(record);
-    if (!holds_resources(record)) return;
-    auto* column = column_of(record.alloc->node_id());
-    if (column) subtract_usage(column->change_usage(), *record.alloc);
-    touch(column, *record.alloc, -1);
+    if (holds_resources(record)) change(*record.alloc, -1);
 }
 
 void Placer::restored(const AllocRecord& record) {
     quota_.stays(record);
-    if (holds_resources(record)) put(*record.alloc);
+    if (holds_resources(record)) change(*record.alloc, 1);
 }
 
 void Placer::placed(const model::Allocation& alloc) {
     quota_.comes(alloc.allocated_resources());
-    put(alloc);
+    change(alloc, 1);
 }
 
-void Placer::put(const model::Allocation& alloc) {
-    auto* column = column_of(alloc.node_id());
-    if (column) add_usage(column->change_usage(), alloc);
-    touch(column, alloc, 1);
+void Placer::withdrawn(const model::Allocation& alloc) {
+    quota_.comes(alloc.allocated_resources(), -1);
+    change(alloc, -1);
+}
+
+std::vector<AllocPtr> Placer::preemptible(const Column& column) const {
+    std::vector<AllocPtr> out;
+    state_.allocs.each_in(Allocs::ByNode, column.node->id(), [&](const AllocPtr& record) {
+        if (is_preemptible(*record, job_) && !preempted_.contains(record->alloc->id())) out.push_back(record);
+    });
+    return out;
 }
 
 bool Placer::suits(const model::TaskGroup& group, const model::Node& node) {
@@ -69,7 +82,9 @@ AllocSet Placer::staying(const model::TaskGroup& group, const std::vector<AllocP
     AllocSet out;
     for (const auto& record : records) {
         const auto* column = column_of(record->alloc->node_id());
-        if (!column || !suits(group, *column->node) || !room(v, *column).exhausted.empty()) continue;
+        v.volumes.set_name(record->alloc->name());
+        if (!column || !suits(group, *column->node) || !room(v, *column, *column->usage).exhausted.empty())
+            continue;
         restored(*record);
         out.emplace(record->alloc->id(), record);
     }

@@ -26,19 +26,25 @@ QuotaRoom::QuotaRoom(const State& state, const model::Job& job) {
         if (limit.region() == job.region()) limit_ = &limit.region_limit();
     if (!limit_) return;
     name_ = quota->name();
+    namespace_ = job.namespace_();
     now_ = before_ = use_of_quota(state, name_);
 }
 
-void QuotaRoom::comes(const model::AllocatedResources& resources) {
-    if (limit_) now_.add(QuotaUse(resources));
+void QuotaRoom::comes(const model::AllocatedResources& resources, int times) {
+    if (limit_) now_.add(QuotaUse(resources), times);
+}
+
+// A plan may preempt what another namespace runs.
+bool QuotaRoom::counts(const AllocRecord& record) const {
+    return limit_ && takes_quota(record) && record.alloc->namespace_() == namespace_;
 }
 
 void QuotaRoom::leaves(const AllocRecord& record) {
-    if (limit_ && takes_quota(record)) now_.add(QuotaUse(record.alloc->allocated_resources()), -1);
+    if (counts(record)) comes(record.alloc->allocated_resources(), -1);
 }
 
 void QuotaRoom::stays(const AllocRecord& record) {
-    if (limit_ && takes_quota(record)) comes(record.alloc->allocated_resources());
+    if (counts(record)) comes(record.alloc->allocated_resources());
 }
 
 std::vector<std::string> QuotaRoom::lacks(const model::AllocatedResources* one_more) const {

@@ -17,7 +17,7 @@ class QuotaRoom {
     QuotaRoom(const State& state, const model::Job& job);
 
     const std::string& name() const { return name_; }  // of the quota; empty: nothing is limited
-    void comes(const model::AllocatedResources& resources);
+    void comes(const model::AllocatedResources& resources, int times = 1);
     void leaves(const AllocRecord& record);
     void stays(const AllocRecord& record);  // after all
     // Which limits one more allocation would pass, or what has come until now, with the figures; none: it
@@ -26,7 +26,9 @@ class QuotaRoom {
     std::vector<std::string> lacks(const model::AllocatedResources* one_more = nullptr) const;
 
  private:
-    std::string name_;
+    bool counts(const AllocRecord& record) const;
+
+    std::string name_, namespace_;
     const model::QuotaResources* limit_ = nullptr;  // the state has it
     QuotaUse before_, now_;
 };

@@ -5,6 +5,7 @@
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "server-lite/scheduler/alloc_names.h"
+#include "server-lite/scheduler/disconnect.h"
 
 namespace drover::server {
 namespace {
@@ -12,7 +13,8 @@ namespace {
 constexpr int64_t kRescheduleWindow = kSecond;  // what is due this soon is due now
 
 bool ran_successfully(const model::Allocation& alloc) {
-    return alloc.client_status() == model::kAllocClientComplete;
+    return alloc.client_status() == model::kAllocClientComplete &&
+           alloc.desired_description() != why::kReconnected;
 }
 
 class Reconciler {
@@ -71,6 +73,8 @@ class Reconciler {
         AllocSet keep, migrate, lost;
         AllocSet again;   // failed, to be replaced now
         AllocSet missed;  // stopped earlier, still to be replaced
+        AllocSet away;    // on a disconnected node, and keeping their places
+        AllocSet absent;  // on such a node, to be replaced now but not stopped
         std::vector<LaterWish> later;
     };
 
@@ -86,7 +90,9 @@ class Reconciler {
     // What each allocation of the group stands for, first match wins.
     void sort(Group& of) {
         const auto& group = of.group;
+        const AllocSet outvoted = reconnect(of);
         for (const auto& [id, record] : of.allocs) {
+            if (outvoted.contains(id)) continue;
             const auto& alloc = *record->alloc;
             const bool canary = alloc.deployment_status().canary();
             if (canary && !rollout_.tries(alloc)) {
@@ -108,14 +114,97 @@ class Reconciler {
             }
             if (model::client_terminal(alloc)) {
                 sort_terminal(group, record, s);
+            } else if (is_away(alloc) &&
+                       !(alloc.desired_transition().migrate() && alloc.next_allocation().empty())) {
+                sort_away(group, record, s);
             } else if (alloc.desired_transition().migrate()) {
                 s.migrate.emplace(id, record);
-            } else if (down(alloc)) {
-                s.lost.emplace(id, record);
             } else {
                 s.keep.emplace(id, record);
             }
         }
+    }
+
+    bool is_away(const model::Allocation& alloc) const {
+        return is_unknown(alloc) || is_cut_off(in_.state.node(alloc.node_id()).get());
+    }
+
+    void look_again(const AllocPtr& record, int64_t at, std::string_view trigger) {
+        if (lacks_follow_up(in_.state, *record->alloc, in_.now)) out_.later.push_back({record, at, trigger});
+    }
+
+    // Its node is not heard of, or has not told of it since.
+    void sort_away(const model::TaskGroup& group, const AllocPtr& record, Sorted& s) {
+        const auto& alloc = *record->alloc;
+        auto& desired = out_.desired[group.name()];
+        const bool replaced = !alloc.next_allocation().empty();
+        if (!outlasts(*record, in_.state.node(alloc.node_id()).get(), in_.now)) {
+            if (!replaced) {
+                s.lost.emplace(alloc.id(), record);
+                return;
+            }
+            desired.set_stop(desired.stop() + 1);
+            return stop(record, why::kLost, std::string(model::kAllocClientLost));
+        }
+        if (!is_unknown(alloc)) {
+            out_.disconnected.push_back(record);
+            desired.set_disconnect(desired.disconnect() + 1);
+        }
+        const auto end = given_up_at(*record, in_.now);
+        std::optional<int64_t> at;
+        if (end && !replaced) at = replace_time(alloc, group, cut_off_since(alloc, in_.now));
+        const bool due = at && *at - in_.now <= kRescheduleWindow;
+        if (!replaced) (due ? s.absent : s.away).emplace(alloc.id(), record);
+        if (end)
+            look_again(record, at && !due ? std::min(*at, *end) : *end, model::kTriggerMaxDisconnectTimeout);
+    }
+
+    // Where one that was disconnected is back and another has its name by now, one of the two stops. Answers
+    // with those.
+    AllocSet reconnect(const Group& of) {
+        AllocSet losers;
+        std::multimap<std::string_view, AllocPtr> named;
+        const auto is_back = [&](const model::Allocation& alloc) {
+            return (!alloc.alloc_states().empty() || !alloc.next_allocation().empty()) &&
+                   !model::terminal(alloc) && !is_away(alloc);
+        };
+        for (const auto& [id, record] : of.allocs) {
+            if (!is_back(*record->alloc)) continue;
+            if (named.empty())
+                for (const auto& [other, each] : of.allocs) named.emplace(each->alloc->name(), each);
+            const auto [first, last] = named.equal_range(record->alloc->name());
+            for (auto at = first; at != last && !losers.contains(id); ++at) {
+                const auto& rival = at->second;
+                if (rival == record || losers.contains(rival->alloc->id()) ||
+                    !competes(*rival->alloc, *record->alloc))
+                    continue;
+                const bool older = record->alloc->create_index() < rival->alloc->create_index();
+                const auto &original = older ? record : rival, &replacement = older ? rival : record;
+                const auto& loser = original_wins(*original, *replacement) ? replacement : original;
+                losers.emplace(loser->alloc->id(), loser);
+            }
+        }
+        auto& desired = out_.desired[of.group.name()];
+        for (const auto& [name, record] : named) {
+            if (losers.contains(record->alloc->id())) {
+                stop(record, why::kReconnected);
+                desired.set_stop(desired.stop() + 1);
+            } else if (is_back(*record->alloc) && !record->alloc->next_allocation().empty()) {
+                out_.reconnected.push_back(record);
+                desired.set_reconnect(desired.reconnect() + 1);
+            }
+        }
+        return losers;
+    }
+
+    // Whether it stands for the same one of the group's count as `back`.
+    bool competes(const model::Allocation& other, const model::Allocation& back) const {
+        if (model::server_terminal(other) ||
+            other.deployment_status().canary() != back.deployment_status().canary())
+            return false;
+        if (!model::client_terminal(other)) return !is_away(other);
+        return other.next_allocation().empty() && other.create_index() > back.create_index() &&
+               (other.client_status() == model::kAllocClientFailed || (batch_ && ran_successfully(other)));
     }
 
     void sort_terminal(const model::TaskGroup& group, const AllocPtr& record, Sorted& s) {
@@ -136,11 +225,7 @@ class Reconciler {
             return;
         }
         s.keep.emplace(alloc.id(), record);
-        // The evaluation that was to come back to it may have been dropped for a newer one, such as this, or is about
-        // to be: one that is due and not this waits only for the job's turn.
-        const auto followup = in_.state.eval(alloc.followup_eval_id());
-        if (at && (!followup || model::eval_terminal(followup->status()) || followup->wait_until() <= in_.now))
-            s.later.push_back({record, *at});
+        if (at && lacks_follow_up(in_.state, alloc, in_.now)) s.later.push_back({record, *at});
     }
 
     Group begin_group(const model::TaskGroup& group, const AllocSet& allocs) {
@@ -152,7 +237,7 @@ class Reconciler {
         }
         sort(out);
         Sorted& s = out.sorted;
-        for (const auto* set : {&s.keep, &s.migrate, &s.again, &s.lost})
+        for (const auto* set : {&s.keep, &s.migrate, &s.again, &s.lost, &s.away, &s.absent})
             for (const auto& [id, record] : *set) out.names.take(record->alloc->name());
         auto& desired = out_.desired[group.name()];
         if (rollout_.promoted(group.name())) stop_succeeded(s, out.names, desired);
@@ -180,7 +265,7 @@ class Reconciler {
         const int64_t tried = rollout_.canaries(group, !destructive.empty());
         if (tried > 0) place_canaries(of, tried, destructive, desired);
 
-        const int64_t have = static_cast<int64_t>(s.keep.size() + s.migrate.size());
+        const int64_t have = static_cast<int64_t>(s.keep.size() + s.migrate.size() + s.away.size());
         const int64_t replaced = place_replacements(of, have, tried > 0, desired);
         const int64_t missing = std::max<int64_t>(0, count - have - replaced);
         const bool waits = tried > 0 || (rollout_.held() && rollout_.part_of(group.name()));
@@ -228,6 +313,7 @@ class Reconciler {
                         model::DesiredUpdates& desired) {
         desired.set_ignore(desired.ignore() + of.canaries.keep.size());
         AllocSet there = of.canaries.keep;
+        there.insert(of.canaries.away.begin(), of.canaries.away.end());
         for (const auto& [id, record] : of.canaries.again) {
             there.emplace(id, record);
             PlaceWish wish{record->alloc->name(), &of.group, record, StopWish{record, why::kRescheduled, ""},
@@ -322,7 +408,8 @@ class Reconciler {
         });
     }
 
-    // Of failed, lost and missed ones, as many as the count allows. Answers how many are placed.
+    // Of failed, lost and missed ones, as many as the count allows. Answers how many are placed, or will be
+    // when their clients have stopped them.
     int64_t place_replacements(Group& of, int64_t have, bool trial, model::DesiredUpdates& desired) {
         const Sorted& s = of.sorted;
         int64_t placed = 0;
@@ -334,6 +421,15 @@ class Reconciler {
             desired.set_place(desired.place() + 1);
             ++placed;
         };
+        const auto may_still_run = [&](const AllocPtr& record) {
+            const int64_t until = stopped_by_client_at(*record, in_.now);
+            if (until <= in_.now) return false;
+            look_again(record, until, model::kTriggerRetryFailedAlloc);
+            ++placed;
+            return true;
+        };
+        for (const auto& [id, record] : s.absent)
+            if (have + placed < of.count) place(record, std::nullopt, true);
         for (const auto& [id, record] : s.again) {
             if (have + placed >= of.count) break;
             place(record, StopWish{record, why::kRescheduled, ""}, true);
@@ -343,11 +439,12 @@ class Reconciler {
             const bool again = have + placed < of.count;
             stop(record, again ? why::kLost : why::kNotNeeded, std::string(model::kAllocClientLost));
             desired.set_stop(desired.stop() + 1);
-            if (again) place(record, std::nullopt, false);
+            if (again && !may_still_run(record)) place(record, std::nullopt, false);
         }
         for (const auto& [id, record] : s.missed) {
             if (have + placed >= of.count) break;
             if (!of.names.take_if_free(record->alloc->name())) continue;  // another has its place by now
+            if (record->alloc->desired_description() == why::kLost && may_still_run(record)) continue;
             place(record, std::nullopt, record->alloc->desired_description() == why::kRescheduled);
         }
         return placed;
@@ -380,7 +477,13 @@ bool lacks_successor(const model::Allocation& alloc) {
     if (!model::server_terminal(alloc) || !alloc.next_allocation().empty()) return false;
     const auto& description = alloc.desired_description();
     return description == why::kMigrating || description == why::kLost || description == why::kUpdating ||
-           description == why::kRescheduled;
+           description == why::kRescheduled || alloc.desired_status() == model::kAllocDesiredEvict;
+}
+
+bool lacks_follow_up(const State& state, const model::Allocation& alloc, int64_t now) {
+    const auto followup = state.eval(alloc.followup_eval_id());
+    return !followup || model::eval_terminal(followup->status()) ||
+           followup->wait_until() <= now + kRescheduleWindow;
 }
 
 Reconciled reconcile(const ReconcileInput& input, Seeded& seeded) {

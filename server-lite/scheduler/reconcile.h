@@ -17,6 +17,7 @@ inline constexpr std::string_view kUpdating = "alloc is being updated due to job
 inline constexpr std::string_view kLost = "alloc is lost since its node is down";
 inline constexpr std::string_view kRescheduled = "alloc was rescheduled because it failed";
 inline constexpr std::string_view kInPlace = "alloc updating in-place";
+inline constexpr std::string_view kReconnected = "alloc not needed due to disconnected client reconnect";
 inline constexpr std::string_view kNodeTainted = "alloc not needed as node is tainted";
 }  // namespace why
 
@@ -37,10 +38,14 @@ struct PlaceWish {
     bool as_before = false;  // runs what `previous` ran, and `group` is of that job
 };
 
-struct LaterWish {  // a failed allocation waits for its delay
+struct LaterWish {  // an allocation is to be looked at again: after its delay, or when its node is given up
     AllocPtr alloc;
     int64_t at = 0;  // unix ns
+    std::string_view trigger = "alloc-reschedule";
 };
+// Whether no evaluation is going to come back to it. The one that was to may have been dropped for a newer
+// one, or is about to be: one that is due waits only for the job's turn.
+bool lacks_follow_up(const State& state, const model::Allocation& alloc, int64_t now);
 
 struct ReconcileInput {
     const State& state;
@@ -59,12 +64,14 @@ struct Reconciled {
     std::vector<PlaceWish> place;
     std::vector<AllocPtr> in_place;  // to the new version, where they are
     std::vector<LaterWish> later;
+    std::vector<AllocPtr> disconnected;  // become unknown
+    std::vector<AllocPtr> reconnected;   // were replaced, and stay after all
     std::map<std::string, model::DesiredUpdates> desired;
     DeploymentPlan deployment;
 };
 
-// Stopped so that another takes its place, but there was no room for that one yet. What the client says of it
-// since does not matter: it also calls complete what it was told to kill.
+// Stopped or preempted so that another takes its place, but there was no room for that one yet. What the
+// client says of it since does not matter: it also calls complete what it was told to kill.
 bool lacks_successor(const model::Allocation& alloc);
 
 Reconciled reconcile(const ReconcileInput& input, Seeded& seeded);
@@ -74,6 +81,9 @@ bool may_reschedule(const model::TaskGroup& group);
 // When a failed allocation may be replaced by its group's policy; empty: never.
 std::optional<int64_t> reschedule_time(const model::Allocation& alloc, const model::TaskGroup& group,
                                        int64_t now);
+// The same for one that has failed, or was cut off, at `since`.
+std::optional<int64_t> replace_time(const model::Allocation& alloc, const model::TaskGroup& group,
+                                    int64_t since);
 // The delay before the next attempt.
 int64_t reschedule_delay(const model::Allocation& alloc, const model::ReschedulePolicy& policy,
                          int64_t fail_time);

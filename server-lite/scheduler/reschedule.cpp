@@ -49,20 +49,24 @@ bool may_reschedule(const model::TaskGroup& group) {
 
 std::optional<int64_t> reschedule_time(const model::Allocation& alloc, const model::TaskGroup& group,
                                        int64_t now) {
-    if (!may_reschedule(group)) return std::nullopt;
-    const auto& policy = group.reschedule_policy();
     if (alloc.client_status() != model::kAllocClientFailed &&
         alloc.client_status() != model::kAllocClientLost)
         return std::nullopt;
-    const int64_t failed = failed_at(alloc) != 0 ? failed_at(alloc) : now;
-    const int64_t delay = reschedule_delay(alloc, policy, failed);
+    return replace_time(alloc, group, failed_at(alloc) != 0 ? failed_at(alloc) : now);
+}
+
+std::optional<int64_t> replace_time(const model::Allocation& alloc, const model::TaskGroup& group,
+                                    int64_t since) {
+    if (!may_reschedule(group)) return std::nullopt;
+    const auto& policy = group.reschedule_policy();
+    const int64_t delay = reschedule_delay(alloc, policy, since);
     if (!policy.unlimited()) {
         int64_t attempts = 0;
         for (const auto& event : alloc.reschedule_tracker().events())
-            attempts += failed - event.reschedule_time() < policy.interval();
+            attempts += since - event.reschedule_time() < policy.interval();
         if (attempts >= policy.attempts() || delay >= policy.interval()) return std::nullopt;
     }
-    return failed + delay;
+    return since + delay;
 }
 
 model::RescheduleTracker next_tracker(const model::Allocation& previous, const model::TaskGroup& group,

@@ -52,6 +52,10 @@ bool Rollout::held() const {
            status == model::kDeploymentInitializing;
 }
 
+bool Rollout::awaits_turn() const {
+    return deployment_ && deployment_->status() == model::kDeploymentPending;
+}
+
 const model::DeploymentState* Rollout::part_of(const std::string& group) const {
     if (!deployment_ || deployment_->status() == model::kDeploymentSuccessful) return nullptr;
     const auto found = deployment_->task_groups().find(group);
@@ -127,7 +131,9 @@ void Rollout::want(const model::TaskGroup& group, int64_t total, uint64_t update
         begun.set_job_modify_index(job_->modify_index());
         begun.set_job_spec_modify_index(job_->job_modify_index());
         begun.set_job_create_index(job_->create_index());
-        begun.set_status(std::string(model::kDeploymentRunning));
+        begun.set_is_multiregion(job_->multiregion().regions_size() > 1);
+        begun.set_status(
+            std::string(begun.is_multiregion() ? model::kDeploymentPending : model::kDeploymentRunning));
         begun.set_eval_priority(eval_.priority());
     }
     auto& state = (*out_.begun->mutable_task_groups())[group.name()];
@@ -141,10 +147,15 @@ void Rollout::want(const model::TaskGroup& group, int64_t total, uint64_t update
 DeploymentPlan Rollout::finish(bool complete) {
     if (active()) {
         out_.id = deployment_->id();
-        if (complete) end(*deployment_, model::kDeploymentSuccessful, "Deployment completed successfully");
+        if (complete && !deployment_->is_multiregion())
+            end(*deployment_, model::kDeploymentSuccessful, "Deployment completed successfully");
+        else if (complete && deployment_->status() == model::kDeploymentRunning)
+            end(*deployment_, model::kDeploymentBlocked,
+                "Deployment is complete but waiting for peer region");
     } else if (out_.begun) {
         out_.id = out_.begun->id();
-        out_.begun->set_status_description(running_description(*out_.begun));
+        out_.begun->set_status_description(out_.begun->is_multiregion() ? "Deployment is pending peer region"
+                                                                        : running_description(*out_.begun));
     }
     return std::move(out_);
 }

@@ -31,7 +31,8 @@ class Rollout {
     // The group's part in the deployment of this version; null when it has none or the deployment was
     // successful.
     const model::DeploymentState* part_of(const std::string& group) const;
-    bool held() const;  // paused or failed
+    bool held() const;         // paused, failed, or awaits its turn
+    bool awaits_turn() const;  // among several regions
     // Whether it is for the deployment to say what becomes of an allocation that failed. One that was healthy
     // before has passed: it is replaced like any other.
     bool judges(const model::Allocation& alloc) const;

@@ -3,8 +3,9 @@
 
 #include <google/protobuf/util/message_differencer.h>
 
+#include "base/clock.h"
 #include "model/status.h"
-#include "server-lite/scheduler/rollout.h"
+#include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/shortage.h"
 
 namespace drover::server {
@@ -19,7 +20,8 @@ bool handles_trigger(std::string_view type, std::string_view trigger) {
     for (auto known : {model::kTriggerJobRegister, model::kTriggerJobDeregister, model::kTriggerNodeUpdate,
                        model::kTriggerNodeDrain, model::kTriggerAllocStop, model::kTriggerQueuedAllocs,
                        model::kTriggerPreemption, model::kTriggerFailedFollowUp, model::kTriggerRollingUpdate,
-                       model::kTriggerDeploymentWatcher, model::kTriggerScaling, model::kTriggerReconnect})
+                       model::kTriggerDeploymentWatcher, model::kTriggerScaling, model::kTriggerReconnect,
+                       model::kTriggerMaxDisconnectTimeout})
         if (trigger == known) return true;
     return type == model::kJobTypeSysBatch && trigger == model::kTriggerPeriodicJob;
 }
@@ -64,6 +66,14 @@ model::Allocation new_alloc(Work& work, const model::TaskGroup& group, std::stri
     *alloc.mutable_metrics() = std::move(metric);
     alloc.set_desired_status(std::string(model::kAllocDesiredRun));
     alloc.set_client_status(std::string(model::kAllocClientPending));
+    alloc.mutable_volumes()->insert(option.volumes.begin(), option.volumes.end());
+    for (const auto& victim : option.victims) {
+        alloc.add_preempted_allocations(victim->alloc->id());
+        add_stop(work, *victim, "Preempted by alloc ID " + alloc.id());
+        auto& stop = *work.out.plan.mutable_stops()->rbegin();
+        stop.set_desired_status(std::string(model::kAllocDesiredEvict));
+        stop.set_preempted_by(alloc.id());
+    }
     return alloc;
 }
 
@@ -86,6 +96,33 @@ void add_deployment(Work& work, DeploymentPlan deployment) {
     work.deployment_id = std::move(deployment.id);
     for (auto& update : deployment.updates) *work.out.plan.add_deployment_updates() = std::move(update);
     if (deployment.begun) *work.out.plan.mutable_deployment() = std::move(*deployment.begun);
+}
+
+void add_follow_ups(Work& work, std::vector<LaterWish> later) {
+    constexpr int64_t kFollowUpWindow = 5 * kSecond;  // what is due this close together shares an evaluation
+    std::sort(later.begin(), later.end(), [](const auto& a, const auto& b) { return a.at < b.at; });
+    model::Evaluation* current = nullptr;
+    for (const auto& wish : later) {
+        if (!current || wish.at - current->wait_until() > kFollowUpWindow) {
+            current = work.out.plan.add_evals();
+            current->set_id(work.seeded.uuid());
+            current->set_namespace_(work.eval.namespace_());
+            current->set_priority(work.eval.priority());
+            current->set_type(work.job->type());
+            current->set_triggered_by(std::string(wish.trigger));
+            current->set_job_id(work.job->id());
+            current->set_job_modify_index(work.job->job_modify_index());
+            current->set_status(std::string(model::kEvalStatusPending));
+            const bool waits_for_node = wish.trigger == model::kTriggerMaxDisconnectTimeout;
+            current->set_status_description(waits_for_node ? "created for delayed disconnect timeout"
+                                                           : "created for delayed rescheduling");
+            current->set_previous_eval(work.eval.id());
+            current->set_wait_until(wish.at);
+        }
+        auto& followup = *work.out.plan.add_followups();
+        followup.set_alloc_id(wish.alloc->alloc->id());
+        followup.set_eval_id(current->id());
+    }
 }
 
 void add_in_place(Work& work, const AllocRecord& record) {
@@ -123,10 +160,50 @@ bool worth_waiting(const Work& work) {
     });
 }
 
+// Each job that loses allocations gets an evaluation, in the same entry of the log.
+void note_preemptions(Work& work, model::Evaluation& eval) {
+    std::set<JobId> told;
+    for (const auto& placed : work.out.plan.placements())
+        for (const auto& id : placed.preempted_allocations()) {
+            const auto victim = work.state.alloc(id);
+            auto& desired = work.desired[placed.task_group()];
+            desired.set_preemptions(desired.preemptions() + 1);
+            if (eval.annotate_plan())
+                *eval.mutable_plan_annotations()->add_preempted_allocs() = alloc_stub(*victim);
+            const auto job = work.state.job(victim->alloc->namespace_(), victim->alloc->job_id());
+            if (!job || !told.insert({job->namespace_(), job->id()}).second) continue;
+            auto& theirs = *work.out.plan.add_evals();
+            theirs.set_id(work.seeded.uuid());
+            theirs.set_namespace_(job->namespace_());
+            theirs.set_priority(job->priority());
+            theirs.set_type(job->type());
+            theirs.set_triggered_by(std::string(model::kTriggerPreemption));
+            theirs.set_job_id(job->id());
+            theirs.set_job_modify_index(job->job_modify_index());
+            theirs.set_status(std::string(model::kEvalStatusPending));
+        }
+}
+
+// A deployment in several regions begins by waiting for its turn, and is evaluated again when it has that.
+void keep_only_deployment(Work& work) {
+    auto& plan = work.out.plan;
+    plan.clear_placements();
+    plan.clear_as_before();
+    plan.clear_updates();
+    plan.clear_stops();
+    plan.clear_reconnected();
+    work.failed.clear();
+    work.queued.clear();
+    work.out.more = false;
+}
+
 void finish(Work& work) {
     auto& plan = work.out.plan;
     model::Evaluation eval = work.eval;
     const bool was_blocked = eval.status() == model::kEvalStatusBlocked;
+    if (plan.deployment().status() == model::kDeploymentPending && !eval.annotate_plan())
+        keep_only_deployment(work);
+    note_preemptions(work, eval);
     eval.set_snapshot_index(work.state.index);
     if (!work.deployment_id.empty())
         eval.set_deployment_id(work.deployment_id);
@@ -171,6 +248,21 @@ void finish(Work& work) {
 }  // namespace
 }  // namespace detail
 
+namespace {
+
+Decision failure(const model::Evaluation& eval, std::string why) {
+    Decision out;
+    out.eval = eval;
+    out.eval.set_status(std::string(model::kEvalStatusFailed));
+    out.eval.set_status_description(std::move(why));
+    out.plan.set_eval_id(eval.id());
+    out.plan.set_priority(eval.priority());
+    *out.plan.add_final_evals() = out.eval;
+    return out;
+}
+
+}  // namespace
+
 Decision schedule(const ScheduleInput& input) {
     const auto& eval = *input.eval;
     Seeded seeded(input.seed);
@@ -185,15 +277,9 @@ Decision schedule(const ScheduleInput& input) {
     plan.set_namespace_(eval.namespace_());
     plan.set_job_id(eval.job_id());
     plan.set_snapshot_index(input.state->index);
-    if (!handles_trigger(eval.type(), eval.triggered_by())) {
-        model::Evaluation failed = eval;
-        failed.set_status(std::string(model::kEvalStatusFailed));
-        failed.set_status_description(
-            fmt::format("scheduler cannot handle '{}' evaluation reason", eval.triggered_by()));
-        *plan.add_final_evals() = failed;
-        work.out.eval = std::move(failed);
-        return std::move(work.out);
-    }
+    if (!handles_trigger(eval.type(), eval.triggered_by()))
+        return failure(eval,
+                       fmt::format("scheduler cannot handle '{}' evaluation reason", eval.triggered_by()));
     if (work.job && still_lacks_quota(*input.state, eval, *work.job)) {
         work.out.eval = eval;
         work.out.eval.set_snapshot_index(input.state->index);
@@ -206,12 +292,20 @@ Decision schedule(const ScheduleInput& input) {
         plan.set_job_create_index(work.job->create_index());
         if (!work.job->stop()) work.placer = std::make_unique<Placer>(*input.state, *work.job, seeded, input.contended);
     }
-    const std::string_view type =
-        work.job ? std::string_view(work.job->type()) : std::string_view(eval.type());
-    if (model::runs_on_every_node(type))
-        detail::schedule_system(work);
-    else
+    if (work.placer) {
+        const auto scheduler = scheduler_of(*work.job, input.schedulers);
+        if (!scheduler) return failure(eval, scheduler.error().message());
+        try {
+            (*scheduler)->run(work);
+        } catch (const std::exception& error) {
+            return failure(eval, fmt::format("scheduler {:?} failed on job {:?}: {}", (*scheduler)->name,
+                                             eval.job_id(), error.what()));
+        }
+    } else if (model::runs_on_every_node(work.job ? work.job->type() : eval.type())) {
+        detail::schedule_system(work);  // a job can be stopped whatever its own scheduler does
+    } else {
         detail::schedule_generic(work);
+    }
     detail::finish(work);
     return std::move(work.out);
 }
@@ -220,7 +314,9 @@ bool still_waits(const model::Evaluation& eval, const Decision& decision) {
     const auto& plan = decision.plan;
     if (eval.status() != model::kEvalStatusBlocked || decision.eval.status() != model::kEvalStatusBlocked ||
         plan.placements_size() + plan.updates_size() + plan.stops_size() + plan.deployment_updates_size() +
-                plan.evals_size() + plan.followups_size() > 0 ||
+                plan.evals_size() + plan.followups_size() + plan.disconnected_size() +
+                plan.reconnected_size() >
+            0 ||
         plan.has_deployment())
         return false;
     // Which nodes lack what changes with all that ends elsewhere; that nodes lack it, how many cannot take

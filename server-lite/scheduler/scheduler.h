@@ -4,11 +4,28 @@
 // plan away.
 #pragma once
 #include <climits>
+#include <functional>
+#include <span>
 
 #include "proto/raft/command.pb.h"
 #include "server-lite/scheduler/place.h"
 
 namespace drover::server {
+
+namespace detail {
+struct Work;
+}
+
+// A row of the table in schedulers.cpp; docs/writing-a-scheduler.md tells how to add one.
+struct Scheduler {
+    std::string_view name;
+    bool every_node;  // for system and sysbatch jobs, else for service and batch jobs
+    void (*run)(detail::Work& work);
+};
+std::span<const Scheduler> all_schedulers();
+// The one that the job names, else that of its type. InvalidArgument lists those there are.
+Result<const Scheduler*> scheduler_of(const model::Job& job,
+                                      std::span<const Scheduler> table = all_schedulers());
 
 struct ScheduleInput {
     StatePtr state;
@@ -17,6 +34,7 @@ struct ScheduleInput {
     uint64_t seed = 0;
     bool contended = false;  // a plan before was refused: others want the same nodes at the same time
     int placements_max = INT_MAX;  // of one plan: a log entry has a largest size
+    std::span<const Scheduler> schedulers = all_schedulers();
 };
 
 struct Decision {
@@ -26,6 +44,7 @@ struct Decision {
     bool more = false;                         // placements_max was reached: to be asked again once this is done
 };
 
+// When a scheduler throws, the evaluation fails with what it said, and nothing else is done.
 Decision schedule(const ScheduleInput& input);
 
 // Whether `eval` waited for room and goes on to, with nothing to write that anybody would miss.
@@ -41,6 +60,7 @@ model::Evaluation blocked_eval(const model::Evaluation& of, const Placer* placer
                                std::string id);
 
 struct DeploymentPlan;
+struct LaterWish;
 
 // Parts of schedule(), by job type.
 namespace detail {
@@ -58,8 +78,11 @@ struct Work {
     std::map<std::string, model::DesiredUpdates> desired;
     std::string deployment_id;  // that is being rolled out
 };
-void schedule_generic(Work& work);
+// `steer` may change each request before the placer gets it.
+using Steer = std::function<void(Placer&, PlaceRequest&)>;
+void schedule_generic(Work& work, const Steer& steer = nullptr);
 void schedule_system(Work& work);
+// Also adds what it preempts to the plan.
 model::Allocation new_alloc(Work& work, const model::TaskGroup& group, std::string name,
                             PlaceOption option, model::AllocationMetric metric);
 void add_stop(Work& work, const AllocRecord& record, std::string_view description,
@@ -69,6 +92,7 @@ void plan_stop(Work& work, const AllocRecord& record, std::string_view descripti
                std::string_view client_status = "");
 // What is placed or updated from then on belongs to it.
 void add_deployment(Work& work, DeploymentPlan deployment);
+void add_follow_ups(Work& work, std::vector<LaterWish> later);
 void add_in_place(Work& work, const AllocRecord& record);
 // Notes that the group could not be placed: one metric a group, the others are counted on it.
 void add_failure(Work& work, const std::string& group, model::AllocationMetric metric);

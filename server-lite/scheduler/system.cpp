@@ -2,6 +2,7 @@
 // System and sysbatch jobs: one allocation of each group on every node that suits.
 #include "model/job_compare.h"
 #include "model/status.h"
+#include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/scheduler.h"
 
@@ -13,6 +14,7 @@ struct Sorted {
     AllocSet keep;  // as they are
     std::vector<AllocPtr> in_place;
     std::vector<PlaceWish> replace;
+    std::vector<LaterWish> later;
 };
 
 PlaceWish replacement(const model::TaskGroup& group, const AllocPtr& record) {
@@ -30,7 +32,17 @@ void settle(Work& work, const model::TaskGroup& group, const AllocPtr& record, S
     };
     if (alloc.desired_transition().migrate())
         return stop(node && node_ready(*node) ? why::kMigrating : why::kNodeTainted);
-    if (!node || node->status() == model::kNodeStatusDown) return stop(why::kLost, model::kAllocClientLost);
+    if (is_cut_off(node.get()) || is_unknown(alloc)) {
+        if (!outlasts(*record, node.get(), work.now)) return stop(why::kLost, model::kAllocClientLost);
+        if (!is_unknown(alloc)) {
+            work.out.plan.add_disconnected(alloc.id());
+            desired.set_disconnect(desired.disconnect() + 1);
+        }
+        if (const auto end = given_up_at(*record, work.now);
+            end && lacks_follow_up(work.state, alloc, work.now))
+            sorted.later.push_back({record, *end, model::kTriggerMaxDisconnectTimeout});
+        return;
+    }
     const bool changed = record->job->job_modify_index() != work.job->job_modify_index();
     if (!in_pool(*work.job, *node) || !in_datacenters(*work.job, *node)) return stop(why::kNotNeeded);
     if (!changed) {
@@ -62,7 +74,7 @@ enum class Placing { Done, NoRoom, Unfit };  // Unfit: the node can never take i
 
 Placing place_on(Work& work, const PlaceWish& wish, const std::string& node_id) {
     if (wish.stop) work.placer->stopped(*wish.stop->alloc);
-    PlaceRequest request{wish.group, {}, "", node_id};
+    PlaceRequest request{wish.group, {}, "", node_id, wish.name};
     model::AllocationMetric metric;
     auto option = work.placer->select(request, metric);
     if (!option) {
@@ -72,6 +84,7 @@ Placing place_on(Work& work, const PlaceWish& wish, const std::string& node_id) 
         return Placing::NoRoom;
     }
     auto alloc = new_alloc(work, *wish.group, wish.name, std::move(*option), std::move(metric));
+    if (wish.canary) alloc.mutable_deployment_status()->set_canary(true);
     if (wish.previous) alloc.set_previous_allocation(wish.previous->alloc->id());
     if (wish.stop) plan_stop(work, *wish.stop->alloc, wish.stop->description);
     work.placer->placed(alloc);
@@ -94,8 +107,27 @@ void replace(Work& work, const model::TaskGroup& group, const std::vector<PlaceW
             continue;
         }
         desired.set_destructive_update(desired.destructive_update() + 1);
+        if (wish.canary) desired.set_canary(desired.canary() + 1);
         if (result == Placing::Done) --room;
     }
+}
+
+// A node has room for one, so a canary takes the place of the old allocation; `canary` is a percentage of the
+// nodes to be updated. Answers how many canaries there are to be; 0: none, or they were promoted.
+int64_t replace_in_steps(Work& work, const Rollout& rollout, const model::TaskGroup& group, Sorted& sorted) {
+    int64_t wanted = rollout.canaries(group, !sorted.replace.empty());
+    if (wanted == 0) {
+        replace(work, group, sorted.replace, rollout.room(group, sorted.keep));
+        return 0;
+    }
+    if (!rollout.part_of(group.name()))
+        wanted = std::min(group.update().max_parallel(), (wanted * std::ssize(sorted.replace) + 99) / 100);
+    const auto there = std::ranges::count_if(sorted.keep, [&](const auto& one) {
+        return one.second->alloc->deployment_status().canary() && rollout.tries(*one.second->alloc);
+    });
+    for (auto& wish : sorted.replace) wish.canary = true;
+    replace(work, group, sorted.replace, rollout.held() ? 0 : wanted - there);
+    return wanted;
 }
 
 // True when nothing is left to do for the group. Adds what is to be updated where it is.
@@ -120,14 +152,16 @@ bool do_group(Work& work, Rollout& rollout, const model::TaskGroup& group, const
         if (!newest || newest->alloc->create_index() < alloc.create_index()) newest = record;
     }
     check_in_place(work, group, sorted);
-    replace(work, group, sorted.replace, rollout.room(group, sorted.keep));
+    add_follow_ups(work, std::move(sorted.later));
+    const int64_t canaries = replace_in_steps(work, rollout, group, sorted);
     int64_t placed = 0;
     bool unfit = false;
     for (const auto& node : work.placer->nodes()) {
-        if (served.contains(node->id())) continue;
+        if (served.contains(node->id()) || rollout.awaits_turn()) continue;
         const auto previous = ended[node->id()];
         // A finished sysbatch task is not run again for the same version of the job.
         if (sysbatch && previous && model::client_terminal(*previous->alloc) &&
+            previous->alloc->desired_status() != model::kAllocDesiredEvict &&
             previous->job->job_modify_index() == work.job->job_modify_index()) {
             desired.set_ignore(desired.ignore() + 1);
             continue;
@@ -149,7 +183,7 @@ bool do_group(Work& work, Rollout& rollout, const model::TaskGroup& group, const
     }
 
     const auto changed = placed + static_cast<int64_t>(sorted.in_place.size() + sorted.replace.size());
-    rollout.want(group, changed, desired.destructive_update() + desired.in_place_update(), allocs);
+    rollout.want(group, changed, desired.destructive_update() + desired.in_place_update(), allocs, canaries);
     in_place.insert(in_place.end(), sorted.in_place.begin(), sorted.in_place.end());
     // Nodes without room hold nothing up, as long as there is one with room.
     const bool none_fits = work.failed.contains(group.name()) && sorted.keep.empty();

@@ -5,6 +5,7 @@
 #include "model/status.h"
 #include "server-lite/scheduler/device_match.h"
 #include "server-lite/scheduler/feasible.h"
+#include "server-lite/scheduler/volume_match.h"
 
 namespace drover::server {
 namespace {
@@ -65,7 +66,8 @@ void note_volumes(const State& state, const Job& job, std::vector<std::string>& 
     Names missing, known;
     for (const auto& group : job.task_groups())
         for (const auto& [name, volume] : group.volumes())
-            if (volume.type() == "host") missing.insert(volume.source());
+            if (volume.type() == "host" && !is_matched_late(state, job, volume))
+                missing.insert(volume.source());
     look_for(state, &model::Node::host_volumes, missing, known);
     for (const auto& group : job.task_groups())
         for (const auto& [name, volume] : group.volumes())

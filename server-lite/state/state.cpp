@@ -123,6 +123,8 @@ void add_usage(NodeUsage& usage, const model::Allocation& alloc) {
               [&](const std::string& ip, int64_t port) { usage.ports.emplace(ip, port); });
     each_device(alloc.allocated_resources(), [&](std::string id) { usage.devices.insert(std::move(id)); });
     each_core(alloc.allocated_resources(), [&](uint32_t core) { usage.cores.insert(core); });
+    for (const auto& [name, volume] : alloc.volumes())
+        if (volume.writes()) usage.writers.emplace(volume.id(), volume.alone());
     ++usage.allocs;
 }
 
@@ -135,6 +137,8 @@ void subtract_usage(NodeUsage& usage, const model::Allocation& alloc) {
               [&](const std::string& ip, int64_t port) { drop(usage.ports, std::pair(ip, port)); });
     each_device(alloc.allocated_resources(), [&](const std::string& id) { drop(usage.devices, id); });
     each_core(alloc.allocated_resources(), [&](uint32_t core) { drop(usage.cores, core); });
+    for (const auto& [name, volume] : alloc.volumes())
+        if (volume.writes()) drop(usage.writers, std::pair(volume.id(), volume.alone()));
     --usage.allocs;
 }
 
@@ -219,6 +223,16 @@ JobPtr State::job_of_live_alloc(std::string_view ns, std::string_view id) const 
 }
 std::vector<AllocPtr> State::node_allocs(std::string_view node_id) const {
     return allocs.in(Allocs::ByNode, node_id);
+}
+std::vector<AllocPtr> State::volume_allocs(const model::HostVolume& volume) const {
+    auto out = node_allocs(volume.node_id());
+    std::erase_if(out, [&](const AllocPtr& record) {
+        const auto& given = record->alloc->volumes();
+        return model::client_terminal(*record->alloc) ||
+               std::none_of(given.begin(), given.end(),
+                            [&](const auto& one) { return one.second.id() == volume.id(); });
+    });
+    return out;
 }
 std::vector<AllocPtr> State::eval_allocs(std::string_view eval_id) const {
     return allocs.in(Allocs::ByEval, eval_id);

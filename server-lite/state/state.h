@@ -30,6 +30,16 @@ struct NodeUsage {
     std::multiset<std::string> devices;                    // "vendor/type/name/id"
     int64_t allocs = 0;
     uint64_t placed_index = 0;  // last change of what is desired on the node: what its client polls for
+    // Who writes to which dynamic volume: (its id, whether nobody else may).
+    std::multiset<std::pair<std::string, bool>> writers;
+
+    size_t writers_of(const std::string& id) const {
+        return writers.count({id, false}) + writers.count({id, true});
+    }
+    bool may_write(const model::AllocVolume& volume) const {
+        return volume.alone() ? writers_of(volume.id()) == 0
+                              : !volume.writes() || !writers.contains({volume.id(), true});
+    }
 };
 using UsagePtr = std::shared_ptr<const NodeUsage>;
 
@@ -77,12 +87,13 @@ struct State {
     Rows<OneTimeTokens> one_time_tokens;
     Rows<PeriodicLaunches> periodic_launches;
     Rows<Scaling> scaling;
+    Rows<Volumes> volumes;
     auto all() {
         return std::tie(jobs, versions, submissions, summaries, evals, nodes, allocs, deployments,
                         config_rows, services, variables, root_keys, requests, autopilot_rows,
                         access_policies, access_tokens, access_roles, access_bootstrap, signing_keys,
                         namespaces, quotas, auth_methods, binding_rules, one_time_tokens, periodic_launches,
-                        scaling);
+                        scaling, volumes);
     }
     template <class T>
     Rows<T>& of() {
@@ -119,6 +130,7 @@ struct State {
     // The job as an allocation that is to run has it, also when it was purged; null when there is none.
     JobPtr job_of_live_alloc(std::string_view ns, std::string_view id) const;
     std::vector<AllocPtr> node_allocs(std::string_view node_id) const;
+    std::vector<AllocPtr> volume_allocs(const model::HostVolume& volume) const;  // that have not ended
     std::vector<AllocPtr> eval_allocs(std::string_view eval_id) const;
     std::vector<DeploymentPtr> job_deployments(std::string_view ns, std::string_view id) const;
     DeploymentPtr latest_deployment(std::string_view ns, std::string_view id) const;

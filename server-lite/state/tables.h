@@ -20,6 +20,7 @@
 #include <vector>
 
 #include "proto/model/autopilot.pb.h"
+#include "proto/model/host_volume.pb.h"
 #include "proto/model/login.pb.h"
 #include "proto/model/model.pb.h"
 #include "proto/model/quota.pb.h"
@@ -75,7 +76,8 @@ enum class TableId {
     BindingRules,
     OneTimeTokens,
     PeriodicLaunches,
-    Scaling
+    Scaling,
+    Volumes
 };
 
 // What a table has that says no more: no secondary index, no events.
@@ -262,11 +264,20 @@ struct Scaling : TableOf<model::ScalingHistory, TableId::Scaling, 28> {
     static std::string key(const Row& history) { return job_key(history.namespace_(), history.job_id()); }
 };
 
+// Host volumes that were made or registered through the API.
+struct Volumes : TableOf<model::HostVolume, TableId::Volumes, 29> {
+    static std::string key(const Row& volume) { return volume.id(); }
+    enum Group : size_t { ByNode, ByName };
+    static std::array<std::string, 2> groups(const Row& volume) {
+        return {volume.node_id(), pair_key(volume.namespace_(), volume.name())};
+    }
+};
+
 // In the order of their ids.
 using Tables = std::tuple<Jobs, Versions, Submissions, Summaries, Evals, Nodes, Allocs, Deployments, Config,
                           Services, Variables, RootKeys, Requests, Autopilot, AccessPolicies, AccessTokens,
                           AccessRoles, AccessBootstrap, SigningKeys, Namespaces, Quotas, AuthMethods,
-                          BindingRules, OneTimeTokens, PeriodicLaunches, Scaling>;
+                          BindingRules, OneTimeTokens, PeriodicLaunches, Scaling, Volumes>;
 inline constexpr size_t kTables = std::tuple_size_v<Tables>;
 
 // Calls fn(T()) for the description T of each table.

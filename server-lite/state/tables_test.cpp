@@ -140,6 +140,33 @@ class TablesTest : public ::testing::Test {
         scaling.mutable_event()->set_message("busy");
         apply(std::move(command));
     }
+    void version_mark() {
+        cmd::Command command;
+        auto& mark = *command.mutable_job_version_mark();
+        mark.set_namespace_(name("ns", 2));
+        mark.set_job_id(name("job", 5));
+        const auto job = state_.job(mark.namespace_(), mark.job_id());
+        mark.set_version(job ? job->version() - pick(2) : 0);
+        if (pick(2) == 0)
+            mark.mutable_tag()->set_name(name("tag", 2));
+        else
+            mark.set_untag(name("tag", 2));
+        apply(std::move(command));
+    }
+    void volume() {
+        cmd::Command command;
+        auto& change = *command.mutable_volume_change();
+        const auto number = pick(8);
+        if (pick(3) == 0) {
+            change.set_delete_id(fmt::format("volume{}", number));
+        } else {
+            change.mutable_put()->set_id(fmt::format("volume{}", number));
+            change.mutable_put()->set_namespace_(fmt::format("ns{}", number % 2));
+            change.mutable_put()->set_name(name("data", 3));
+            change.mutable_put()->set_node_id(name("node", 4));
+        }
+        apply(std::move(command));
+    }
     void deregister() {
         cmd::Command command;
         command.mutable_job_deregister()->set_namespace_(name("ns", 2));
@@ -369,12 +396,15 @@ class TablesTest : public ::testing::Test {
     }
 
     void step() {
-        constexpr std::array<void (TablesTest::*)(), 20> kCommands = {
-            &TablesTest::job,        &TablesTest::plan,     &TablesTest::plan,      &TablesTest::node,
-            &TablesTest::client,     &TablesTest::client,   &TablesTest::services,  &TablesTest::reap,
-            &TablesTest::deregister, &TablesTest::services, &TablesTest::variable,  &TablesTest::variable,
-            &TablesTest::root_key,   &TablesTest::access,   &TablesTest::autopilot, &TablesTest::signing_key,
-            &TablesTest::namespaces, &TablesTest::login,    &TablesTest::launch,    &TablesTest::scaling};
+        constexpr std::array<void (TablesTest::*)(), 22> kCommands = {
+            &TablesTest::job,         &TablesTest::plan,       &TablesTest::plan,
+            &TablesTest::node,        &TablesTest::client,     &TablesTest::client,
+            &TablesTest::services,    &TablesTest::reap,       &TablesTest::deregister,
+            &TablesTest::services,    &TablesTest::variable,   &TablesTest::variable,
+            &TablesTest::root_key,    &TablesTest::access,     &TablesTest::autopilot,
+            &TablesTest::signing_key, &TablesTest::namespaces, &TablesTest::login,
+            &TablesTest::launch,      &TablesTest::scaling,    &TablesTest::volume,
+            &TablesTest::version_mark};
         (this->*kCommands[pick(kCommands.size())])();
     }
 

@@ -95,6 +95,17 @@ class Access(unittest.TestCase):
         self.cli(self.management, "acl", "token", "delete", accessor, ok=True)
         self.refused(reader, "node", "status")
 
+    def test_a_job_mounts_only_the_volumes_that_the_token_may(self) -> None:
+        rules = 'namespace "default" { policy = "write" }\nhost_volume "certs-*" { policy = "read" }'
+        token = self.make_token("deployer", rules)["SecretID"]
+
+        def run(source: str, read_only: bool) -> list[str]:
+            volumes = {"v": {"Name": "v", "Type": "host", "Source": source, "ReadOnly": read_only}}
+            return ["job", "run", "-json", "-detach", self.agent.job_file(json.dumps(job("web", [task()], Volumes=volumes)))]
+        self.refused(token, *run("secrets", True))
+        self.refused(token, *run("certs-web", False))
+        self.cli(token, *run("certs-web", True), ok=True)
+
     def test_roles_and_mistakes(self) -> None:
         wrong = self.cli(self.management, "acl", "policy", "apply", "typo", "-",
                          stdin='namespace "default" {\n  capabilities = ["submit-jobs"]\n}')

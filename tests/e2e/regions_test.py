@@ -30,6 +30,22 @@ job "%(name)s" {
   }
 }
 """
+IN_BOTH = """
+  multiregion {
+    strategy {
+      max_parallel = 1
+    }
+    region "west" {
+      meta {
+        coast = "pacific"
+      }
+    }
+    region "east" {}
+  }
+  update {
+    min_healthy_time = "0s"
+  }
+"""
 
 
 class Region:
@@ -140,6 +156,32 @@ class Regions(unittest.TestCase):
             wait_for("it answers again", lambda: west.client.get("/v1/job/far?region=east")["Status"] == "running")
             self.assertIn("here is east", west.client.cli("alloc", "logs", "-region", "east", alloc).stdout)
             self.assertEqual(process_start(pid), began)
+
+
+class Multiregion(unittest.TestCase):
+    def test_one_region_after_the_other(self) -> None:
+        with two_regions() as (west, east):
+            def statuses() -> list[str]:
+                found = [region.server.get("/v1/job/both/deployment") for region in (west, east)]
+                return [one["Status"] if one else "" for one in found]
+            nodes = [region.server.get("/v1/nodes")[0]["ID"] for region in (west, east)]
+            for region, node in zip((west, east), nodes):
+                region.server.cli("node", "eligibility", "-disable", node)
+            path = east.client.job_file(JOB % {"name": "both", "region": IN_BOTH})
+            east.client.cli("job", "run", "-detach", path)
+            wait_for("east waits for its turn", lambda: statuses() == ["running", "pending"])
+            self.assertEqual([r.server.get("/v1/job/both")["Meta"] for r in (west, east)], [{"coast": "pacific"}, None])
+
+            west.server.cli("node", "eligibility", "-enable", nodes[0])
+            wait_for("west waits for east", lambda: statuses() == ["blocked", "running"])
+            west.server.cli("deployment", "unblock", "-detach", west.server.get("/v1/job/both/deployment")["ID"])
+            self.assertEqual(statuses(), ["successful", "running"])
+            east.server.cli("node", "eligibility", "-enable", nodes[1])
+            wait_for("both are done", lambda: statuses() == ["successful", "successful"])
+
+            west.client.cli("job", "stop", "-global", "-detach", "both")
+            for region in (west, east):
+                region.server.wait_status("both", "complete")
 
 
 if __name__ == "__main__":

@@ -25,6 +25,9 @@ job "all" {
     min_healthy_time = "0s"
   }
   group "g" {
+    ephemeral_disk {
+      sticky = true
+    }
     network {
       mode = "none"
     }
@@ -162,6 +165,25 @@ consul {{
     def runs(self, tag: str) -> bool:
         return self.lives(lambda: self.begin(tag)) and self.lives(lambda: self.offers(tag))
 
+    def die_in_an_update(self, turn: int) -> str:
+        """Returns the tag of that update. `turn` is a guess: the services may be there before the last turn of a
+        takeover."""
+        tag = "first"
+        for attempt in range(50):
+            self.start(turn)
+            before, tag = tag, f"change-{attempt}"
+            survived = self.lives(lambda: self.offers(before)) and self.runs(tag)
+            if re.search(r"(?m)^failpoint: hook \w+ updated", self.agent.log()):
+                self.agent.process.wait()
+                return tag
+            turn += -1 if survived else 1
+            if self.agent.process.poll() is None:
+                self.agent.kill9()
+            self.agent.start()
+            self.assertTrue(self.runs(tag))
+            self.agent.kill9()
+        raise Failure("no agent has died in an update")
+
     def stop(self) -> bool:
         return bool(self.agent.delete("/v1/job/all"))
 
@@ -190,9 +212,8 @@ consul {{
         self.assertFalse(self.runs("first"))
         began = self.walk(lambda: self.offers("first"))
         taken_over = self.walk(lambda: self.offers("first"))
-        self.start(taken_over)
-        self.assertFalse(self.lives(lambda: self.offers("first")) and self.runs("second"))
-        self.walk(lambda: self.offers("second"))
+        changed = self.die_in_an_update(taken_over)
+        self.walk(lambda: self.offers(changed))
         agent.start()
         self.assertEqual([a["TaskStates"]["t"]["Restarts"] for a in agent.allocs("all")], [0])
         self.stop()

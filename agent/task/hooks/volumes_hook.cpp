@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// The group's host volumes, at the places where the task's volume_mount blocks want them: directories that the operator
-// named in the client's configuration. The scheduler chose a node that has them; the path is this node's.
+// The group's host volumes, at the places where the task's volume_mount blocks want them: directories that
+// the operator named in the client's configuration, or dynamic volumes that the scheduler gave to the
+// allocation.
 #include "agent/task/hooks/hook.h"
+#include "model/volumes.h"
 
 namespace drover::agent {
 
@@ -17,20 +19,23 @@ Status volumes_hook(TaskContext& context) {
             return fail(Code::Unimplemented, fmt::format("volumes of type {:?} are not supported by this agent",
                                                          volume->second.type()));
         const auto& here = context.node->host_volumes();
-        const auto found = here.find(volume->second.source());
-        if (found == here.end())
-            return fail(Code::FailedPrecondition, fmt::format("this node has no host_volume {:?} in its configuration",
-                                                              volume->second.source()));
+        const auto source = model::volume_source(volume->second, context.alloc->name());
+        const auto given = context.alloc->volumes().find(volume->first);
+        const auto found = here.find(source);
+        const bool dynamic = given != context.alloc->volumes().end();
+        if (!dynamic && found == here.end())
+            return fail(Code::FailedPrecondition,
+                        fmt::format("this node has no host_volume {:?} in its configuration", source));
         if (!context.capabilities.accepts_mounts)
             return fail(Code::FailedPrecondition,
                         fmt::format("driver {:?} does not support mounts", context.task->driver()));
-        context.config.mounts.push_back(
-            {.task_path = interpolate(mount.destination(), context.env),
-             .host_path = found->second.path(),
-             .read_only = mount.read_only() || volume->second.read_only() || found->second.read_only(),
-             .propagation_mode = mount.propagation_mode(),
-             .selinux_label = mount.selinux_label(),
-             .request_name = volume->first});
+        context.config.mounts.push_back({.task_path = interpolate(mount.destination(), context.env),
+                                         .host_path = dynamic ? given->second.path() : found->second.path(),
+                                         .read_only = mount.read_only() || volume->second.read_only() ||
+                                                      (!dynamic && found->second.read_only()),
+                                         .propagation_mode = mount.propagation_mode(),
+                                         .selinux_label = mount.selinux_label(),
+                                         .request_name = volume->first});
     }
     return {};
 }

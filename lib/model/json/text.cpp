@@ -8,6 +8,7 @@
 #include <cstring>
 
 #include "base/escape.h"
+#include "base/strings.h"
 #include "model/json/json.h"
 #include "model/json/reader.h"
 

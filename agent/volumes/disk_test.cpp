@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "agent/volumes/disk.h"
+
+#include <gtest/gtest.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/files.h"
+
+namespace drover::agent {
+namespace {
+
+class DiskTest : public ::testing::Test {
+ protected:
+    void SetUp() override {
+        char name[] = "/tmp/drover-disk-test-XXXXXX";
+        root_ = ::mkdtemp(name);
+        for (const char* dir :
+             {"old/alloc/data/empty", "old/alloc/logs", "old/web/local", "old/web/secrets", "new"})
+            ASSERT_TRUE(make_dirs(at(dir), 0755));
+        ASSERT_TRUE(write_file(at("old/alloc/data/large"), large_, 0640));
+        ASSERT_TRUE(write_file(at("old/web/local/" + odd_name_), "odd", 0600));
+        ASSERT_TRUE(write_file(at("old/web/secrets/token"), "secret", 0600));
+    }
+    void TearDown() override { EXPECT_TRUE(remove_tree(root_)); }
+    std::string at(const std::string& path) const { return root_ + "/" + path; }
+    std::string text(const std::string& path) const {
+        return read_file(at(path), 1 << 24).value_or("missing");
+    }
+    std::string packed(const DiskParts& parts) const {
+        std::string all;
+        const auto pieces = pack_disk(at("old"), parts);
+        for (std::string piece; !(piece = (*pieces)().value()).empty();) all += piece;
+        return all;
+    }
+    Result<uint64_t> unpack(std::string archive) const {
+        return unpack_disk([&]() -> Result<std::string> { return std::exchange(archive, {}); }, at("new"),
+                           parts_);
+    }
+
+    std::string root_;
+    const std::string large_ = std::string(700'000, 'x') + "end",
+                      odd_name_ = std::string(200, 'n') + "\xff\xc3\xa4";
+    const DiskParts parts_ = disk_parts({"web"});
+};
+
+TEST_F(DiskTest, ArrivesWithModesAndLinksButWithoutSecretsPipesOrSetuid) {
+    ASSERT_EQ(::symlink("../secrets/token", at("old/web/local/link").c_str()), 0);
+    ASSERT_EQ(::mkfifo(at("old/web/local/pipe").c_str(), 0600), 0);
+    ASSERT_EQ(::chmod(at("old/alloc/data/large").c_str(), 04750), 0);
+    const auto archive = packed(parts_);
+    EXPECT_EQ(archive.find("secret\0", 0, 7), std::string::npos);
+    const auto bytes = unpack(archive);
+    ASSERT_TRUE(bytes) << bytes.error().message();
+    EXPECT_EQ(*bytes, large_.size() + 3);
+    EXPECT_TRUE(text("new/alloc/data/large") == large_);
+    EXPECT_EQ(text("new/web/local/" + odd_name_), "odd");
+    struct stat found {};
+    ASSERT_EQ(::lstat(at("new/alloc/data/large").c_str(), &found), 0);
+    EXPECT_EQ(found.st_mode & 07777, 0750u);
+    ASSERT_EQ(::lstat(at("new/web/local/link").c_str(), &found), 0);
+    EXPECT_TRUE(S_ISLNK(found.st_mode));
+    EXPECT_TRUE(path_exists(at("new/alloc/data/empty")));
+    EXPECT_FALSE(path_exists(at("new/web/local/pipe")));
+}
+
+TEST_F(DiskTest, APartThatATaskMadeALinkDoesNotTravel) {
+    ASSERT_TRUE(remove_tree(at("old/web/local")));
+    ASSERT_EQ(::symlink("secrets", at("old/web/local").c_str()), 0);
+    EXPECT_EQ(packed(parts_).find("token"), std::string::npos);
+    ASSERT_TRUE(move_disk(at("old"), at("new"), parts_));
+    EXPECT_FALSE(path_exists(at("new/web/local")));
+}
+
+TEST_F(DiskTest, NothingIsUnpackedOutsideOfItsParts) {
+    ASSERT_TRUE(unpack(packed({"web/secrets"})));
+    EXPECT_FALSE(path_exists(at("new/web/secrets")));
+    const auto climbed = unpack(packed({"web/local/../secrets"}));
+    ASSERT_FALSE(climbed);
+    EXPECT_NE(climbed.error().message().find("no path inside"), std::string::npos);
+}
+
+TEST_F(DiskTest, AnArchiveThatIsCutOffIsAnError) {
+    EXPECT_FALSE(unpack(packed(parts_).substr(0, 100'000)));
+}
+
+TEST_F(DiskTest, MovesOnceHoweverOftenItIsAsked) {
+    for (int i = 0; i < 2; ++i) ASSERT_TRUE(move_disk(at("old"), at("new"), parts_));
+    EXPECT_TRUE(text("new/alloc/data/large") == large_);
+    EXPECT_EQ(text("new/web/local/" + odd_name_), "odd");
+    EXPECT_EQ(text("old/web/secrets/token"), "secret");
+}
+
+}  // namespace
+}  // namespace drover::agent

@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "api/routes/exec.h"
+
+#include "api/context.h"
+#include "api/exec_socket.h"
+#include "api/routes/proxy.h"
+#include "model/status.h"
+#include "ports/node_port.h"
+
+namespace drover::api {
+namespace {
+
+Result<std::vector<std::string>> parse_command(const std::string& text) {
+    auto value = model::json::parse_value(text);
+    std::vector<std::string> command;
+    bool texts = value && value->has_list_value();
+    if (texts)
+        for (const auto& part : value->list_value().values()) {
+            texts = texts && part.has_string_value();
+            command.push_back(part.string_value());
+        }
+    if (!texts) return make_error(Code::InvalidArgument, "command must be a JSON array of strings");
+    if (command.empty() || command[0].empty()) return make_error(Code::InvalidArgument, "missing command");
+    return command;
+}
+
+bool read_exec(const ExchangePtr& exchange, ports::ExecRequest& request) {
+    request.task = exchange->request.param_or("task", "");
+    if (!exchange->request.same_origin())
+        exchange->fail(403, "request origin not allowed by this server");
+    else if (request.task.empty())
+        exchange->fail(400, "missing task parameter");
+    else
+        return read_flag(exchange, "tty", request.tty);
+    return false;
+}
+
+}  // namespace
+
+void run_command(const ExchangePtr& exchange) {
+    ports::ExecRequest request;
+    request.alloc_id = exchange->args[0];
+    if (!read_exec(exchange, request)) return;
+    auto command = parse_command(exchange->request.param_or("command", "[]"));
+    if (!command) return exchange->fail(400, command.error().message());
+    request.command = std::move(*command);
+    auto* node = exchange->services.options.node;
+    if (!node || !node->has_alloc(request.alloc_id)) return forward_to_alloc(exchange, request.alloc_id);
+    serve_exec(exchange, request.tty, [node, request] { return node->exec(request); });
+}
+
+void run_action(const ExchangePtr& exchange) {
+    ports::ExecRequest request;
+    request.alloc_id = exchange->request.param_or("allocID", "");
+    if (!read_exec(exchange, request)) return;
+    auto* node = exchange->services.options.node;
+    if (!node || !node->has_alloc(request.alloc_id)) return forward_to_alloc(exchange, request.alloc_id);
+    cluster::AllocGetRequest get;
+    if (!read_query(exchange, *get.mutable_query())) return;
+    get.set_alloc_id(request.alloc_id);
+    ask<cluster::AllocGetResponse>(
+        exchange, "Alloc.Get", std::move(get), [node, request](const ExchangePtr& on, auto& found) mutable {
+            const auto& alloc = found.alloc();
+            const auto name = on->request.param_or("action", "");
+            const auto* action =
+                alloc.job_id() == on->args[0] ? model::find_action(alloc, request.task, name) : nullptr;
+            if (!action)
+                return on->fail(404,
+                                fmt::format("task {:?} of job {:?} has no action {:?} in this allocation",
+                                            request.task, on->args[0], name));
+            request.command = {action->command()};
+            request.command.insert(request.command.end(), action->args().begin(), action->args().end());
+            on->post([on, node, request] {
+                serve_exec(on, request.tty, [node, request] { return node->exec(request); });
+            });
+        });
+}
+
+}  // namespace drover::api

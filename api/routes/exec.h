@@ -1,0 +1,11 @@
+// SPDX-License-Identifier: Apache-2.0
+// The routes that run a program inside a task, over a WebSocket: any command, or an action of the task's job.
+#pragma once
+#include "api/exchange.h"
+
+namespace drover::api {
+
+void run_command(const ExchangePtr& exchange);
+void run_action(const ExchangePtr& exchange);
+
+}  // namespace drover::api

@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "api/routes/multiregion.h"
+
+#include "base/strings.h"
+
+namespace drover::api {
+namespace {
+
+// One region after the other, the request's own first: what is wrong with a job is mostly said there, before
+// any region has it.
+template <class Response, class Request>
+class Tour : public std::enable_shared_from_this<Tour<Response, Request>> {
+ public:
+    Tour(ExchangePtr exchange, std::string_view method, Request request, const model::Job& job)
+        : exchange_(std::move(exchange)), method_(method), request_(std::move(request)) {
+        regions_.push_back(request_.write().region());
+        const auto& own = regions_[0].empty() ? job.region() : request_.write().region();
+        for (const auto& region : job.multiregion().regions())
+            if (region.name() != own) regions_.push_back(region.name());
+    }
+
+    void visit(size_t at) {
+        if (at == regions_.size()) return answer_written(exchange_, answer_);
+        auto request = request_;
+        request.mutable_write()->set_region(regions_[at]);
+        if constexpr (requires { request.enforce_index(); })
+            if (at > 0) request.clear_enforce_index();  // each region has indexes of its own
+        ports::call<Response>(exchange_->cluster(), method_, std::move(request),
+                              [self = this->shared_from_this(), at](Result<Response> said) {
+                                  if (!said) return self->fail(at, said.error());
+                                  if (at == 0) self->answer_ = std::move(*said);
+                                  self->visit(at + 1);
+                              });
+    }
+
+ private:
+    void fail(size_t at, const Error& error) {
+        if (at == 0) return exchange_->fail(error);
+        const std::vector<std::string> left(regions_.begin() + static_cast<std::ptrdiff_t>(at),
+                                            regions_.end());
+        exchange_->fail(make_error(error.code(),
+                                   "region {:?}: {}\nIt is done in the other regions, but not in {}: "
+                                   "ask again when that is mended",
+                                   regions_[at], error.message(), join(left, ", ")));
+    }
+
+    const ExchangePtr exchange_;
+    const std::string_view method_;
+    const Request request_;
+    std::vector<std::string> regions_;
+    Response answer_;
+};
+
+}  // namespace
+
+void register_everywhere(const ExchangePtr& exchange, cluster::JobRegisterRequest request) {
+    ask<cluster::RegionListResponse>(
+        exchange, "Regions.List", cluster::StatusRequest(), [request](const ExchangePtr& on, auto& known) {
+            const std::vector<std::string> names(known.names().begin(), known.names().end());
+            for (const auto& region : request.job().multiregion().regions())
+                if (std::ranges::find(names, region.name()) == names.end())
+                    return on->fail(400, fmt::format("the multiregion block names region {:?}; there are: {}",
+                                                     region.name(), join(names, ", ")));
+            using Registering = Tour<cluster::JobRegisterResponse, cluster::JobRegisterRequest>;
+            std::make_shared<Registering>(on, "Job.Register", request, request.job())->visit(0);
+        });
+}
+
+void deregister_everywhere(const ExchangePtr& exchange, cluster::JobDeregisterRequest request) {
+    cluster::JobGetRequest get;
+    get.set_job_id(request.job_id());
+    get.mutable_query()->set_region(request.write().region());
+    get.mutable_query()->set_namespace_(request.write().namespace_());
+    get.mutable_query()->set_auth_token(request.write().auth_token());
+    ask<cluster::JobGetResponse>(
+        exchange, "Job.Get", std::move(get), [request](const ExchangePtr& on, auto& found) {
+            using Stopping = Tour<cluster::JobDeregisterResponse, cluster::JobDeregisterRequest>;
+            std::make_shared<Stopping>(on, "Job.Deregister", request, found.job())->visit(0);
+        });
+}
+
+}  // namespace drover::api

@@ -1,0 +1,234 @@
+// SPDX-License-Identifier: Apache-2.0
+// job restart: the running allocations of a job, some at a time. The steps are taken here, not by a server:
+// when the command is ended, those that have not had their turn stay as they are.
+#include <thread>
+
+#include "base/strings.h"
+#include "cli/follow.h"
+#include "cli/support.h"
+#include "cli/verbs.h"
+#include "model/status.h"
+#include "proto/model/model.pb.h"
+
+namespace drover::cli {
+namespace {
+
+using Stub = model::AllocationListStub;
+
+class JobRestart {
+ public:
+    JobRestart(Invocation& in, api::Client& client, const JobName& job)
+        : in_(in),
+          client_(client),
+          job_(job),
+          scope_({{"namespace", job.namespace_name}}),
+          tasks_(in.list("task")) {}
+
+    int run(size_t percent, size_t size, std::optional<int64_t> wait_ns) {
+        const auto allocs = targets();
+        if (!allocs) return fail_text(in_, allocs.error().message());
+        if (allocs->empty()) return in_.io.line("No allocations to restart"), kExitOk;
+        if (percent > 0) size = (allocs->size() * percent + 99) / 100;
+        headline(fmt::format("Restarting {} allocation{}", allocs->size(), allocs->size() == 1 ? "" : "s"));
+        size_t failed = 0;
+        for (size_t first = 0; first < allocs->size(); first += size) {
+            if (first > 0 && !pause(wait_ns)) return kExitError;
+            const size_t now =
+                restart_batch(std::span(*allocs).subspan(first, std::min(size, allocs->size() - first)));
+            failed += now;
+            if (now == 0 || first + size >= allocs->size()) continue;
+            if (in_.text("on-error") == "fail" || (!in_.on("yes") && !agrees("Go on with the others?")))
+                return fail(in_, "Job restart stopped: {} allocations are left",
+                            allocs->size() - first - size);
+        }
+        headline("Job restart finished");
+        if (failed > 0) return fail(in_, "\n{} of {} allocations were not restarted", failed, allocs->size());
+        in_.io.line("\nJob restarted successfully!");
+        return kExitOk;
+    }
+
+ private:
+    void headline(std::string_view text) { in_.io.line(in_.io.bold(fmt::format("==> {}: {}", now(), text))); }
+    void output(std::string_view text) { in_.io.line(fmt::format("    {}: {}", now(), text)); }
+    std::string now() const { return format_time(in_.io.clock()); }
+    std::string id(const std::string& text) const { return quoted(limit_id(text, id_length(in_))); }
+    bool agrees(std::string_view question) { return !refusal(in_, question, "Cancelling job restart"); }
+
+    bool pause(std::optional<int64_t> wait_ns) {
+        if (!wait_ns) return in_.on("yes") || agrees("Go on with the next batch?");
+        if (*wait_ns > 0)
+            output(fmt::format("Waiting {} before restarting the next batch", format_duration(*wait_ns)));
+        std::this_thread::sleep_for(std::chrono::nanoseconds(*wait_ns));
+        return true;
+    }
+
+    Result<std::vector<Stub>> targets() {
+        model::Job job;
+        DROVER_CHECK(client_.get_message(job_path(job_.id), job, scope_).context("Error retrieving job"));
+        if (in_.on("reschedule") && job.type() == model::kJobTypeSysBatch)
+            return make_error(Code::InvalidArgument, "Jobs of type sysbatch are not rescheduled");
+        const auto groups = in_.list("group");
+        for (const auto& name : groups)
+            if (!model::find_group(job, name))
+                return make_error(Code::NotFound, "Group {} not found in job {}", quoted(name),
+                                  quoted(job_.id));
+        const auto meant = [&](const std::string& group) {
+            return groups.empty() || std::ranges::count(groups, group) > 0;
+        };
+        for (const auto& name : tasks_)
+            if (std::none_of(job.task_groups().begin(), job.task_groups().end(), [&](const auto& group) {
+                    return meant(group.name()) && model::find_task(group, name);
+                }))
+                return make_error(Code::NotFound, "Task {} not found in job {}", quoted(name),
+                                  quoted(job_.id));
+        DROVER_TRY(auto allocs, get_list<Stub>(client_, job_path(job_.id, "/allocations"), scope_));
+        std::erase_if(allocs, [&](const Stub& alloc) {
+            const auto has = [&](const std::string& task) { return alloc.task_states().contains(task); };
+            return alloc.client_status() != model::kAllocClientRunning ||
+                   alloc.desired_status() != model::kAllocDesiredRun || !meant(alloc.task_group()) ||
+                   (!tasks_.empty() && std::ranges::none_of(tasks_, has));
+        });
+        std::ranges::sort(allocs, {}, [](const Stub& one) {
+            return std::pair(one.task_group(), model::alloc_index(one.name()));
+        });
+        return allocs;
+    }
+
+    // Answers how many failed.
+    size_t restart_batch(std::span<const Stub> batch) {
+        std::vector<Status> results;
+        for (const auto& alloc : batch)
+            results.push_back(in_.on("reschedule") ? stop(alloc) : restart(alloc));
+        size_t failed = 0;
+        for (size_t i = 0; i < batch.size(); ++i) {
+            if (results[i]) results[i] = wait_until_it_runs(batch[i]);
+            if (results[i]) continue;
+            ++failed;
+            in_.io.error_line(
+                fmt::format("Allocation {}: {}", id(batch[i].id()), results[i].error().message()));
+        }
+        return failed;
+    }
+
+    Status restart(const Stub& alloc) {
+        for (const auto& task : tasks_.empty() ? std::vector<std::string>{""} : tasks_) {
+            if (!task.empty() && !alloc.task_states().contains(task)) continue;
+            const auto what = !task.empty()         ? "task " + quoted(task)
+                              : in_.on("all-tasks") ? "all tasks"
+                                                    : "running tasks";
+            output(fmt::format("Restarting {} in allocation {} for group {}", what, id(alloc.id()),
+                               quoted(alloc.task_group())));
+            model::AllocationRestartRequest request;
+            request.set_task_name(task);
+            request.set_all_tasks(in_.on("all-tasks"));
+            const auto sent = client_.put(fmt::format("/v1/client/allocation/{}/restart", alloc.id()),
+                                          model::json::encode(request), scope_);
+            if (!sent) return sent.error();
+        }
+        return {};
+    }
+
+    Status stop(const Stub& alloc) {
+        output(fmt::format("Rescheduling allocation {} for group {}", id(alloc.id()),
+                           quoted(alloc.task_group())));
+        const auto sent =
+            client_.put(fmt::format("/v1/allocation/{}/stop", alloc.id()), "",
+                        {scope_[0], {"no_shutdown_delay", true_or_false(in_.on("no-shutdown-delay"))}});
+        return sent ? Status() : Status(sent.error());
+    }
+
+    // Whether each task that ran and was meant has started anew, or has done its work.
+    bool has_restarted(const Stub& before, const model::Allocation& alloc) const {
+        return std::all_of(before.task_states().begin(), before.task_states().end(), [&](const auto& task) {
+            const auto& [name, then] = task;
+            const auto now = alloc.task_states().find(name);
+            if (then.state() != model::kTaskStateRunning || now == alloc.task_states().end() ||
+                (!tasks_.empty() && std::ranges::count(tasks_, name) == 0))
+                return true;
+            return now->second.state() == model::kTaskStateDead ||
+                   (now->second.state() == model::kTaskStateRunning &&
+                    now->second.restarts() > then.restarts());
+        });
+    }
+
+    // It, or the one in its place. Otherwise the next batch would go down while this one is not up yet.
+    Status wait_until_it_runs(const Stub& before) {
+        std::string followed = before.id();
+        for (uint64_t index = 0;;) {
+            DROVER_TRY(const auto reply, outlast_restart([&] {
+                           return client_.get(
+                               "/v1/allocation/" + followed,
+                               {scope_[0], {"index", std::to_string(index)}, {"wait", "2000ms"}});
+                       }));
+            model::Allocation alloc;
+            DROVER_CHECK(model::json::decode(reply.body, alloc));
+            index = reply.index();
+            const bool leaves = in_.on("reschedule") && followed == before.id();
+            if (leaves && !alloc.next_allocation().empty()) {
+                followed = alloc.next_allocation();
+                index = 0;
+                output(fmt::format("Allocation {} replaced by {}", id(before.id()), id(followed)));
+            } else if (leaves) {
+                if (model::terminal(alloc)) DROVER_CHECK(may_be_replaced());
+            } else if (alloc.client_status() == model::kAllocClientComplete &&
+                       !model::server_terminal(alloc)) {
+                return {};
+            } else if (model::terminal(alloc) || alloc.client_status() == model::kAllocClientUnknown) {
+                return make_error(Code::Aborted, "{} does not run: it is {}", id(followed),
+                                  alloc.client_status());
+            } else if (alloc.client_status() == model::kAllocClientRunning &&
+                       (followed != before.id() || has_restarted(before, alloc))) {
+                return {};
+            }
+        }
+    }
+
+    Status may_be_replaced() {
+        DROVER_TRY(const auto evals,
+                   get_list<model::Evaluation>(client_, job_path(job_.id, "/evaluations"), scope_));
+        if (std::ranges::any_of(evals,
+                                [](const auto& eval) { return eval.status() == model::kEvalStatusPending; }))
+            return {};
+        return make_error(Code::Aborted,
+                          "it has stopped and nothing took its place; drover job status {} says why",
+                          job_.id);
+    }
+
+    Invocation& in_;
+    api::Client& client_;
+    const JobName& job_;
+    const api::QueryParams scope_;
+    const std::vector<std::string> tasks_;
+};
+
+}  // namespace
+
+int job_restart(Invocation& in) {
+    const auto size_text = in.text("batch-size");
+    const bool percent = size_text.ends_with('%');
+    const auto size = parse_uint(percent ? size_text.substr(0, size_text.size() - 1) : size_text);
+    if (!size || *size == 0 || *size > (percent ? 100 : INT32_MAX))
+        return fail(in, "-batch-size is {}: a number, or a percentage up to 100%, is expected",
+                    quoted(size_text));
+    std::optional<int64_t> wait;
+    if (const auto text = in.text("batch-wait"); text != "ask") {
+        wait = parse_duration(text).value_or(-1);
+        if (*wait < 0) return fail(in, "-batch-wait is {}: a duration or \"ask\" is expected", quoted(text));
+    }
+    if (in.text("on-error") != "ask" && in.text("on-error") != "fail")
+        return fail(in, "-on-error is {}: \"ask\" or \"fail\" is expected", quoted(in.text("on-error")));
+    if (in.given("task") && (in.on("all-tasks") || in.on("reschedule")))
+        return fail_text(in, "-task goes with neither -all-tasks nor -reschedule");
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    const auto job = resolve_job(in, *client, in.args[0], "Error querying job prefix");
+    if (!job) return kExitError;
+    if (!job->exact && !in.on("yes"))
+        if (const auto refused =
+                refusal(in, fmt::format("Are you sure you want to restart job {}?", quoted(job->id)),
+                        "Cancelling job restart"))
+            return *refused;
+    return JobRestart(in, *client, *job).run(percent ? *size : 0, *size, wait);
+}
+
+}  // namespace drover::cli

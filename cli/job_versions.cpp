@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+// job start, job tag apply, job tag unset.
+#include "cli/monitor.h"
+#include "cli/verbs.h"
+#include "proto/cluster/job_versions.pb.h"
+
+namespace drover::cli {
+namespace {
+
+std::string tag_path(const JobName& job, const std::string& tag) {
+    return job_path(job.id, fmt::format("/versions/{}/tag", api::escape_segment(tag)));
+}
+
+}  // namespace
+
+int job_start(Invocation& in) {
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    const auto name = resolve_job(in, *client, in.args[0], "Error querying job prefix");
+    if (!name) return kExitError;
+    const api::QueryParams scope = {{"namespace", name->namespace_name}};
+    cluster::JobRegisterRequest request;
+    auto& job = *request.mutable_job();
+    if (auto got = client->get_message(job_path(name->id), job, scope); !got)
+        return fail(in, "Error querying job: {}", got.error().message());
+    if (!job.stop())
+        return fail(in, "Job {} is not stopped; drover job restart restarts its tasks", quoted(name->id));
+    job.set_stop(false);
+    job.clear_version_tag();
+    request.set_enforce_index(true);
+    request.set_job_modify_index(job.job_modify_index());
+    // Stopping made a version of its own: the file is that of the one before.
+    model::JobSubmission submission;
+    if (job.version() > 0 && client->get_message(job_path(name->id, "/submission"), submission,
+                                                 {scope[0], {"version", std::to_string(job.version() - 1)}}))
+        *request.mutable_submission() = std::move(submission);
+    cluster::JobRegisterResponse response;
+    if (auto sent = client->put_message("/v1/jobs", request, response, scope); !sent)
+        return fail(in, "Error starting job: {}", sent.error().message());
+    if (response.eval_id().empty() || in.on("detach")) in.io.line("Job start successful");
+    return follow(in, *client, response.eval_id());
+}
+
+int job_tag_apply(Invocation& in) {
+    if (in.text("name").empty()) return usage_error(in, "A version tag name is required: -name");
+    if (in.number("version") < 0)
+        return fail(in, "-version is {}: 0 or more is expected", in.number("version"));
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    const auto name = resolve_job(in, *client, in.args[0], "Error querying job prefix");
+    if (!name) return kExitError;
+    const api::QueryParams scope = {{"namespace", name->namespace_name}};
+    model::Job job;
+    if (auto got = client->get_message(job_path(name->id), job, scope); !got)
+        return fail(in, "Error querying job: {}", got.error().message());
+    cluster::JobTagRequest request;
+    request.set_version(in.given("version") ? static_cast<uint64_t>(in.number("version")) : job.version());
+    request.set_description(in.text("description"));
+    cluster::JobTagResponse response;
+    if (auto sent = client->put_message(tag_path(*name, in.text("name")), request, response, scope); !sent)
+        return fail(in, "Error tagging job version: {}", sent.error().message());
+    in.io.line(fmt::format("Job version {} tagged with name {}", request.version(), quoted(response.name())));
+    return kExitOk;
+}
+
+int job_tag_unset(Invocation& in) {
+    if (in.text("name").empty()) return usage_error(in, "A version tag name is required: -name");
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    const auto name = resolve_job(in, *client, in.args[0], "Error querying job prefix");
+    if (!name) return kExitError;
+    if (auto sent = client->erase(tag_path(*name, in.text("name")), {{"namespace", name->namespace_name}});
+        !sent)
+        return fail(in, "Error removing the tag: {}", sent.error().message());
+    in.io.line(fmt::format("Tag {} removed from job {}", quoted(in.text("name")), quoted(name->id)));
+    return kExitOk;
+}
+
+}  // namespace drover::cli

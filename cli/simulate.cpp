@@ -1,0 +1,267 @@
+// SPDX-License-Identifier: Apache-2.0
+// `drover sim`: job files on a cluster that does not exist, with the real servers on simulated time.
+#include <deque>
+
+#include "base/files.h"
+#include "base/log.h"
+#include "base/strings.h"
+#include "cli/format.h"
+#include "cli/job_file.h"
+#include "cli/show.h"
+#include "cli/verb_flags.h"
+#include "jobspec/agent_config.h"
+#include "model/status.h"
+#include "proto/agent/config.pb.h"
+#include "proto/cluster/namespaces.pb.h"
+#include "server-lite/sim/machine.h"
+#include "server-lite/sim/servers.h"
+
+namespace drover::cli {
+namespace {
+
+namespace sim = server::sim;
+
+constexpr int64_t kSimulatedCoreMhz = 3000;
+constexpr int64_t kSimulatedRacks = 50;
+constexpr int64_t kSimulatedRepair = 30 * kMinute;
+constexpr int64_t kSimulatedDay = 24 * kHour;
+
+Status check_sim_flags(const Invocation& in) {
+    const std::tuple<std::string_view, int64_t, int64_t> ranges[] = {{"nodes", 1, 100'000},
+                                                                     {"cores", 1, 1024},
+                                                                     {"memory", 1, 1 << 26},
+                                                                     {"gpus", 0, 64},
+                                                                     {"failures", 0, 100'000}};
+    for (const auto& [flag, least, most] : ranges)
+        if (in.number(flag) < least || in.number(flag) > most)
+            return make_error(Code::InvalidArgument, "-{} is {}: expected {} to {}", flag, in.number(flag),
+                              least, most);
+    for (const auto* flag : {"for", "batch-time"})
+        if (in.number(flag) < kSecond || in.number(flag) > 365 * kSimulatedDay)
+            return make_error(Code::InvalidArgument, "-{} is {}: expected 1s to 8760h", flag, in.text(flag));
+    if (in.text("jobs").empty())
+        return Error(Code::InvalidArgument, "-jobs is missing: name a directory of job files");
+    return {};
+}
+
+Result<std::vector<model::Job>> read_sim_jobs(Invocation& in) {
+    DROVER_TRY(auto names, list_dir(in.text("jobs")));
+    std::ranges::sort(names);
+    std::vector<model::Job> jobs;
+    for (const auto& name : names) {
+        if (!(in.on("json") ? name.ends_with(".json") : name.ends_with(".hcl") || name.ends_with(".nomad")))
+            continue;
+        model::JobSubmission unused;
+        auto& job = jobs.emplace_back();
+        DROVER_CHECK(read_job_file(in, join_path(in.text("jobs"), name), job, unused));
+        job.clear_region();
+        job.clear_multiregion();
+        job.clear_node_pool();
+    }
+    if (jobs.empty())
+        return make_error(Code::NotFound, "{} has no job files: expected names that end in {}",
+                          in.text("jobs"), in.on("json") ? ".json" : ".hcl or .nomad");
+    return jobs;
+}
+
+// Every node has all drivers that the jobs name, and their datacenters get the nodes in turn.
+std::vector<model::Node> nodes_for(const Invocation& in, server::Runtime& runtime,
+                                   const std::vector<model::Job>& jobs) {
+    std::set<std::string> drivers, named;
+    for (const auto& job : jobs) {
+        for (const auto& datacenter : job.datacenters())
+            if (datacenter != "*") named.insert(replace_all(datacenter, "*", ""));
+        for (const auto& group : job.task_groups())
+            for (const auto& task : group.tasks()) drivers.insert(task.driver());
+    }
+    const std::vector<std::string> datacenters(named.begin(), named.end());
+    std::vector<model::Node> nodes;
+    for (int64_t i = 0; i < in.number("nodes"); ++i) {
+        auto node = sim::simulated_node(runtime, fmt::format("node-{}", i), in.number("cores"),
+                                        kSimulatedCoreMhz, in.number("memory"));
+        sim::add_simulated_gpus(node, in.number("gpus"));
+        for (const auto& driver : drivers) sim::add_simulated_driver(node, driver);
+        if (!datacenters.empty()) node.set_datacenter(datacenters[nodes.size() % datacenters.size()]);
+        (*node.mutable_meta())["rack"] = fmt::format("r{}", i % kSimulatedRacks);
+        nodes.push_back(std::move(node));
+    }
+    return nodes;
+}
+
+Status submit_sim_job(sim::Servers& servers, const model::Job& job) {
+    if (!job.namespace_().empty() && !servers.state()->namespaces.get(job.namespace_())) {
+        cluster::PutNamespaceRequest request;
+        request.mutable_namespace_()->set_name(job.namespace_());
+        DROVER_CHECK(servers.ask<cluster::WriteMeta>("Namespaces.Put", std::move(request)));
+    }
+    cluster::JobRegisterRequest request;
+    *request.mutable_job() = job;
+    request.mutable_write()->set_namespace_(job.namespace_());
+    const auto answer = servers.ask<cluster::JobRegisterResponse>("Job.Register", std::move(request));
+    if (!answer) return make_error(answer.error().code(), "job {:?}: {}", job.id(), answer.error().message());
+    return {};
+}
+
+// What is seen of the cluster while time passes. The runs of a periodic job count as that job.
+class SimTally {
+ public:
+    void look(const server::State& state, int64_t time, int64_t step) {
+        for (auto& [id, job] : jobs_) job.running = job.waiting = 0;
+        state.summaries.each([&](const std::string&, const server::SummaryPtr& summary) {
+            const auto stored = state.job(summary->namespace_(), summary->job_id());
+            if (!stored) return;
+            auto& job = jobs_[{stored->namespace_(),
+                               stored->parent_id().empty() ? stored->id() : stored->parent_id()}];
+            job.type = stored->type();
+            for (const auto& [name, group] : summary->summary()) {
+                job.running += group.running();
+                job.waiting += group.queued() + group.starting();
+            }
+        });
+        for (auto& [id, job] : jobs_) {
+            job.most = std::max(job.most, job.running);
+            if (job.waiting > 0) job.short_for += step;
+            if (job.waiting == 0 && job.running > 0 && !job.ready_after) job.ready_after = time;
+        }
+        Use use;
+        state.usage.each([&](const std::string&, const server::UsagePtr& usage) {
+            use.nodes += usage->allocs > 0;
+            use.cpu += usage->used.cpu;
+            use.memory += usage->used.memory_mb;
+            use.gpus += std::ssize(usage->devices);
+        });
+        now_ = use;
+        peak_ = {std::max(peak_.nodes, use.nodes), std::max(peak_.cpu, use.cpu),
+                 std::max(peak_.memory, use.memory), std::max(peak_.gpus, use.gpus)};
+    }
+
+    std::string jobs_table() const {
+        std::vector<Row> rows = {
+            {"Job", "Type", "Running", "Waiting", "Most Running", "Ready After", "Short For"}};
+        for (const auto& [id, job] : jobs_)
+            rows.push_back({id.first == "default" ? id.second : id.first + "/" + id.second, job.type,
+                            std::to_string(job.running), std::to_string(job.waiting),
+                            std::to_string(job.most),
+                            job.ready_after ? format_duration(*job.ready_after) : "never",
+                            format_duration(job.short_for)});
+        return table(rows);
+    }
+
+    std::string use_table(const Invocation& in) const {
+        std::vector<Row> rows = {{"Resource", "Total", "At The End", "At Most"}};
+        const auto add = [&](const char* what, int64_t Use::*part, int64_t each) {
+            const int64_t total = each * in.number("nodes");
+            const auto share = [&](int64_t used) {
+                return fmt::format("{} ({}%)", used, used * 100 / total);
+            };
+            if (total > 0)
+                rows.push_back({what, std::to_string(total), share(now_.*part), share(peak_.*part)});
+        };
+        add("Nodes in use", &Use::nodes, 1);
+        add("CPU (MHz)", &Use::cpu, in.number("cores") * kSimulatedCoreMhz);
+        add("Memory (MB)", &Use::memory, in.number("memory"));
+        add("GPUs", &Use::gpus, in.number("gpus"));
+        return table(rows);
+    }
+
+ private:
+    struct Job {
+        std::string type;
+        int64_t running = 0, waiting = 0, most = 0, short_for = 0;
+        std::optional<int64_t> ready_after;
+    };
+    struct Use {
+        int64_t nodes = 0, cpu = 0, memory = 0, gpus = 0;
+    };
+    std::map<server::JobId, Job> jobs_;
+    Use now_, peak_;
+};
+
+// False: nothing waits for room.
+bool show_what_waits(const Invocation& in, const server::State& state) {
+    bool any = false;
+    state.evals.each([&](const std::string&, const server::EvalPtr& eval) {
+        if (eval->status() != model::kEvalStatusBlocked) return;
+        any = true;
+        in.io.line(in.io.bold(fmt::format("\nJob {} waits for room", quoted(eval->job_id()))));
+        for (const auto& [group, metrics] :
+             std::map(eval->failed_tg_allocs().begin(), eval->failed_tg_allocs().end()))
+            in.io.line(failed_group_title(group, metrics) + "\n" + metrics_text(metrics, false, "  "));
+    });
+    return any;
+}
+
+Result<int> run_simulation(Invocation& in) {
+    DROVER_CHECK(check_sim_flags(in));
+    DROVER_TRY(const auto jobs, read_sim_jobs(in));
+    log::set_level(log::Level::Error);
+    server::SimulatedRuntime world(static_cast<uint64_t>(in.number("seed")));
+    const auto timers = world.timers();
+    server::ServerOptions options;
+    options.config = std::make_shared<agentconfig::AgentConfig>(jobspec::default_agent_config());
+    DROVER_TRY(const auto servers, sim::Servers::start(world, std::move(options), 1));
+    const sim::Site site{
+        .runtime = world, .timers = *timers, .cluster = *servers, .batch_time = in.number("batch-time")};
+    std::deque<sim::Machine> machines;
+    for (auto& node : nodes_for(in, world, jobs)) machines.emplace_back(site, std::move(node)).switch_on();
+    while (servers->state()->nodes.size() < machines.size()) world.run_for(kSecond);
+    for (const auto& job : jobs) DROVER_CHECK(submit_sim_job(*servers, job));
+
+    const int64_t length = in.number("for"),
+                  failures = length / kSecond * in.number("failures") / (kSimulatedDay / kSecond);
+    for (int64_t i = 0; i < failures; ++i) {
+        auto& machine = machines[world.random() % machines.size()];
+        const auto at = static_cast<int64_t>(world.random() % static_cast<uint64_t>(length));
+        world.after(at, [&machine] { machine.switch_off(); });
+        world.after(at + kSimulatedRepair, [&machine] { machine.switch_on(); });
+    }
+    SimTally tally;
+    for (int64_t time = 0; time < length;) {
+        const int64_t step = std::min(time < kMinute ? kSecond : 10 * kSecond, length - time);
+        world.run_for(step);
+        time += step;
+        tally.look(*servers->state(), time, step);
+        if (in.io.err_is_terminal && time % kMinute == 0)
+            in.io.err(
+                fmt::format("\r\033[KSimulated {} of {}", format_duration(time), format_duration(length)));
+    }
+    if (in.io.err_is_terminal) in.io.err("\r\033[K");
+    in.io.line(in.io.bold(fmt::format("After {} on {} nodes, with {} failures of a node",
+                                      format_duration(length), machines.size(), failures)));
+    in.io.line(tally.jobs_table() + "\n\n" + tally.use_table(in));
+    constexpr int kExitLacksRoom = 2;  // as of `job run`
+    return show_what_waits(in, *servers->state()) ? kExitLacksRoom : kExitOk;
+}
+
+int simulate(Invocation& in) {
+    const auto code = run_simulation(in);
+    if (!code) in.io.error_line("Error simulating: " + code.error().message());
+    return code.value_or(kExitError);
+}
+
+}  // namespace
+
+void add_sim_verb(std::vector<Command>& all) {
+    all.push_back(
+        {.name = "sim",
+         .synopsis = "Tries job files on a simulated cluster",
+         .usage = "[options] -jobs <directory>",
+         .description = "Runs drover's own server on simulated time, with nodes that only pretend to run "
+                        "tasks, and shows what is placed, how soon, and how full the cluster gets. Needs no "
+                        "agent. Exits with 2 when a job still waits for room in the end.",
+         .general = General::None,
+         .flags = with(job_file_flags(),
+                       {{"jobs", kText, "The directory with the job files."},
+                        {"nodes", kInt, "How many nodes there are. Default: 10.", "10"},
+                        {"cores", kInt, "Of each node, at 3000 MHz. Default: 16.", "16"},
+                        {"memory", kInt, "Of each node, in MB. Default: 65536.", "65536"},
+                        {"gpus", kInt, "Of each node. Default: 0.", "0"},
+                        {"for", kDuration, "How much time passes. Default: 1h.", "1h"},
+                        {"batch-time", kDuration, "How long a batch task runs. Default: 10m.", "10m"},
+                        {"failures", kInt, "How many nodes fail in a day, each for 30m. Default: 0.", "0"},
+                        {"seed", kInt, "Decides which nodes fail, and when. Default: 1.", "1"}}),
+         .args_error = "This command takes no arguments",
+         .run = simulate});
+}
+
+}  // namespace drover::cli

@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "model/volumes.h"
+
+#include <fmt/ranges.h>
+#include <algorithm>
+#include <charconv>
+
+#include "model/status.h"
+#include "proto/model/host_volume.pb.h"
+#include "template/digest.h"
+
+namespace drover::model {
+namespace {
+
+constexpr std::string_view kReaderOnly = "single-node-reader-only", kAnyWriter = "single-node-writer";
+constexpr std::string_view kAccessModes[] = {kReaderOnly, kAnyWriter, kSingleWriter,
+                                             "single-node-multi-writer"};
+constexpr size_t kVolumeNameMax = 128, kVolumeBytesMax = 64 << 10;
+
+}  // namespace
+
+bool awaits_node(const HostVolume& volume) {
+    return volume.state() == kVolumePending || volume.state() == kVolumeDeleted;
+}
+
+std::string volume_source(const VolumeRequest& request, std::string_view alloc_name) {
+    if (!request.per_alloc()) return request.source();
+    return fmt::format("{}[{}]", request.source(), std::max<int64_t>(0, alloc_index(alloc_name)));
+}
+
+std::string_view access_mode_of(const VolumeRequest& request) {
+    if (!request.access_mode().empty()) return request.access_mode();
+    return request.read_only() ? kReaderOnly : kAnyWriter;
+}
+
+bool volume_allows(const HostVolume& volume, const VolumeRequest& request) {
+    const auto mode = access_mode_of(request);
+    if (mode == kReaderOnly && !request.read_only()) return false;
+    if (!request.attachment_mode().empty() && request.attachment_mode() != "file-system") return false;
+    const auto& allowed = volume.requested_capabilities();
+    if (allowed.empty()) return mode == kReaderOnly || mode == kAnyWriter;
+    return std::any_of(allowed.begin(), allowed.end(),
+                       [&](const auto& one) { return one.access_mode() == mode; });
+}
+
+Result<MkdirParameters> mkdir_parameters(const HostVolume& volume) {
+    MkdirParameters out;
+    for (const auto& [name, text] : volume.parameters()) {
+        uint32_t* value = name == "mode"  ? &out.mode
+                          : name == "uid" ? &out.uid
+                          : name == "gid" ? &out.gid
+                                          : nullptr;
+        if (!value)
+            return make_error(Code::InvalidArgument,
+                              "parameter {:?} is unknown: mkdir takes mode, uid and gid", name);
+        const char* end = text.data() + text.size();
+        const auto read = std::from_chars(text.data(), end, *value, name == "mode" ? 8 : 10);
+        if (read.ec != std::errc() || read.ptr != end || out.mode > 07777)
+            return make_error(Code::InvalidArgument, "parameter {} is {:?}: {} is expected", name, text,
+                              name == "mode" ? "a mode such as \"0755\"" : "a number");
+    }
+    return out;
+}
+
+Status validate_volume(const HostVolume& volume) {
+    if (volume.ByteSizeLong() > kVolumeBytesMax)
+        return make_error(Code::InvalidArgument,
+                          "the volume's description has {} bytes, at most {} are allowed",
+                          volume.ByteSizeLong(), kVolumeBytesMax);
+    const auto& name = volume.name();
+    if (name.empty() || name.size() > kVolumeNameMax ||
+        std::any_of(name.begin(), name.end(), [](unsigned char c) { return c <= ' ' || c == 0x7f; }))
+        return make_error(Code::InvalidArgument,
+                          "the volume's name is {:?}: 1 to {} characters without spaces are expected", name,
+                          kVolumeNameMax);
+    for (const auto& capability : volume.requested_capabilities()) {
+        if (std::ranges::find(kAccessModes, capability.access_mode()) == std::end(kAccessModes))
+            return make_error(Code::InvalidArgument, "access_mode {:?} is unknown: write {}",
+                              capability.access_mode(), fmt::join(kAccessModes, ", "));
+        if (capability.attachment_mode() != "file-system")
+            return make_error(Code::InvalidArgument,
+                              "attachment_mode is {:?}: host volumes have \"file-system\"",
+                              capability.attachment_mode());
+    }
+    const int64_t most = volume.requested_capacity_max_bytes();
+    if (most > 0 && most < volume.requested_capacity_min_bytes())
+        return make_error(Code::InvalidArgument, "capacity_max ({} bytes) is less than capacity_min ({})",
+                          most, volume.requested_capacity_min_bytes());
+    if (volume.plugin_id() == kMkdirPlugin) {
+        const auto parameters = mkdir_parameters(volume);
+        return parameters ? Status() : Status(parameters.error());
+    }
+    if (!volume.plugin_id().empty())
+        return make_error(
+            Code::InvalidArgument,
+            "there is no host volume plugin {:?}: write plugin_id = \"mkdir\", or make the volume "
+            "yourself and use `volume register`",
+            volume.plugin_id());
+    if (volume.node_id().empty() || !volume.host_path().starts_with('/'))
+        return make_error(Code::InvalidArgument,
+                          "a volume that is registered needs node_id and an absolute host_path");
+    return {};
+}
+
+std::string disk_token(std::string_view node_secret, std::string_view alloc_id) {
+    return templates::digest("sha256", templates::hmac_sha256(node_secret, alloc_id));
+}
+
+}  // namespace drover::model

@@ -1,0 +1,203 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/broker/batch_queue.h"
+
+#include "model/status.h"
+#include "server-lite/broker/blocked_evals.h"
+#include "server-lite/broker/eval_broker.h"
+#include "server-lite/scheduler/device_match.h"
+#include "server-lite/scheduler/preempt.h"
+#include "server-lite/scheduler/quota_room.h"
+
+namespace drover::server {
+namespace {
+// With room on more nodes than this, asking the scheduler is quicker than comparing with each.
+constexpr size_t kRoomsMax = 64;
+}  // namespace
+
+bool BatchQueue::takes(const model::Evaluation& eval) {
+    return eval.type() == model::kJobTypeBatch && eval.triggered_by() != model::kTriggerMaxPlans;
+}
+
+BatchQueue::Rank BatchQueue::rank_of(const model::Evaluation& eval) {
+    return {-eval.priority(), eval.job_modify_index(), {eval.namespace_(), eval.job_id()}};
+}
+
+std::vector<BatchQueue::Amounts> BatchQueue::needs_of(const model::Evaluation& eval, const State& state) {
+    const auto job = state.job(eval.namespace_(), eval.job_id());
+    // What it may preempt, and what it replaces, is room too.
+    if (!job || may_preempt(state.config(), job->type()) || job->version() > 0) return {};
+    std::vector<Amounts> out;
+    for (const auto& [name, metric] : eval.failed_tg_allocs()) {
+        const auto* group = model::find_group(*job, name);
+        if (!group) return {};
+        // An allocation that ends on one node gives its value of the property to all others.
+        for (const auto& [why, nodes] : metric.constraint_filtered())
+            if (why.starts_with("distinct_property")) return {};
+        auto& need = out.emplace_back(Amounts{model::comparable(model::ask_of(*group, false))});
+        for (const auto& task : group->tasks())
+            for (const auto& device : task.resources().devices())
+                need.devices += static_cast<int64_t>(device_count(device));
+    }
+    return out;
+}
+
+void BatchQueue::clear() {
+    const std::lock_guard lock(mutex_);
+    queue_.clear();
+    ranks_.clear();
+    arrivals_.clear();
+    in_turn_ = nullptr;
+}
+
+EvalPtr BatchQueue::wait(EvalPtr eval, const State& state) {
+    auto needs = needs_of(*eval, state);
+    const JobId job{eval->namespace_(), eval->job_id()};
+    const std::lock_guard lock(mutex_);
+    if (in_turn_ && in_turn_->id() == eval->id()) in_turn_ = nullptr;
+    EvalPtr other;
+    if (const auto known = ranks_.find(job); known != ranks_.end()) other = queue_.at(known->second).eval;
+    if (other && other->id() == eval->id()) other = nullptr;
+    if (other && waits_since(*other) > waits_since(*eval)) return eval;
+    drop(job);
+    look_ = look_ || eval->snapshot_index() < newest_;
+    queue_[ranks_[job] = rank_of(*eval)] = {eval, eval->snapshot_index(), std::move(needs)};
+    return other;
+}
+
+void BatchQueue::drop(const JobId& job) {
+    if (const auto known = ranks_.extract(job)) queue_.erase(known.mapped());
+}
+
+void BatchQueue::remove(const JobId& job) {
+    const std::lock_guard lock(mutex_);
+    drop(job);
+}
+
+void BatchQueue::finished(const std::string& eval_id) {
+    const std::lock_guard lock(mutex_);
+    if (in_turn_ && in_turn_->id() == eval_id) in_turn_ = nullptr;
+}
+
+void BatchQueue::room_on(const std::set<std::string>& nodes, uint64_t index) {
+    const std::lock_guard lock(mutex_);
+    newest_ = index;
+    look_ = true;
+    for (const auto& id : nodes) nodes_[id] = index;
+    if (nodes_.size() <= kRoomsMax) return;
+    nodes_.clear();
+    vague_until_ = index;
+}
+
+void BatchQueue::room_in(const std::string& quota, uint64_t index) {
+    const std::lock_guard lock(mutex_);
+    if (quota.empty()) return;
+    quotas_[quota] = newest_ = index;
+    look_ = true;
+}
+
+void BatchQueue::room_anywhere(uint64_t index) {
+    const std::lock_guard lock(mutex_);
+    vague_until_ = newest_ = index;
+    look_ = true;
+}
+
+std::vector<BatchQueue::Room> BatchQueue::rooms(const State& state) const {
+    std::vector<Room> out;
+    for (const auto& [id, index] : nodes_) {
+        const auto node = state.node(id);
+        if (!node) continue;
+        const auto& usage = state.usage_of(id);
+        Amounts free{model::available(*node), -std::ssize(usage.devices)};
+        free.plain.subtract(usage.used);
+        for (const auto& device : node->node_resources().devices()) free.devices += device.instances_size();
+        free.devices = std::max<int64_t>(0, free.devices);
+        out.push_back({node, free, index});
+    }
+    return out;
+}
+
+bool BatchQueue::might_fit(const Waiting& waiting, const std::vector<Room>& rooms) const {
+    const auto& eval = *waiting.eval;
+    if (waiting.looked_at < vague_until_) return true;
+    if (!eval.quota_limit_reached().empty()) {
+        const auto quota = quotas_.find(eval.quota_limit_reached());
+        if (quota != quotas_.end() && waiting.looked_at < quota->second) return true;
+        if (waits_for_quota_alone(eval)) return false;
+    }
+    return std::ranges::any_of(rooms, [&](const Room& room) {
+        const auto fits = [&](const Amounts& need) {
+            return room.free.plain.exhausted_by(need.plain).empty() && room.free.devices >= need.devices;
+        };
+        return waiting.looked_at < room.index &&
+               (waiting.needs.empty() || std::ranges::any_of(waiting.needs, fits)) &&
+               may_help(eval, room.node->computed_class());
+    });
+}
+
+bool BatchQueue::holds_back(const EvalPtr& arrival) {
+    const auto& trigger = arrival->triggered_by();
+    if (!takes(*arrival) || (trigger != model::kTriggerJobRegister && trigger != model::kTriggerPeriodicJob))
+        return false;
+    const std::lock_guard lock(mutex_);
+    if (!in_turn_ || arrival->priority() > in_turn_->priority()) return false;
+    arrivals_.push_back(arrival);
+    return true;
+}
+
+std::vector<EvalPtr> BatchQueue::next(const State& state) {
+    const std::lock_guard lock(mutex_);
+    // Another thread has told of newer room than this state has, and asks next.
+    if (in_turn_ || state.index < newest_) return {};
+    if (look_) {
+        const auto free = queue_.empty() ? std::vector<Room>() : rooms(state);
+        for (auto& [rank, waiting] : queue_) {
+            if (waiting.looked_at >= newest_) continue;
+            if (!might_fit(waiting, free)) {
+                waiting.looked_at = newest_;
+                continue;
+            }
+            in_turn_ = waiting.eval;
+            ++turns_;
+            drop({in_turn_->namespace_(), in_turn_->job_id()});
+            return {in_turn_};
+        }
+        look_ = false;
+        if (!nodes_.empty()) vague_until_ = newest_;
+        nodes_.clear();
+    }
+    return std::exchange(arrivals_, {});
+}
+
+uint64_t BatchQueue::turn() const {
+    const std::lock_guard lock(mutex_);
+    return in_turn_ ? turns_ : 0;
+}
+
+std::vector<EvalPtr> BatchQueue::lose_patience(uint64_t turn) {
+    const std::lock_guard lock(mutex_);
+    if (turn == turns_) in_turn_ = nullptr;
+    return std::exchange(arrivals_, {});
+}
+
+size_t BatchQueue::size() const {
+    const std::lock_guard lock(mutex_);
+    return queue_.size();
+}
+
+size_t BatchQueue::count(const std::function<bool(const model::Evaluation&)>& which) const {
+    const std::lock_guard lock(mutex_);
+    return static_cast<size_t>(
+        std::ranges::count_if(queue_, [&](const auto& entry) { return which(*entry.second.eval); }));
+}
+
+void BatchQueue::tell_place(model::Evaluation& eval) const {
+    if (eval.status() != model::kEvalStatusBlocked || !takes(eval)) return;
+    const Rank rank = rank_of(eval);
+    const std::lock_guard lock(mutex_);
+    const int64_t ahead = std::distance(queue_.begin(), queue_.lower_bound(rank));
+    const bool another_in_turn = in_turn_ && in_turn_->id() != eval.id();
+    eval.set_queue_place(1 + ahead + (another_in_turn && rank_of(*in_turn_) < rank));
+    eval.set_queue_length(std::ssize(queue_) + another_in_turn + !queue_.contains(rank));
+}
+
+}  // namespace drover::server

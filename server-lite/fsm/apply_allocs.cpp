@@ -1,0 +1,186 @@
+// SPDX-License-Identifier: Apache-2.0
+// Plans of the scheduler, and what clients say of their allocations.
+#include "model/status.h"
+#include "server-lite/fsm/apply_parts.h"
+
+namespace drover::server {
+namespace {
+
+// For what the servers decide about a client that they do not hear, and for when it is heard again.
+void change_client_status(StateWriter& w, model::Allocation& alloc, std::string_view status) {
+    constexpr int kStatesKept = 10;
+    alloc.set_client_status(std::string(status));
+    auto& states = *alloc.mutable_alloc_states();
+    states.Add()->set_value(std::string(status));
+    states.rbegin()->set_time(w.time());
+    if (states.size() > kStatesKept) states.erase(states.begin());
+}
+
+// It was to go on elsewhere, and ended by itself before the scheduler's plan came.
+bool finished_before_moving(const model::Allocation& alloc) {
+    return alloc.desired_transition().migrate() && !model::server_terminal(alloc) &&
+           alloc.client_status() == model::kAllocClientComplete;
+}
+
+void stop_alloc(StateWriter& w, const cmd::AllocStop& stop) {
+    const auto found = w.state().alloc(stop.alloc_id());
+    if (!found) return;
+    if (finished_before_moving(*found->alloc))
+        return;  // told to stop, it would count as work that is missing
+    const bool evicts = stop.desired_status() == model::kAllocDesiredEvict;
+    if (evicts && model::terminal(*found->alloc)) return;  // it goes anyway, or has done its work
+    change_alloc(w, found, [&](model::Allocation& alloc) {
+        alloc.set_desired_status(stop.desired_status());
+        alloc.set_desired_description(stop.description());
+        if (!model::client_terminal(alloc)) {
+            if (is_gone(w.state(), alloc.node_id()))
+                change_client_status(w, alloc, model::kAllocClientLost);
+            else if (!stop.client_status().empty())
+                change_client_status(w, alloc, stop.client_status());
+        }
+        if (!stop.followup_eval_id().empty()) alloc.set_followup_eval_id(stop.followup_eval_id());
+        if (!stop.preempted_by().empty()) alloc.set_preempted_by_allocation(stop.preempted_by());
+        alloc.set_alloc_modify_index(w.index());
+    });
+}
+
+void place_alloc(StateWriter& w, model::Allocation alloc, const JobPtr& job) {
+    const auto previous = w.state().alloc(alloc.previous_allocation());
+    if (previous && model::runs_to_completion(job->type()) && finished_before_moving(*previous->alloc))
+        return;
+    alloc.set_create_index(w.index());
+    alloc.set_modify_index(w.index());
+    alloc.set_alloc_modify_index(w.index());
+    alloc.set_create_time(w.time());
+    alloc.set_modify_time(w.time());
+    if (previous) {
+        auto changed = whole_alloc(*previous);
+        changed.set_next_allocation(alloc.id());
+        changed.set_modify_index(w.index());
+        const bool handed_over = model::server_terminal(changed) && changed.node_id() == alloc.node_id();
+        w.put_alloc(
+            {std::make_shared<const model::Allocation>(std::move(changed)), previous->job, handed_over});
+    }
+    claim_volumes(w, alloc);
+    w.put_alloc({std::make_shared<const model::Allocation>(std::move(alloc)), job, false});
+}
+
+// What the client and later placements wrote stays: an update only says what is desired now.
+void update_alloc(StateWriter& w, const model::Allocation& update, const JobPtr& job) {
+    const auto found = w.state().alloc(update.id());
+    if (!found) return;
+    if (found->alloc->desired_status() == model::kAllocDesiredEvict) return;  // by another job, meanwhile
+    model::Allocation alloc = update;
+    const auto old = whole_alloc(*found);
+    *alloc.mutable_task_states() = old.task_states();
+    alloc.set_next_allocation(old.next_allocation());
+    alloc.set_client_status(old.client_status());
+    alloc.set_client_description(old.client_description());
+    *alloc.mutable_alloc_states() = old.alloc_states();
+    if (old.has_desired_transition()) *alloc.mutable_desired_transition() = old.desired_transition();
+    if (old.deployment_id() == update.deployment_id() && old.has_deployment_status())
+        *alloc.mutable_deployment_status() = old.deployment_status();
+    if (old.has_network_status()) *alloc.mutable_network_status() = old.network_status();
+    alloc.set_create_index(old.create_index());
+    alloc.set_create_time(old.create_time());
+    alloc.set_modify_index(w.index());
+    alloc.set_alloc_modify_index(w.index());
+    alloc.set_modify_time(w.time());
+    w.put_alloc({std::make_shared<const model::Allocation>(std::move(alloc)), job ? job : found->job,
+                 found->handed_over});
+}
+
+void follow_up(StateWriter& w, const cmd::AllocFollowup& followup) {
+    const auto found = w.state().alloc(followup.alloc_id());
+    if (!found) return;
+    change_alloc(w, found, [&](model::Allocation& alloc) { alloc.set_followup_eval_id(followup.eval_id()); });
+}
+
+// Its node may be back since the plan was made.
+void disconnect_alloc(StateWriter& w, const AllocPtr& found) {
+    const auto node = found ? w.state().node(found->alloc->node_id()) : nullptr;
+    if (!node || found->alloc->client_status() != model::kAllocClientRunning) return;
+    if (node->status() != model::kNodeStatusDisconnected && node->status() != model::kNodeStatusDown) return;
+    change_alloc(w, found, [&](model::Allocation& alloc) {
+        change_client_status(w, alloc, model::kAllocClientUnknown);
+        alloc.set_client_description("alloc is unknown since its node is disconnected");
+        alloc.set_alloc_modify_index(
+            w.index());  // when its client is back it reads this, and tells what runs
+    });
+}
+
+}  // namespace
+
+Status apply_plan(StateWriter& w, cmd::Plan& plan) {
+    const auto current = w.state().job(plan.namespace_(), plan.job_id());
+    if (current && plan.job_create_index() != 0 && current->create_index() != plan.job_create_index()) {
+        put_evals(w,
+                  plan.final_evals());  // the job was purged, and registered anew with evaluations of its own
+        return {};
+    }
+    if (plan.has_deployment()) {
+        auto deployment = plan.deployment();
+        if (auto existing = w.state().deployment(deployment.id()))
+            for (auto& [name, group] : *deployment.mutable_task_groups()) {
+                auto old = existing->task_groups().find(name);
+                if (old == existing->task_groups().end()) continue;
+                group.set_placed_allocs(old->second.placed_allocs());
+                group.set_healthy_allocs(old->second.healthy_allocs());
+                group.set_unhealthy_allocs(old->second.unhealthy_allocs());
+                group.set_require_progress_by(old->second.require_progress_by());
+            }
+        w.put_deployment(std::move(deployment));
+    }
+    for (const auto& update : plan.deployment_updates()) deployment_status(w, update);
+    for (const auto& stop : plan.stops()) stop_alloc(w, stop);
+    for (const auto& id : plan.disconnected()) disconnect_alloc(w, w.state().alloc(id));
+    for (const auto& id : plan.reconnected())
+        if (const auto found = w.state().alloc(id))
+            change_alloc(w, found, [](model::Allocation& alloc) { alloc.clear_next_allocation(); });
+    const auto job = w.state().job_version(plan.namespace_(), plan.job_id(), plan.job_version());
+    for (const auto& update : plan.updates()) update_alloc(w, update, job);
+    const std::set<std::string> as_before(plan.as_before().begin(), plan.as_before().end());
+    if (job && current && !current->stop())
+        for (auto& placed : *plan.mutable_placements()) {
+            const auto previous =
+                as_before.contains(placed.id()) ? w.state().alloc(placed.previous_allocation()) : nullptr;
+            place_alloc(w, std::move(placed), previous ? previous->job : job);
+        }
+    for (const auto& followup : plan.followups()) follow_up(w, followup);
+    put_evals(w, plan.evals());
+    put_evals(w, plan.final_evals());
+    return {};
+}
+
+Status client_update(StateWriter& w, cmd::AllocClientUpdate& command) {
+    for (auto& update : *command.mutable_allocs()) {
+        const auto found = w.state().alloc(update.id());
+        if (!found) continue;
+        change_alloc(w, found, [&](model::Allocation& alloc) {
+            if (alloc.client_status() == model::kAllocClientUnknown) {
+                change_client_status(w, alloc, update.client_status());
+                alloc.clear_followup_eval_id();
+            }
+            alloc.set_client_status(update.client_status());
+            alloc.set_client_description(update.client_description());
+            alloc.mutable_task_states()->swap(*update.mutable_task_states());
+            if (update.has_network_status()) *alloc.mutable_network_status() = update.network_status();
+            // It may have been on its way while the job was changed in place: then it is of a former
+            // deployment.
+            const bool of_this = update.deployment_id() == alloc.deployment_id();
+            if (of_this && update.has_deployment_status() && update.deployment_status().has_healthy()) {
+                const bool canary = alloc.deployment_status().canary();
+                const bool same = alloc.deployment_status().has_healthy() &&
+                                  alloc.deployment_status().healthy() == update.deployment_status().healthy();
+                const uint64_t index = same ? alloc.deployment_status().modify_index() : w.index();
+                *alloc.mutable_deployment_status() = update.deployment_status();
+                alloc.mutable_deployment_status()->set_canary(canary);
+                alloc.mutable_deployment_status()->set_modify_index(index);
+            }
+        });
+    }
+    put_evals(w, command.evals());
+    return {};
+}
+
+}  // namespace drover::server

@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+// Host volumes that are made while the cluster runs, and the claims on them.
+#include "base/uuid.h"
+#include "model/volumes.h"
+#include "server-lite/fsm/apply_parts.h"
+
+namespace drover::server {
+namespace {
+
+constexpr size_t kVolumesPerNodeMax = 1000;
+
+void put_volume(StateWriter& w, model::HostVolume volume) {
+    if (volume.create_time() == 0) volume.set_create_time(w.time());
+    volume.set_modify_time(w.time());
+    put_row<Volumes>(w, std::move(volume));
+}
+
+Status want_volume(StateWriter& w, model::HostVolume volume) {
+    if (const auto before = w.state().volumes.get(volume.id())) {
+        if (before->state() == model::kVolumeDeleted)
+            return make_error(Code::FailedPrecondition, "volume {} is being deleted", volume.id());
+        volume.set_create_time(before->create_time());
+        *volume.mutable_claims() = before->claims();
+    } else {
+        const auto others = w.state().volumes.in(Volumes::ByNode, volume.node_id());
+        if (others.size() >= kVolumesPerNodeMax)
+            return make_error(Code::FailedPrecondition, "node {} has {} volumes, which is the most",
+                              short_id(volume.node_id()), others.size());
+        for (const auto& other : others)
+            if (other->name() == volume.name() && other->namespace_() == volume.namespace_())
+                return make_error(Code::FailedPrecondition, "node {} has a volume {:?} already: {}",
+                                  short_id(volume.node_id()), volume.name(), other->id());
+    }
+    put_volume(w, std::move(volume));
+    return {};
+}
+
+Status delete_volume(StateWriter& w, const cmd::VolumeChange& change) {
+    const auto found = w.state().volumes.get(change.delete_id());
+    if (!found) return make_error(Code::NotFound, "volume not found");
+    auto volume = *found;
+    if (!change.delete_claim().empty()) {
+        auto& claims = *volume.mutable_claims();
+        claims.erase(std::remove_if(claims.begin(), claims.end(),
+                                    [&](const auto& claim) { return claim.id() == change.delete_claim(); }),
+                     claims.end());
+        put_volume(w, std::move(volume));
+        return {};
+    }
+    if (const auto users = w.state().volume_allocs(volume); !users.empty())
+        return make_error(Code::FailedPrecondition,
+                          "volume {} is in use by {} allocations, first {} of job {:?}", volume.id(),
+                          users.size(), short_id(users[0]->alloc->id()), users[0]->alloc->job_id());
+    if (change.force() || volume.plugin_id().empty() || !w.state().node(volume.node_id())) {
+        w.remove<Volumes>(volume.id());
+        return {};
+    }
+    volume.set_state(std::string(model::kVolumeDeleted));
+    volume.clear_error();
+    put_volume(w, std::move(volume));
+    return {};
+}
+
+void note_work(StateWriter& w, const model::HostVolume& done) {
+    const auto found = w.state().volumes.get(done.id());
+    if (!found || found->modify_index() != done.modify_index()) return;
+    if (found->state() == model::kVolumeDeleted && done.error().empty()) return w.remove<Volumes>(done.id());
+    auto volume = *found;
+    volume.set_state(std::string(done.error().empty() ? model::kVolumeReady : model::kVolumeUnavailable));
+    volume.set_error(done.error());
+    if (done.error().empty()) volume.set_host_path(done.host_path());
+    put_volume(w, std::move(volume));
+}
+
+}  // namespace
+
+Status volume_change(StateWriter& w, const cmd::VolumeChange& change) {
+    if (change.has_put()) return want_volume(w, change.put());
+    if (!change.delete_id().empty()) return delete_volume(w, change);
+    for (const auto& done : change.done()) note_work(w, done);
+    return {};
+}
+
+void claim_volumes(StateWriter& w, const model::Allocation& alloc) {
+    for (const auto& [block, given] : alloc.volumes()) {
+        const auto found = given.sticky() ? w.state().volumes.get(given.id()) : nullptr;
+        if (!found || std::any_of(found->claims().begin(), found->claims().end(), [&](const auto& claim) {
+                return claim.job_id() == alloc.job_id() && claim.alloc_name() == alloc.name();
+            }))
+            continue;
+        auto volume = *found;
+        auto& claim = *volume.add_claims();
+        // Every server must come to the same id: half of the allocation's, half of the volume's.
+        constexpr size_t kHalf = 18;
+        claim.set_id(alloc.id().substr(0, kHalf) + volume.id().substr(std::min(kHalf, volume.id().size())));
+        claim.set_namespace_(alloc.namespace_());
+        claim.set_job_id(alloc.job_id());
+        claim.set_task_group_name(alloc.task_group());
+        claim.set_alloc_id(alloc.id());
+        claim.set_alloc_name(alloc.name());
+        claim.set_volume_id(volume.id());
+        claim.set_volume_name(volume.name());
+        claim.set_create_index(w.index());
+        claim.set_modify_index(w.index());
+        put_volume(w, std::move(volume));
+    }
+}
+
+}  // namespace drover::server

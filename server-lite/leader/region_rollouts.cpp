@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/leader/region_rollouts.h"
+
+#include "base/clock.h"
+#include "model/status.h"
+#include "ports/cluster_port.h"
+#include "proto/cluster/rollouts.pb.h"
+#include "server-lite/leader/term.h"
+#include "server-lite/scheduler/multiregion.h"
+#include "server-lite/state/canaries.h"
+
+namespace drover::server {
+namespace {
+
+constexpr int64_t kAskRegionsNs = 500 * kMillisecond;
+
+// The version that it rolls out; null when it is over, or in this region alone.
+JobPtr job_in_regions(const State& state, const DeploymentPtr& deployment) {
+    if (!deployment || !deployment->is_multiregion() || !model::deployment_active(deployment->status()))
+        return nullptr;
+    return state.job_version(deployment->namespace_(), deployment->job_id(), deployment->job_version());
+}
+
+}  // namespace
+
+void RegionRollouts::begin(const State& state) {
+    state.deployments.each([&](const std::string& id, const DeploymentPtr&) { watch(state, id); });
+}
+
+void RegionRollouts::changed(const Effects& effects) {
+    for (const auto& id : effects.deployments) watch(*effects.state, id);
+}
+
+void RegionRollouts::watch(const State& state, const std::string& deployment_id) {
+    if (!job_in_regions(state, state.deployment(deployment_id))) return;
+    const std::lock_guard lock(mutex_);
+    if (watched_.insert(deployment_id).second) term_.post([this, deployment_id] { ask(deployment_id); });
+}
+
+void RegionRollouts::ask_later(const std::string& deployment_id) {
+    term_.after(kAskRegionsNs, [this, deployment_id] { ask(deployment_id); });
+}
+
+void RegionRollouts::ask(const std::string& deployment_id) {
+    const auto state = term_.core.store.snapshot();
+    const auto job = job_in_regions(*state, state->deployment(deployment_id));
+    if (!job) {
+        const std::lock_guard lock(mutex_);
+        watched_.erase(deployment_id);
+        return;
+    }
+    auto* cluster = term_.core.cluster.load();
+    if (!cluster) return ask_later(deployment_id);
+    const auto& regions = job->multiregion().regions();
+    // The last answer lets go of it.
+    const std::shared_ptr<std::vector<std::string>> statuses(
+        new std::vector<std::string>(static_cast<size_t>(regions.size())),
+        [this, self = term_.shared_from_this(), deployment_id](std::vector<std::string>* all) {
+            term_.post([this, deployment_id, said = *all] { decide(deployment_id, said); });
+            delete all;
+        });
+    cluster::RolloutProgressRequest request;
+    request.mutable_query()->set_namespace_(job->namespace_());
+    request.set_job_id(job->id());
+    request.set_digest(multiregion_digest(*job));
+    for (int i = 0; i < regions.size(); ++i) {
+        if (regions[i].name() == term_.core.region) continue;
+        request.mutable_query()->set_region(regions[i].name());
+        ports::call<cluster::RolloutProgressResponse>(
+            *cluster, "Rollouts.Progress", request,
+            [statuses, i](const Result<cluster::RolloutProgressResponse>& said) {
+                if (said) (*statuses)[static_cast<size_t>(i)] = said->status();
+            });
+    }
+}
+
+void RegionRollouts::decide(const std::string& deployment_id, std::vector<std::string> statuses) {
+    const auto state = term_.core.store.snapshot();
+    const auto deployment = state->deployment(deployment_id);
+    const auto job = job_in_regions(*state, deployment);
+    if (!job) return ask_later(deployment_id);
+    std::string_view step;
+    for (int i = 0; i < job->multiregion().regions_size(); ++i) {
+        if (job->multiregion().regions(i).name() != term_.core.region) continue;
+        statuses[static_cast<size_t>(i)] = deployment->status();
+        step = multiregion_step(job->multiregion().strategy(), statuses, static_cast<size_t>(i));
+    }
+    if (step.empty()) return ask_later(deployment_id);
+    cmd::Command command;
+    auto& update = *command.mutable_deployment_update();
+    if (step == model::kDeploymentFailed) {
+        update = failure_of(term_.core, *state, *deployment, "Failed because of an error in peer region");
+    } else {
+        update.mutable_update()->set_deployment_id(deployment_id);
+        update.mutable_update()->set_status(std::string(step));
+        update.mutable_update()->set_description(step == model::kDeploymentRunning
+                                                     ? running_description(*deployment)
+                                                     : "Deployment completed successfully");
+        *update.mutable_eval() = term_.core.new_eval(*job, model::kTriggerDeploymentWatcher);
+        update.mutable_eval()->set_deployment_id(deployment_id);
+    }
+    term_.propose(std::move(command),
+                  [this, deployment_id](const Result<uint64_t>&) { ask_later(deployment_id); });
+}
+
+}  // namespace drover::server

@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/rpc/driver_configs.h"
+
+#include "model/status.h"
+
+namespace drover::server {
+
+std::shared_ptr<const DriverConfigs::Schemas> DriverConfigs::schemas(const State& state) {
+    const std::lock_guard lock(mutex_);
+    if (schemas_ && index_ == state.table(TableId::Nodes)) return schemas_;
+    auto found = std::make_shared<Schemas>();
+    state.nodes.each([&](const std::string&, const NodePtr& node) {
+        if (node->status() == model::kNodeStatusDown) return;
+        for (const auto& [name, driver] : node->drivers())
+            if (driver.detected()) (*found)[name].insert(driver.task_config_schema());
+    });
+    index_ = state.table(TableId::Nodes);
+    return schemas_ = std::move(found);
+}
+
+std::vector<std::string> DriverConfigs::mistakes(const State& state, const model::Job& job,
+                                                 const Places& places) {
+    std::vector<std::string> out;
+    if (!options_.check_config) return out;
+    const auto known = schemas(state);
+    const ServerOptions::Places sorted(places.begin(), places.end());
+    for (const auto& group : job.task_groups())
+        for (const auto& task : group.tasks()) {
+            const auto of_driver = known->find(task.driver());
+            if (of_driver == known->end() || of_driver->second.contains("")) continue;
+            const auto prefix = fmt::format("{}/{}/", group.name(), task.name());
+            ServerOptions::Places own;
+            for (auto at = sorted.lower_bound(prefix); at != sorted.end() && at->first.starts_with(prefix);
+                 ++at)
+                own[at->first.substr(prefix.size())] = at->second;
+            Status taken;
+            for (const auto& schema : of_driver->second)
+                if ((taken = options_.check_config(schema, task.config(), own))) break;
+            if (!taken)
+                out.push_back(
+                    fmt::format("task {:?} of group {:?}: driver {:?} does not take its config:\n{}",
+                                task.name(), group.name(), task.driver(), taken.error().message()));
+        }
+    return out;
+}
+
+}  // namespace drover::server

@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+// What the Job service says of a job without registering it: plan and validate.
+#include "model/canonicalize.h"
+#include "model/diff.h"
+#include "model/next_launch.h"
+#include "model/status.h"
+#include "model/validate.h"
+#include "proto/agent/config.pb.h"
+#include "server-lite/fsm/apply.h"
+#include "server-lite/rpc/endpoints.h"
+#include "server-lite/rpc/job_admission.h"
+#include "server-lite/rpc/namespace_admission.h"
+#include "server-lite/scheduler/multiregion.h"
+#include "server-lite/scheduler/scheduler.h"
+#include "server-lite/scheduler/unmet.h"
+
+namespace drover::server {
+namespace {
+
+using model::Job;
+
+// Preemption reaches into other namespaces: of those that the caller may not read it learns only how many.
+void hide_victims(const Core& core, const State& state, const std::string& token,
+                  model::PlanAnnotations& plan) {
+    static const auto kNeed = acl::Need::parse("read-job").value();
+    const auto caller = core.callers.of(state, token);
+    auto& victims = *plan.mutable_preempted_allocs();
+    victims.erase(std::remove_if(victims.begin(), victims.end(),
+                                 [&](const auto& one) {
+                                     return !caller || !(*caller)->rights.may(kNeed, one.namespace_());
+                                 }),
+                  victims.end());
+}
+
+// Of each group, the first that is placed: where, and how the best nodes scored.
+void explain_placements(const State& state, const cmd::Plan& plan, cluster::JobPlanResponse& response) {
+    std::set<std::string> told;
+    for (const auto& placed : plan.placements()) {
+        if (!told.insert(placed.task_group()).second) continue;
+        auto& out = *response.add_explained();
+        out.set_name(placed.name());
+        out.set_task_group(placed.task_group());
+        out.set_node_id(placed.node_id());
+        out.set_node_name(placed.node_name());
+        *out.mutable_metrics() = placed.metrics();
+        for (auto& score : *out.mutable_metrics()->mutable_score_meta_data())
+            if (const auto node = state.node(score.node_id())) score.set_node_name(node->name());
+    }
+}
+
+// The scheduler on a private copy in which the job is registered: what it would do, and nothing else happens.
+void job_plan(Core& core, const cluster::JobPlanRequest& request,
+              std::function<void(Result<cluster::JobPlanResponse>)> done) {
+    auto copy = std::make_shared<State>(*core.store.snapshot());
+    Job job = request.job();
+    cluster::JobPlanResponse response;
+    if (auto status = admit(core, *copy, job, namespace_of(request.write()), request.config_places(),
+                            *response.mutable_warnings());
+        !status)
+        return done(std::move(status).error());
+    const auto existing = copy->job(job.namespace_(), job.id());
+    if (existing) response.set_job_modify_index(existing->job_modify_index());
+    response.set_index(response.job_modify_index());
+    if (model::is_periodic_active(job))
+        response.set_next_periodic_launch(
+            model::next_launch(job.periodic(), core.runtime.unix_now()).value_or(0));
+    cmd::Command command;
+    command.set_time(core.runtime.unix_now());
+    auto& upsert = *command.mutable_job_upsert();
+    *upsert.mutable_job() = job;
+    *upsert.mutable_eval() = core.new_eval(job, model::kTriggerJobRegister);
+    upsert.mutable_eval()->set_annotate_plan(true);
+    Changes ignored;
+    if (auto status = apply_command(*copy, copy->index + 1, command, ignored); !status)
+        return done(std::move(status).error());
+    // Also of periodic and parameterized jobs, as if an instance were launched: Nomad's CLI needs the
+    // annotations.
+    const auto eval = copy->eval(upsert.eval().id());
+    auto decision = schedule({copy, eval, core.runtime.unix_now(), std::hash<std::string>()(eval->id())});
+    *response.mutable_annotations() = decision.eval.plan_annotations();
+    *response.mutable_failed_tg_allocs() = decision.eval.failed_tg_allocs();
+    hide_victims(core, *copy, request.write().auth_token(), *response.mutable_annotations());
+    for (const auto& followup : decision.plan.evals())
+        if (followup.triggered_by() != model::kTriggerPreemption) *response.add_created_evals() = followup;
+    if (decision.blocked) *response.add_created_evals() = *decision.blocked;
+    if (request.explain()) explain_placements(*copy, decision.plan, response);
+    if (request.diff()) {
+        *response.mutable_diff() = model::diff_jobs(existing.get(), &job, true);
+        model::annotate_diff(*response.mutable_diff(), response.annotations());
+    }
+    done(std::move(response));
+}
+
+void job_validate(Core& core, const cluster::JobValidateRequest& request,
+                  std::function<void(Result<cluster::JobValidateResponse>)> done) {
+    if (auto status = model::check_size(request.job()); !status) return done(std::move(status).error());
+    Job job = request.job();
+    if (job.namespace_().empty()) job.set_namespace_(namespace_of(request.write()));
+    if (auto fitted = fit_to_region(job, core.region); !fitted) return done(std::move(fitted).error());
+    auto notes = model::job_warnings(job);
+    const auto state = core.store.snapshot();
+    model::canonicalize(job, defaults_of(core, *state, job.namespace_()));
+    note_unmet(*state, job, notes);
+    cluster::JobValidateResponse response;
+    response.set_driver_config_validated(true);
+    auto errors =
+        model::validation_errors(job, {core.config.job_max_priority(), core.config.job_max_count()});
+    if (auto may = admit_to_namespace(*state, job); !may) errors.push_back(may.error().message());
+    if (errors.empty())
+        if (auto may = admit_schedule(core, job); !may) errors.push_back(may.error().message());
+    if (errors.empty())
+        if (auto known = scheduler_of(job); !known) errors.push_back(known.error().message());
+    if (errors.empty()) errors = core.driver_configs.mistakes(*state, job, request.config_places());
+    for (const auto& error : errors) response.add_validation_errors(error);
+    if (!errors.empty()) response.set_error(model::format_errors(errors));
+    if (!notes.empty()) response.set_warnings(model::format_warnings(notes));
+    done(std::move(response));
+}
+
+}  // namespace
+
+void register_job_plan_endpoints(Endpoints& e) {
+    using namespace cluster;
+    auto& core = e.core();
+    e.inquire<JobPlanRequest, JobPlanResponse>("Job.Plan",
+                                               [&core](auto r, auto done) { job_plan(core, *r, done); });
+    e.inquire<JobValidateRequest, JobValidateResponse>(
+        "Job.Validate", [&core](auto r, auto done) { job_validate(core, *r, done); });
+}
+
+}  // namespace drover::server

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+// The JobVersions service: tags, and which versions are stable.
+#include "proto/cluster/job_versions.pb.h"
+#include "server-lite/rpc/endpoints.h"
+
+namespace drover::server {
+namespace {
+
+template <class Request>
+cmd::Command version_mark(const Request& request) {
+    cmd::Command command;
+    command.set_request_id(request.write().request_id());
+    command.mutable_job_version_mark()->set_namespace_(namespace_of(request.write()));
+    command.mutable_job_version_mark()->set_job_id(request.job_id());
+    return command;
+}
+
+cluster::JobTagResponse tagged_at(const cluster::JobTagRequest& request, const State& state, uint64_t index) {
+    cluster::JobTagResponse response;
+    response.mutable_meta()->set_index(index);
+    response.set_name(request.name());
+    response.set_description(request.description());
+    for (const auto& job : state.job_versions(namespace_of(request.write()), request.job_id()))
+        if (job->version_tag().name() == request.name())
+            response.set_tagged_time(job->version_tag().tagged_time());
+    return response;
+}
+
+Result<cmd::Command> tag_command(const State& state, const cluster::JobTagRequest& request) {
+    constexpr size_t kTagBytesMax = 128;
+    auto command = version_mark(request);
+    auto& mark = *command.mutable_job_version_mark();
+    const auto& name = request.name();
+    if (request.unset()) {
+        mark.set_untag(name);
+        return command;
+    }
+    // `job revert` takes a number for a version, and all else for a tag.
+    if (name.size() > kTagBytesMax || name.find_first_not_of("0123456789") == std::string::npos)
+        return make_error(Code::InvalidArgument,
+                          "the tag is {:?}: a name of at most {} bytes is expected, not a number", name,
+                          kTagBytesMax);
+    DROVER_CHECK(check_description(request.description()));
+    const auto job = state.job(mark.namespace_(), request.job_id());
+    mark.set_version(request.has_version() || !job ? request.version() : job->version());
+    mark.mutable_tag()->set_name(name);
+    mark.mutable_tag()->set_description(request.description());
+    return command;
+}
+
+}  // namespace
+
+void register_job_version_endpoints(Endpoints& e) {
+    using namespace cluster;
+    auto& core = e.core();
+    e.write<JobTagRequest, JobTagResponse>(
+        "JobVersions.Tag",
+        [&core](auto r, auto done) {
+            auto command = tag_command(*core.store.snapshot(), *r);
+            if (!command) return done(std::move(command).error());
+            core.propose(std::move(*command), [&core, r, done](Result<uint64_t> index) {
+                index ? done(tagged_at(*r, *core.store.snapshot(), *index)) : done(std::move(index).error());
+            });
+        },
+        tagged_at);
+    e.write<JobStabilityRequest, WriteMeta>("JobVersions.SetStable", [&core](auto r, auto done) {
+        auto command = version_mark(*r);
+        command.mutable_job_version_mark()->set_version(r->job_version());
+        command.mutable_job_version_mark()->set_stable(r->stable());
+        propose_for_index(core, std::move(command), std::move(done));
+    });
+}
+
+}  // namespace drover::server

@@ -1,0 +1,229 @@
+// SPDX-License-Identifier: Apache-2.0
+// The Volumes service: host volumes that are made while the cluster runs, and the claims on them.
+#include "base/uuid.h"
+#include "model/status.h"
+#include "model/volumes.h"
+#include "proto/cluster/volumes.pb.h"
+#include "server-lite/rpc/endpoints.h"
+#include "server-lite/scheduler/feasible.h"
+
+namespace drover::server {
+namespace {
+
+using cluster::VolumeQuery;
+using cluster::VolumeWriteResponse;
+using model::HostVolume;
+
+RowPtr<Volumes> volume_in(const State& state, const std::string& ns, const std::string& id) {
+    const auto found = state.volumes.get(id);
+    return found && found->namespace_() == ns ? found : nullptr;
+}
+
+// Why the volume cannot be made there; empty when it can.
+std::string volume_misfit(const State& state, const HostVolume& volume, const model::Node& node) {
+    const auto& pool = volume.node_pool();
+    if (!pool.empty() && pool != model::kNodePoolAll && pool != node.node_pool())
+        return "in another node pool";
+    if (node.status() != model::kNodeStatusReady) return "not ready";
+    if (volume.node_id().empty() && !node_ready(node)) return "not eligible";
+    if (!node.attributes().contains("plugins.host_volume.mkdir.version"))
+        return "of a release without dynamic volumes";
+    for (const auto& constraint : volume.constraints())
+        if (!check_constraint(constraint, node)) return "without " + constraint_text(constraint);
+    const auto others = state.volumes.in(Volumes::ByNode, node.id());
+    if (node.host_volumes().contains(volume.name()) || std::ranges::any_of(others, [&](const auto& other) {
+            return other->name() == volume.name() && other->namespace_() == volume.namespace_();
+        }))
+        return "with a volume of this name already";
+    return "";
+}
+
+// Of those that suit, the one with the fewest volumes.
+Result<NodePtr> node_for_volume(const State& state, const HostVolume& volume) {
+    NodePtr best;
+    size_t fewest = SIZE_MAX;
+    std::map<std::string, int> misfits;
+    state.nodes.each([&](const std::string& id, const NodePtr& node) {
+        if (!volume.node_id().empty() && volume.node_id() != id) return;
+        if (const auto why = volume_misfit(state, volume, *node); !why.empty()) {
+            ++misfits[why];
+        } else if (const size_t has = state.volumes.in(Volumes::ByNode, id).size(); has < fewest) {
+            best = node;
+            fewest = has;
+        }
+    });
+    if (best) return best;
+    std::string text =
+        misfits.empty() ? (volume.node_id().empty() ? ": there is none" : ": none has this id") : "";
+    for (const auto& [why, nodes] : misfits)
+        text += fmt::format("{} {} {}", text.empty() ? ":" : ",", nodes, why);
+    return make_error(Code::InvalidArgument, "no node can take volume {:?}{}", volume.name(), text);
+}
+
+Result<HostVolume> admit_volume(Core& core, const cluster::VolumeWriteRequest& request, bool registers) {
+    const auto state = core.store.snapshot();
+    HostVolume volume = request.volume();
+    volume.set_namespace_(namespace_of(request.write()));
+    volume.clear_allocations();
+    volume.clear_claims();
+    volume.clear_error();
+    volume.clear_create_time();
+    volume.set_state(std::string(model::kVolumePending));
+    if (registers) {
+        volume.clear_plugin_id();
+    } else {
+        volume.clear_host_path();
+        if (volume.plugin_id().empty()) volume.set_plugin_id(std::string(model::kMkdirPlugin));
+    }
+    DROVER_CHECK(model::validate_volume(volume));
+    if (volume.id().empty()) {
+        DROVER_TRY(const auto node, node_for_volume(*state, volume));
+        volume.set_id(core.runtime.new_uuid());
+        volume.set_node_id(node->id());
+        volume.set_node_pool(node->node_pool());
+        return volume;
+    }
+    const auto before = volume_in(*state, volume.namespace_(), volume.id());
+    if (!before)
+        return make_error(Code::NotFound, "volume {:?} not found: leave out the id for a new one",
+                          volume.id());
+    if (volume.name() != before->name() || volume.plugin_id() != before->plugin_id() ||
+        (!volume.node_id().empty() && volume.node_id() != before->node_id()) ||
+        (registers && volume.host_path() != before->host_path()))
+        return make_error(Code::InvalidArgument, "name, plugin, node and path of volume {} cannot change",
+                          short_id(volume.id()));
+    volume.set_node_id(before->node_id());
+    volume.set_node_pool(before->node_pool());
+    volume.set_host_path(before->host_path());
+    return volume;
+}
+
+VolumeWriteResponse volume_written(const cluster::VolumeWriteRequest& request, const State& state,
+                                   uint64_t index) {
+    VolumeWriteResponse response;
+    response.mutable_meta()->set_index(index);
+    for (const auto& volume :
+         state.volumes.in(Volumes::ByName, pair_key(namespace_of(request.write()), request.volume().name())))
+        if (volume->create_index() == index || volume->id() == request.volume().id())
+            *response.mutable_volume() = *volume;
+    return response;
+}
+
+void add_volume_write(Endpoints& e, std::string_view name, bool registers) {
+    e.write<cluster::VolumeWriteRequest, VolumeWriteResponse>(
+        name,
+        [&core = e.core(), registers](auto r, auto done) {
+            auto volume = admit_volume(core, *r, registers);
+            if (!volume) return done(std::move(volume).error());
+            cmd::Command command;
+            command.set_request_id(r->write().request_id());
+            command.set_in_namespace(volume->namespace_());
+            *command.mutable_volume_change()->mutable_put() = std::move(*volume);
+            core.propose(std::move(command), [&core, r, done](Result<uint64_t> index) {
+                index ? done(volume_written(*r, *core.store.snapshot(), *index))
+                      : done(std::move(index).error());
+            });
+        },
+        volume_written);
+}
+
+Status list_volumes(const VolumeQuery& r, const State& s, const Sight& sight,
+                    cluster::VolumeListResponse& out) {
+    static const Filter::View kViews[] = {{HostVolume::descriptor(), ""}};
+    DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
+    const auto& prefix = r.query().prefix();
+    each_by_key(s.volumes, "", r.query().next_token(), r.query().reverse(),
+                [&](const std::string& id, const RowPtr<Volumes>& volume) {
+                    if (sight.sees(volume->namespace_()) &&
+                        (id.starts_with(prefix) || volume->name().starts_with(prefix)) &&
+                        (r.on_node().empty() || volume->node_id() == r.on_node()) &&
+                        (r.node_pool().empty() || volume->node_pool() == r.node_pool()) &&
+                        page.takes([&](size_t) { return volume; }, [&] { return id; }))
+                        *out.add_volumes() = *volume;
+                    return !page.full();
+                });
+    return {};
+}
+
+Status list_claims(const VolumeQuery& r, const State& s, const Sight& sight,
+                   cluster::VolumeClaimsResponse& out) {
+    const auto is = [](const std::string& wanted, const std::string& found) {
+        return wanted.empty() || wanted == found;
+    };
+    s.volumes.each([&](const std::string&, const RowPtr<Volumes>& volume) {
+        for (const auto& claim : volume->claims())
+            if (sight.sees(claim.namespace_()) && claim.id().starts_with(r.query().prefix()) &&
+                is(r.job_id(), claim.job_id()) && is(r.task_group(), claim.task_group_name()) &&
+                is(r.volume_name(), claim.volume_name()))
+                *out.add_claims() = claim;
+    });
+    return {};
+}
+
+void volume_work(Core& core, const cluster::VolumeWorkRequest& r,
+                 std::function<void(Result<cluster::VolumeListResponse>)> done) {
+    const auto state = core.store.snapshot();
+    const auto node = state->node(r.node_id());
+    if (!node) return done(make_error(Code::NotFound, "node not found"));
+    if (auto known = check_secret(*node, r.secret_id()); !known) return done(std::move(known).error());
+    const auto answer = [&core, id = r.node_id(), done = std::move(done)](const Result<uint64_t>& written) {
+        if (!written) return done(written.error());
+        cluster::VolumeListResponse out;
+        for (const auto& volume : core.store.snapshot()->volumes.in(Volumes::ByNode, id))
+            if (model::awaits_node(*volume)) *out.add_volumes() = *volume;
+        done(std::move(out));
+    };
+    cmd::Command command;
+    for (const auto& one : r.done())
+        if (const auto volume = state->volumes.get(one.id()); volume && volume->node_id() == r.node_id())
+            *command.mutable_volume_change()->add_done() = one;
+    command.has_volume_change() ? core.propose(std::move(command), answer) : answer(state->index);
+}
+
+}  // namespace
+
+void register_volume_endpoints(Endpoints& e) {
+    using namespace cluster;
+    auto& core = e.core();
+    add_volume_write(e, "Volumes.Create", false);
+    add_volume_write(e, "Volumes.Register", true);
+    e.write<VolumeDeleteRequest, WriteMeta>("Volumes.Delete", [&core](auto r, auto done) {
+        if (!volume_in(*core.store.snapshot(), namespace_of(r->write()), r->id()))
+            return done(make_error(Code::NotFound, "volume not found"));
+        cmd::Command command;
+        command.set_request_id(r->write().request_id());
+        command.mutable_volume_change()->set_delete_id(r->id());
+        command.mutable_volume_change()->set_force(r->force());
+        propose_for_index(core, std::move(command), std::move(done));
+    });
+    e.write<VolumeDeleteRequest, WriteMeta>("Volumes.DeleteClaim", [&core](auto r, auto done) {
+        cmd::Command command;
+        command.set_request_id(r->write().request_id());
+        core.store.snapshot()->volumes.each([&](const std::string& id, const RowPtr<Volumes>& volume) {
+            for (const auto& claim : volume->claims())
+                if (claim.id() == r->id() && claim.namespace_() == namespace_of(r->write()))
+                    command.mutable_volume_change()->set_delete_id(id);
+        });
+        if (!command.has_volume_change()) return done(make_error(Code::NotFound, "claim not found"));
+        command.mutable_volume_change()->set_delete_claim(r->id());
+        propose_for_index(core, std::move(command), std::move(done));
+    });
+    e.read<VolumeQuery, VolumeGetResponse>(
+        "Volumes.Get", [](const auto& r) { return Endpoints::Keys{watch::row<Volumes>(r.id())}; },
+        [&e](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+            const auto volume = volume_in(s, namespace_of(r.query()), r.id());
+            if (!volume) return s.table(TableId::Volumes);
+            *out.mutable_volume() = *volume;
+            DROVER_TRY(const auto sight, e.sight(r.query(), "read-job"));
+            if (sight.may_look())
+                for (const auto& record : s.volume_allocs(*volume))
+                    *out.mutable_volume()->add_allocations() = alloc_stub(*record);
+            return volume->modify_index();
+        });
+    e.list<VolumeQuery, VolumeListResponse>("Volumes.List", {TableId::Volumes}, list_volumes);
+    e.list<VolumeQuery, VolumeClaimsResponse>("Volumes.Claims", {TableId::Volumes}, list_claims);
+    e.write<VolumeWorkRequest, VolumeListResponse>(
+        "Volumes.Work", [&core](auto r, auto done) { volume_work(core, *r, done); });
+}
+
+}  // namespace drover::server

@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/scheduler/disconnect.h"
+
+#include "base/clock.h"
+#include "model/status.h"
+
+namespace drover::server {
+namespace {
+
+constexpr int64_t kKillTimeoutMin = 5 * kSecond;
+
+const model::TaskGroup& own_group(const AllocRecord& record) {
+    const auto* group = model::find_group(*record.job, record.alloc->task_group());
+    return group ? *group : model::TaskGroup::default_instance();
+}
+
+std::optional<double> chosen_score(const model::Allocation& alloc) {
+    for (const auto& score : alloc.metrics().score_meta_data())
+        if (score.node_id() == alloc.node_id()) return score.norm_score();
+    return std::nullopt;
+}
+
+// Of its leader, else of the main task that has run longest; 0: none has started.
+int64_t running_since(const AllocRecord& record) {
+    int64_t first = 0;
+    for (const auto& task : own_group(record).tasks()) {
+        const auto state = record.alloc->task_states().find(task.name());
+        const int64_t at = state == record.alloc->task_states().end() ? 0 : state->second.started_at();
+        if (task.leader()) return at;
+        if (task.lifecycle().hook().empty() && at != 0 && (first == 0 || at < first)) first = at;
+    }
+    return first;
+}
+
+}  // namespace
+
+bool is_cut_off(const model::Node* node) {
+    return !node || node->status() == model::kNodeStatusDown ||
+           node->status() == model::kNodeStatusDisconnected;
+}
+
+bool is_unknown(const model::Allocation& alloc) {
+    return alloc.client_status() == model::kAllocClientUnknown;
+}
+
+int64_t cut_off_since(const model::Allocation& alloc, int64_t now) {
+    if (!is_unknown(alloc) && alloc.client_status() != model::kAllocClientLost) return now;
+    return alloc.alloc_states().empty() ? 0 : alloc.alloc_states().rbegin()->time();
+}
+
+std::optional<int64_t> given_up_at(const AllocRecord& record, int64_t now) {
+    const auto& block = own_group(record).disconnect();
+    if (block.has_replace() && !block.replace()) return std::nullopt;
+    return cut_off_since(*record.alloc, now) + block.lost_after();
+}
+
+bool outlasts(const AllocRecord& record, const model::Node* node, int64_t now) {
+    const auto& alloc = *record.alloc;
+    if (!node || (alloc.client_status() != model::kAllocClientRunning && !is_unknown(alloc))) return false;
+    const auto end = given_up_at(record, now);
+    return !end || (node->status() != model::kNodeStatusDown && *end > now);
+}
+
+bool is_waited_for(const State& state, const model::Node& node, int64_t now) {
+    return std::ranges::any_of(state.node_allocs(node.id()), [&](const AllocPtr& record) {
+        const int64_t wait = own_group(*record).disconnect().lost_after();
+        return !model::terminal(*record->alloc) && cut_off_since(*record->alloc, now) + wait > now;
+    });
+}
+
+int64_t stopped_by_client_at(const AllocRecord& record, int64_t now) {
+    const auto& group = own_group(record);
+    if (group.disconnect().stop_on_client_after() == 0) return 0;
+    int64_t kill = kKillTimeoutMin;
+    for (const auto& task : group.tasks()) kill = std::max(kill, task.kill_timeout() + task.shutdown_delay());
+    return cut_off_since(*record.alloc, now) + group.disconnect().stop_on_client_after() + kill;
+}
+
+bool original_wins(const AllocRecord& original, const AllocRecord& replacement) {
+    if (replacement.job->job_modify_index() > original.job->job_modify_index()) return false;
+    if (replacement.alloc->client_status() == model::kAllocClientFailed) return true;
+    if (replacement.alloc->client_status() == model::kAllocClientComplete) return false;
+    const auto& rule = own_group(original).disconnect().reconcile();
+    if (rule == "keep_original") return true;
+    if (rule == "keep_replacement") return false;
+    if (rule == "longest_running") {
+        const int64_t old = running_since(original), fresh = running_since(replacement);
+        if (old != 0 || fresh != 0) return fresh == 0 || (old != 0 && old <= fresh);
+    }
+    const auto runs = [](const AllocRecord& one) {
+        return one.alloc->client_status() == model::kAllocClientRunning;
+    };
+    const auto old = chosen_score(*original.alloc), fresh = chosen_score(*replacement.alloc);
+    return !(fresh && (!old || *fresh > *old) && (runs(replacement) || !runs(original)));
+}
+
+}  // namespace drover::server

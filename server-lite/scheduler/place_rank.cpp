@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+// All nodes in the order of their scores for one group, kept up to date while the plan grows. Part of Placer.
+#include "server-lite/scheduler/place_inside.h"
+
+namespace drover::server {
+namespace {
+
+constexpr size_t kScoresKept = 5;
+// With a reason for each value of a property a plan would grow with the square of the job's count.
+constexpr size_t kReasonsMax = 16;
+
+}  // namespace
+
+void Unfit::count(const model::Node& node, bool filtered, const std::string& why, int by) {
+    const auto add = [by](Counts& counts, const std::string& key) {
+        const auto entry = counts.try_emplace(key).first;
+        if ((entry->second += by) == 0) counts.erase(entry);
+    };
+    (filtered ? filtered_ : exhausted_) += by;
+    add(filtered ? filters_ : dimensions_, why);
+    if (filtered)
+        add(folded_filters_, why.starts_with("distinct_property") ? why.substr(0, why.find('=')) : why);
+    if (!node.node_class().empty()) add(filtered ? filtered_classes_ : exhausted_classes_, node.node_class());
+}
+
+void Unfit::put(model::AllocationMetric& metric) const {
+    const auto& filters = filters_.size() > kReasonsMax ? folded_filters_ : filters_;
+    metric.set_nodes_filtered(filtered_);
+    metric.set_nodes_exhausted(exhausted_);
+    metric.mutable_constraint_filtered()->insert(filters.begin(), filters.end());
+    metric.mutable_dimension_exhausted()->insert(dimensions_.begin(), dimensions_.end());
+    metric.mutable_class_filtered()->insert(filtered_classes_.begin(), filtered_classes_.end());
+    metric.mutable_class_exhausted()->insert(exhausted_classes_.begin(), exhausted_classes_.end());
+}
+
+Placer::Ranking& Placer::ranking(GroupView& v) {
+    if (!ranking_ || ranking_->view != &v || v.volumes.by_name()) rank_all(v);
+    for (const size_t at : std::exchange(ranking_->stale, {}))
+        if (ranking_->scored[at].feasible) rank(at, score(v, columns_[at], *columns_[at].usage));
+    return *ranking_;
+}
+
+void Placer::rank_all(GroupView& v) {
+    ranking_ = std::make_unique<Ranking>(v, nodes_.size());
+    auto& r = *ranking_;
+    r.sharing.resize(v.properties.size());
+    std::map<std::vector<int>, size_t> kinds;
+    std::vector<int> values(v.spreads.size());
+    for (size_t at = 0; at < nodes_.size(); ++at) {
+        const auto& node = *nodes_[at];
+        if (const auto& reason = v.feasibility.reason(node); !reason.empty()) {
+            rank(at, {false, reason});
+            continue;
+        }
+        for (size_t i = 0; i < values.size(); ++i) values[i] = v.spreads[i].value_of(node);
+        const auto [kind, fresh] = kinds.try_emplace(values, kinds.size());
+        if (fresh) r.values.push_back(values);
+        r.kind[at] = kind->second;
+        for (size_t i = 0; i < v.properties.size(); ++i)
+            if (auto value = resolve_target(v.properties[i].target, node)) r.sharing[i][*value].push_back(at);
+        rank(at, score(v, columns_[at], *columns_[at].usage));
+    }
+}
+
+void Placer::rank(size_t at, Scored scored) {
+    auto& r = *ranking_;
+    const auto count = [&](const Scored& s, int by) {
+        if (!s.lacks.empty()) r.unfit.count(*nodes_[at], !s.feasible || is_filter(s.lacks), s.lacks, by);
+    };
+    count(r.scored[at], -1);
+    count(scored, 1);
+    if (scored.lacks.empty())
+        r.standings.put(at, 2 * r.kind[at] + (scored.anti_affinity != 0), scored.sum);
+    else
+        r.standings.remove(at);
+    r.scored[at] = std::move(scored);
+    if (!r.evictions.empty()) r.evictions[at] = {};
+}
+
+double Placer::spread_boost(GroupView& v, const std::vector<int>& values) const {
+    double total = 0, lowest = -1;
+    for (size_t i = 0; i < values.size(); ++i)
+        total += v.spreads[i].boost(values[i], spread_weights_, lowest);
+    return total;
+}
+
+double Placer::spread_boost(GroupView& v, const model::Node& node) const {
+    std::vector<int> values;
+    for (auto& spread : v.spreads) values.push_back(spread.value_of(node));
+    return spread_boost(v, values);
+}
+
+// The few that score highest, the best first.
+std::vector<Placer::Candidate> Placer::best(const PlaceRequest& request) {
+    auto& r = *ranking_;
+    const auto beats = [](const Candidate& a, const Candidate& b) {
+        return a.first > b.first || (a.first == b.first && a.second < b.second);
+    };
+    std::vector<Candidate> out;
+    out.reserve(kScoresKept + 1);
+    const auto offer = [&](const Candidate& one) {
+        if (out.size() == kScoresKept && !beats(one, out.back())) return false;
+        out.insert(std::upper_bound(out.begin(), out.end(), one, beats), one);
+        if (out.size() > kScoresKept) out.pop_back();
+        return true;
+    };
+    for (size_t shelf = 0; shelf < r.standings.shelves(); ++shelf) {
+        if (r.standings.empty(shelf)) continue;
+        const double spread = spread_boost(*r.view, r.values[shelf / 2]);
+        r.standings.walk(shelf, [&](size_t at, double sum) {
+            const bool penalty = request.penalty_nodes.contains(nodes_[at]->id());
+            // A node with a penalty says nothing about those below it.
+            return offer({final_score(sum, r.scored[at].parts, penalty, spread), at}) || penalty;
+        });
+    }
+    return out;
+}
+
+}  // namespace drover::server

@@ -1,0 +1,247 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/sim/machine.h"
+
+#include "model/status.h"
+
+namespace drover::server::sim {
+namespace {
+
+constexpr int64_t kMachineRetry = 5 * kSecond;
+constexpr int64_t kMachineReportsTogether = 200 * kMillisecond;
+
+bool has_ended(const Machine::Task& task) {
+    return task.finished_at != 0;
+}
+
+}  // namespace
+
+model::Node simulated_node(Runtime& runtime, const std::string& name, int64_t cores, int64_t core_mhz,
+                           int64_t memory_mb) {
+    model::Node node;
+    node.set_id(runtime.new_uuid());
+    node.set_secret_id(runtime.new_uuid());
+    node.set_name(name);
+    node.set_datacenter("dc1");
+    node.set_node_pool(std::string(model::kNodePoolDefault));
+    node.set_status(std::string(model::kNodeStatusReady));
+    node.set_scheduling_eligibility(std::string(model::kNodeEligible));
+    node.mutable_attributes()->insert({{"kernel.name", "linux"},
+                                       {"cpu.arch", "amd64"},
+                                       {"nomad.service_discovery", "true"},
+                                       {"unique.hostname", name}});
+    auto& resources = *node.mutable_node_resources();
+    resources.mutable_cpu()->set_cpu_shares(cores * core_mhz);
+    resources.mutable_cpu()->set_total_cpu_cores(static_cast<uint32_t>(cores));
+    for (uint32_t core = 0; core < cores; ++core) resources.mutable_cpu()->add_reservable_cpu_cores(core);
+    resources.mutable_memory()->set_memory_mb(memory_mb);
+    resources.mutable_disk()->set_disk_mb(1 << 20);
+    resources.set_min_dynamic_port(20000);
+    resources.set_max_dynamic_port(32000);
+    auto& network = *resources.add_node_networks();
+    network.set_mode("host");
+    network.add_addresses()->set_alias("default");
+    network.mutable_addresses(0)->set_address("192.0.2.1");
+    resources.add_node_networks()->set_mode("bridge");
+    for (const auto& one : resources.node_networks()) resources.add_networks()->set_mode(one.mode());
+    return node;
+}
+
+void add_simulated_gpus(model::Node& node, int64_t count) {
+    if (count == 0) return;
+    auto& device = *node.mutable_node_resources()->add_devices();
+    device.set_vendor("nvidia");
+    device.set_type("gpu");
+    device.set_name("simulated");
+    for (int64_t i = 0; i < count; ++i) {
+        auto& instance = *device.add_instances();
+        instance.set_id(fmt::format("gpu-{}", i));
+        instance.set_healthy(true);
+    }
+}
+
+void add_simulated_driver(model::Node& node, const std::string& name) {
+    auto& driver = (*node.mutable_drivers())[name];
+    driver.set_detected(true);
+    driver.set_healthy(true);
+    (*node.mutable_attributes())["driver." + name] = "1";
+}
+
+void Machine::switch_on() {
+    if (!std::exchange(on_, true)) join();
+}
+
+void Machine::switch_off() {
+    on_ = polls_ = reports_ = false;
+    ++life_;
+    polled_ = 0;
+    fetched_.clear();
+    std::erase_if(tasks_, [](const auto& one) { return !has_ended(one.second); });
+}
+
+void Machine::after(int64_t delay, std::function<void()> work) {
+    site_.timers.schedule(site_.runtime.mono_now() + delay, [this, life = life_, work = std::move(work)] {
+        if (life == life_) work();
+    });
+}
+
+template <class Response, class Request>
+void Machine::ask(std::string_view method, Request request, std::function<void(Response)> then,
+                  void (Machine::*again)()) {
+    const auto retry = [this, again] { after(kMachineRetry, [this, again] { (this->*again)(); }); };
+    if (cut_) return retry();
+    const auto answered = [this, life = life_, then = std::move(then), retry](Result<Response>& answer) {
+        if (life != life_) return;
+        answer && !cut_ ? then(std::move(*answer)) : retry();
+    };
+    ports::call<Response>(
+        site_.cluster, method, std::move(request), [&site = site_, answered](Result<Response> answer) {
+            site.timers.schedule(0, [answered, answer = std::move(answer)]() mutable { answered(answer); });
+        });
+}
+
+void Machine::join() {
+    cluster::NodeRegisterRequest request;
+    *request.mutable_node() = node_;
+    const auto joined = [this](const cluster::NodeHeartbeatResponse& answer) {
+        after(answer.heartbeat_ttl_ns(), [this] { beat(); });
+        if (!std::exchange(polls_, true)) poll();
+        if (!std::exchange(reports_, true)) send_reports();
+    };
+    ask<cluster::NodeHeartbeatResponse>("Node.Register", std::move(request), joined, &Machine::join);
+}
+
+// After a failure it registers again: the servers may have forgotten it.
+void Machine::beat() {
+    cluster::NodeUpdateStatusRequest request;
+    request.set_node_id(node_.id());
+    request.set_secret_id(node_.secret_id());
+    request.set_status(std::string(model::kNodeStatusReady));
+    const auto heard = [this](const cluster::NodeHeartbeatResponse& answer) {
+        after(answer.heartbeat_ttl_ns(), [this] { beat(); });
+    };
+    ask<cluster::NodeHeartbeatResponse>("Node.UpdateStatus", std::move(request), heard, &Machine::join);
+}
+
+void Machine::poll() {
+    cluster::NodeClientAllocsRequest request;
+    request.set_node_id(node_.id());
+    request.set_secret_id(node_.secret_id());
+    request.mutable_query()->set_min_index(polled_);
+    ask<cluster::NodeClientAllocsResponse>(
+        "Node.GetClientAllocs", std::move(request), [this](const auto& list) { fetch(list); },
+        &Machine::poll);
+}
+
+void Machine::fetch(const cluster::NodeClientAllocsResponse& list) {
+    const uint64_t index = list.meta().index();
+    if (index < polled_)
+        return after(kMachineRetry, [this] { poll(); });  // of a leader that is none any more
+    const auto is_gone = [&](const auto& one) { return !list.allocs().contains(one.first); };
+    std::erase_if(tasks_, is_gone);
+    std::erase_if(fetched_, is_gone);
+    cluster::AllocGetManyRequest request;
+    for (const auto& [id, changed] : list.allocs())
+        if (fetched_[id] < changed) request.add_alloc_ids(id);
+    std::sort(request.mutable_alloc_ids()->begin(), request.mutable_alloc_ids()->end());
+    const auto got = [this, index,
+                      wanted = request.alloc_ids_size()](const cluster::AllocGetManyResponse& answer) {
+        for (const auto& alloc : answer.allocs()) take(alloc);
+        if (answer.allocs_size() == wanted) polled_ = index;
+        poll();
+    };
+    if (request.alloc_ids().empty()) return got({});
+    ask<cluster::AllocGetManyResponse>("Alloc.GetMany", std::move(request), got, &Machine::poll);
+}
+
+void Machine::take(const model::Allocation& alloc) {
+    const auto& id = alloc.id();
+    fetched_[id] = alloc.alloc_modify_index();
+    if (!tasks_.contains(id) && model::client_terminal(alloc)) return;
+    const auto [found, is_new] = tasks_.try_emplace(id);
+    auto& task = found->second;
+    if (is_new) {
+        task.name = alloc.name();
+        task.status = model::kAllocClientPending;
+        task.is_batch = model::runs_to_completion(alloc.job().type());
+        after(site_.start_time, [this, id] { start(id); });
+    }
+    if (alloc.client_status() == model::kAllocClientUnknown) report(id);
+    if (model::terminal(alloc)) return end(id, model::kAllocClientComplete);
+    if (!task.is_batch && (is_new || task.deployment_id != alloc.deployment_id())) watch_health(alloc);
+}
+
+void Machine::start(const std::string& id) {
+    const auto found = tasks_.find(id);
+    if (found == tasks_.end() || has_ended(found->second)) return;
+    auto& task = found->second;
+    task.status = model::kAllocClientRunning;
+    task.started_at = site_.runtime.unix_now();
+    report(id);
+    if (site_.started) site_.started(task.name);
+    if (!task.is_batch) return;
+    after(site_.batch_time, [this, id, name = task.name] {
+        if (!tasks_.contains(id) || has_ended(tasks_.at(id))) return;
+        if (site_.finished) site_.finished(name);
+        end(id, model::kAllocClientComplete);
+    });
+}
+
+void Machine::watch_health(const model::Allocation& alloc) {
+    auto& task = tasks_.at(alloc.id());
+    task.deployment_id = alloc.deployment_id();
+    task.healthy_at.reset();
+    const auto* group = model::find_group(alloc.job(), alloc.task_group());
+    const int64_t needed = site_.start_time + (group ? group->update().min_healthy_time() : 0);
+    after(needed, [this, id = alloc.id(), deployment = alloc.deployment_id()] {
+        const auto found = tasks_.find(id);
+        if (found == tasks_.end() || has_ended(found->second) || found->second.deployment_id != deployment)
+            return;
+        found->second.healthy_at = site_.runtime.unix_now();
+        report(id);
+    });
+}
+
+void Machine::end(const std::string& id, std::string_view status) {
+    auto& task = tasks_.at(id);
+    if (has_ended(task)) return;
+    task.status = status;
+    task.finished_at = site_.runtime.unix_now();
+    report(id);
+}
+
+void Machine::report(const std::string& id) {
+    unreported_[id] = ++changes_;
+    if (!std::exchange(reports_, true)) after(kMachineReportsTogether, [this] { send_reports(); });
+}
+
+void Machine::send_reports() {
+    std::erase_if(unreported_, [this](const auto& one) { return !tasks_.contains(one.first); });
+    reports_ = !unreported_.empty();
+    if (!reports_) return;
+    cluster::NodeUpdateAllocsRequest request;
+    request.set_node_id(node_.id());
+    request.set_secret_id(node_.secret_id());
+    for (const auto& [id, change] : unreported_) {
+        const auto& task = tasks_.at(id);
+        auto& update = *request.add_allocs();
+        update.set_id(id);
+        update.set_client_status(std::string(task.status));
+        update.set_deployment_id(task.deployment_id);
+        auto& state = (*update.mutable_task_states())["task"];
+        state.set_state(has_ended(task) ? "dead" : std::string(task.status));
+        state.set_failed(task.status == model::kAllocClientFailed);
+        state.set_started_at(task.started_at);
+        state.set_finished_at(task.finished_at);
+        if (!task.healthy_at && (task.is_batch || !state.failed())) continue;
+        update.mutable_deployment_status()->set_healthy(task.healthy_at.has_value());
+        update.mutable_deployment_status()->set_timestamp(task.healthy_at.value_or(task.finished_at));
+    }
+    const auto stored = [this, sent = changes_](const cluster::NodeUpdateAllocsResponse&) {
+        std::erase_if(unreported_, [sent](const auto& one) { return one.second <= sent; });
+        after(kMachineReportsTogether, [this] { send_reports(); });
+    };
+    ask<cluster::NodeUpdateAllocsResponse>("Node.UpdateAllocs", std::move(request), stored,
+                                           &Machine::send_reports);
+}
+
+}  // namespace drover::server::sim

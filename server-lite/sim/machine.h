@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+// Machine: plays a client to the servers. It registers, sends heartbeats, fetches its allocations and reports
+// that they run, are healthy and have ended; nothing is really started. On simulated time as on real time:
+// all of it runs on the timers that it is given, and so must whoever calls it.
+#pragma once
+#include <map>
+
+#include "base/clock.h"
+#include "ports/cluster_port.h"
+#include "proto/cluster/cluster.pb.h"
+#include "server-lite/runtime/runtime.h"
+
+namespace drover::server::sim {
+
+// What all machines of a cluster share.
+struct Site {
+    Runtime& runtime;
+    TimerQueue& timers;
+    ports::ClusterPort& cluster;
+    int64_t start_time = 2 * kSecond;   // until a task runs
+    int64_t batch_time = 10 * kMinute;  // for which that of a batch job does
+    // Told when an allocation begins to run, and when one has done its work.
+    std::function<void(const std::string& alloc_name)> started = nullptr, finished = nullptr;
+};
+
+// A Linux host with one address.
+model::Node simulated_node(Runtime& runtime, const std::string& name, int64_t cores, int64_t core_mhz,
+                           int64_t memory_mb);
+void add_simulated_gpus(model::Node& node, int64_t count);
+void add_simulated_driver(model::Node& node, const std::string& name);
+
+class Machine {
+ public:
+    struct Task {
+        std::string name, deployment_id;
+        std::string_view status;
+        bool is_batch = false;
+        std::optional<int64_t> healthy_at;
+        int64_t started_at = 0, finished_at = 0;
+    };
+
+    // It must outlive what it has put on the timers.
+    Machine(const Site& site, model::Node node) : site_(site), node_(std::move(node)) {}
+
+    void switch_on();
+    void switch_off();  // its tasks die; they begin anew after switch_on() if they are still wanted
+    void cut_off(bool cut) { cut_ = cut; }  // its tasks run on
+    void fail(const std::string& alloc_id) { end(alloc_id, "failed"); }
+
+    const model::Node& node() const { return node_; }
+    bool is_on() const { return on_; }
+    const std::map<std::string, Task>& tasks() const { return tasks_; }  // by their allocations' ids
+
+ private:
+    void after(int64_t delay, std::function<void()> work);
+    // Calls `again` some seconds after a failure.
+    template <class Response, class Request>
+    void ask(std::string_view method, Request request, std::function<void(Response)> then,
+             void (Machine::*again)());
+    void join();
+    void beat();
+    void poll();
+    void fetch(const cluster::NodeClientAllocsResponse& list);
+    void take(const model::Allocation& alloc);
+    void start(const std::string& id);
+    void watch_health(const model::Allocation& alloc);
+    void end(const std::string& id, std::string_view status);
+    void report(const std::string& id);
+    void send_reports();
+
+    const Site& site_;
+    const model::Node node_;
+    bool on_ = false, cut_ = false, polls_ = false, reports_ = false;
+    uint64_t life_ = 0;  // what an earlier one has begun comes to nothing
+    uint64_t polled_ = 0;
+    std::map<std::string, uint64_t> fetched_;  // AllocModifyIndex
+    std::map<std::string, Task> tasks_;
+    std::map<std::string, uint64_t> unreported_;  // with the number of the last change
+    uint64_t changes_ = 0;
+};
+
+}  // namespace drover::server::sim

@@ -1,0 +1,159 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/sim/servers.h"
+
+#include "base/files.h"
+#include "server-lite/core.h"
+#include "server-lite/raft_io/raft_log.h"
+#include "server-lite/rpc/door.h"
+
+namespace drover::server::sim {
+namespace {
+
+// Twenty times the real one: elections take 10 to 20 s, and a day is over sooner.
+constexpr int64_t kSimulatedRaftTick = kSecond;
+constexpr uint64_t kOneMessageLostOf = 200;
+
+std::string simulated_address(size_t which) {
+    return fmt::format("server-{}.invalid:4647", which);
+}
+
+}  // namespace
+
+// Messages overtake one another, and some never arrive.
+class Servers::Wire final : public raft::Network {
+ public:
+    explicit Wire(Servers& all) : all_(all) {}
+    void start(std::string own_address, Receive receive) override {
+        address_ = std::move(own_address);
+        receive_ = std::move(receive);
+    }
+    void send(const std::string& address, raft::Message message) override;
+    void stop() override { receive_ = nullptr; }
+
+    bool cut = false;
+
+ private:
+    Servers& all_;
+    std::string address_;
+    Receive receive_;
+};
+
+struct Servers::One {
+    explicit One(Servers& all) : wire(all) {}
+    bool leads() const { return core && core->leader(); }
+
+    Wire wire;
+    std::unique_ptr<Core> core;  // null: it is dead
+    std::unique_ptr<Door> door;
+};
+
+void Servers::Wire::send(const std::string& address, raft::Message message) {
+    if (cut || !receive_ || all_.world_.random() % kOneMessageLostOf == 0) return;
+    for (const auto& one : all_.servers_)
+        if (one->wire.address_ == address)
+            all_.world_.after(all_.latency(), [&to = one->wire, from = address_, message]() mutable {
+                if (!to.cut && to.receive_) to.receive_(std::move(from), std::move(message));
+            });
+}
+
+Servers::Servers(SimulatedRuntime& world, ServerOptions options)
+    : world_(world), options_(std::move(options)) {}
+
+Servers::~Servers() {
+    for (size_t i = 0; i < size(); ++i) kill(i);
+}
+
+Result<std::unique_ptr<Servers>> Servers::start(SimulatedRuntime& world, ServerOptions options,
+                                                size_t count) {
+    options.runtime = &world;
+    std::unique_ptr<Servers> all(new Servers(world, std::move(options)));
+    for (size_t i = 0; i < count; ++i) all->servers_.push_back(std::make_unique<One>(*all));
+    std::vector<raft::Peer> founders;
+    for (size_t i = 0; i < count; ++i) {
+        DROVER_CHECK(all->revive(i));
+        founders.push_back({all->servers_[i]->core->log->standing().id, simulated_address(i), true});
+    }
+    if (count > 1)
+        for (const auto& one : all->servers_) one->core->log->bootstrap(founders, [](const auto&) {});
+    for (int i = 0; i < 600 && !all->state(); ++i) world.run_for(kSecond);
+    if (!all->state()) return Error(Code::Unavailable, "the simulated servers have elected no leader");
+    return all;
+}
+
+Status Servers::revive(size_t which) {
+    auto& one = *servers_[which];
+    if (one.core) return {};
+    auto options = options_;
+    if (!options.data_dir.empty()) options.data_dir = join_path(options.data_dir, std::to_string(which));
+    const raft::RaftLogOptions of_log{
+        .dir = options.data_dir.empty() ? "" : join_path(options.data_dir, "server"),
+        .snapshot_threshold = options.snapshot_threshold,
+        .trailing_entries = options.snapshot_threshold / 4,
+        .founds = size() == 1,
+        .tick_ns = kSimulatedRaftTick};
+    auto core = std::make_unique<Core>(std::move(options));
+    core->set_bound_address(simulated_address(which));
+    DROVER_TRY(auto log, raft::RaftLog::open(of_log, world_, &one.wire, core->fsm));
+    DROVER_CHECK(core->start(std::move(log)));
+    one.door =
+        std::make_unique<Door>(*core, [](const std::string& region) -> Result<std::vector<std::string>> {
+            return make_error(Code::NotFound, "region {:?} is not simulated", region);
+        });
+    core->cluster = one.door.get();
+    one.core = std::move(core);
+    return {};
+}
+
+// Nothing that it says while it stops reaches the others.
+void Servers::kill(size_t which) {
+    auto& one = *servers_[which];
+    if (!one.core) return;
+    one.wire.stop();
+    one.door->stop();
+    one.core->stop();
+    one.door.reset();
+    one.core.reset();
+}
+
+void Servers::cut_off(size_t which, bool cut) {
+    servers_[which]->wire.cut = cut;
+}
+
+std::vector<raft::Standing> Servers::standings() const {
+    std::vector<raft::Standing> out;
+    for (const auto& one : servers_)
+        if (one->core) out.push_back(one->core->log->standing());
+    return out;
+}
+
+StatePtr Servers::state() const {
+    const Core* newest = nullptr;
+    for (const auto& one : servers_)
+        if (one->leads() && (!newest || one->core->log->standing().term > newest->log->standing().term))
+            newest = one->core.get();
+    return newest ? newest->store.snapshot() : nullptr;
+}
+
+int64_t Servers::latency() {
+    return static_cast<int64_t>(1 + world_.random() % 5) * kMillisecond;
+}
+
+void Servers::call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
+                   Done done, std::shared_ptr<ports::CancelToken> cancel) {
+    // Drawn now, and unlike that of other calls: a server that stops answers them in no certain order.
+    const int64_t way_back = latency() + static_cast<int64_t>(world_.random() % kMillisecond);
+    const Done back = [this, way_back, done = std::move(done)](Result<std::unique_ptr<Message>> result) {
+        const auto kept = std::make_shared<decltype(result)>(std::move(result));
+        world_.after(way_back, [done, kept] { done(std::move(*kept)); });
+    };
+    world_.after(latency(), [this, &method, request = std::move(request), back, cancel = std::move(cancel)] {
+        const size_t first = world_.random() % size();
+        for (size_t i = 0; i < size(); ++i)
+            if (const auto& one = *servers_[(first + i) % size()]; one.leads())
+                return one.door->call(method, request, Door::kHopsMax, back,
+                                      cancel);  // so it is not passed on
+        back(Core::not_leading());
+    });
+}
+
+}  // namespace drover::server::sim

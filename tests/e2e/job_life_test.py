@@ -1,0 +1,213 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What people do to a job after `job run`: stop and start it, restart it, run its actions, tag its versions. And
+what jobs do to one another where room is short: preemption, the batch queue, gangs."""
+import json
+import os
+import sys
+import unittest
+from typing import Any
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
+from drover import Agent, job, task, wait_for  # noqa: E402
+
+WEB = """
+job "web" {
+  update {
+    max_parallel = 0
+  }
+  group "g" {
+    count = 2
+    scaling {
+      min = 1
+      max = 5
+      policy {
+        cooldown = "1m"
+      }
+    }
+    task "t" {
+      driver = "raw_exec"
+      env {
+        WORD = "hello"
+      }
+      config {
+        command = "/bin/sleep"
+        args    = ["3600"]
+      }
+      action "greet" {
+        command = "/bin/sh"
+        args    = ["-c", "echo $WORD from $NOMAD_JOB_ID; exit 3"]
+      }
+      resources {
+        cpu    = 1
+        memory = 16
+      }
+    }
+  }
+}
+"""
+
+
+def large(name: str, kind: str = "batch", priority: int = 50, count: int = 1, **group: Any) -> dict[str, Any]:
+    """The node has room for one of its allocations."""
+    one = task(Resources={"CPU": 60000, "MemoryMB": 16})
+    return dict(job(name, [one], kind, count, **group), Priority=priority)
+
+
+class OnOneAgent(unittest.TestCase):
+    def setUp(self) -> None:
+        self.agent = Agent(dev=True)
+        self.addCleanup(self.agent.destroy)
+        self.agent.start()
+
+    def run_web(self, word: str = "hello") -> None:
+        self.agent.cli("job", "run", "-detach", self.agent.job_file(WEB.replace("hello", word)))
+
+    def running(self, name: str) -> set[str]:
+        return {one["ID"] for one in self.agent.allocs(name) if one["ClientStatus"] == "running"}
+
+
+class Life(OnOneAgent):
+    def test_restart_action_stop_and_start(self) -> None:
+        agent = self.agent
+        self.run_web()
+        first = {one["ID"] for one in agent.wait_running("web", 2)}
+
+        done = agent.cli("job", "action", "-job", "web", "greet", ok=False, stdin="")
+        self.assertEqual((done.returncode, done.stdout), (3, "hello from web\n"), done.stderr)
+        self.assertIn("greet", agent.cli("job", "action", "-job", "web", "great", ok=False, stdin="").stderr)
+
+        agent.cli("job", "restart", "-yes", "web")
+        wait_for("one restart each", lambda: [a["TaskStates"]["t"]["Restarts"] for a in agent.allocs("web")] == [1, 1])
+        self.assertEqual({one["ID"] for one in agent.wait_running("web", 2)}, first)
+        agent.cli("job", "restart", "-yes", "-reschedule", "-batch-size", "100%", "web")
+        wait_for("two others run", lambda: len(self.running("web") - first) == 2 and not self.running("web") & first)
+
+        self.assertIn("is not stopped", agent.cli("job", "start", "web", ok=False).stderr)
+        agent.cli("job", "stop", "-detach", "web")
+        wait_for("nothing runs", lambda: not self.running("web"))
+        agent.cli("job", "start", "-detach", "web")
+        agent.wait_running("web", 2)
+        self.assertIn('action "greet"', agent.get("/v1/job/web/submission?version=2")["Source"])
+
+    def test_a_version_with_a_tag_is_kept(self) -> None:
+        agent = self.agent
+        self.run_web("golden")
+        agent.cli("job", "tag", "apply", "-name", "good", "-description", "as in May", "web")
+        for number in range(7):
+            self.run_web(f"try{number}")
+        self.assertIn("good", agent.cli("job", "tag", "apply", "-name", "good", "web", ok=False).stderr)
+        self.assertIn("as in May", agent.cli("job", "history", "web").stdout)
+        self.assertIn('"golden" => "try6"', agent.cli("job", "history", "-p", "-diff-tag", "good", "web").stdout)
+        diffs = json.dumps(agent.get("/v1/job/web/versions?diffs=true&diff_version=7")["Diffs"])
+        self.assertEqual(diffs.count('"Old": "try6"'), 6)
+        self.assertIn("no such version", agent.cli("job", "history", "-p", "-diff-version", "99", "web", ok=False).stderr)
+        agent.cli("job", "revert", "-detach", "web", "good")
+        now = agent.get("/v1/job/web")
+        self.assertEqual((now["TaskGroups"][0]["Tasks"][0]["Env"], now["VersionTag"]), ({"WORD": "golden"}, None))
+        agent.cli("job", "tag", "unset", "-name", "good", "web")
+        self.assertNotEqual(agent.cli("job", "revert", "-detach", "web", "good", ok=False).returncode, 0)
+
+    def test_scaling_policies_as_an_autoscaler_reads_them(self) -> None:
+        self.run_web()
+        listed, = self.agent.get("/v1/scaling/policies?type=horizontal")
+        self.assertEqual(listed["Target"], {"Namespace": "default", "Job": "web", "Group": "g"})
+        self.run_web("another")
+        policy = self.agent.get(f"/v1/scaling/policy/{listed['ID']}")
+        self.assertEqual((policy["Min"], policy["Max"], policy["Policy"]), (1, 5, {"cooldown": "1m"}))
+        self.assertRegex(self.agent.cli("scaling", "policy", "info", listed["ID"]).stdout, r"Max += 5")
+
+    def test_the_last_runs_outlive_garbage_collection(self) -> None:
+        agent = self.agent
+        periodic = {"Enabled": True, "SpecType": "cron", "Specs": ["0 0 29 2 *"], "KeepRuns": 2}
+        agent.run_job(dict(job("nightly", [task(command="/bin/true", args=())], "batch"), Periodic=periodic))
+
+        def runs() -> list[str]:
+            return sorted(one["ID"] for one in agent.get("/v1/jobs?prefix=nightly/") if one["Status"] == "dead")
+
+        def force_another() -> bool:  # a run is named after its second
+            return bool(agent.cli("job", "periodic", "force", "-detach", "nightly", ok=False).returncode == 0)
+        wait_for("three runs", lambda: len(agent.get("/v1/jobs?prefix=nightly/")) >= 3 or not force_another(), every=1.1)
+        wait_for("their end", lambda: len(runs()) == len(agent.get("/v1/jobs?prefix=nightly/")))
+        last = runs()[-2:]
+        agent.cli("system", "gc")
+        self.assertEqual(runs(), last)
+        self.assertEqual(len(agent.allocs(last[0])), 1)
+
+    def test_the_server_finds_mistakes_in_a_drivers_config(self) -> None:
+        for wrong, place in (('comand  = "/bin/sleep"', "21,9"), ('command = ["/bin/sleep"]', "21,")):
+            path = self.agent.job_file(WEB.replace('command = "/bin/sleep"', wrong))
+            for verb in ("validate", "plan", "run"):
+                done = self.agent.cli("job", verb, path, ok=False)
+                self.assertNotEqual(done.returncode, 0, verb)
+                self.assertIn(f"job.nomad.hcl:{place}", done.stderr, verb)
+                self.assertIn("command", done.stderr, verb)
+        self.assertEqual(self.agent.get("/v1/jobs"), [])
+
+
+class ShortOfRoom(OnOneAgent):
+    def places(self, *names: str) -> list[Any]:
+        def place(name: str) -> Any:
+            evals = self.agent.get(f"/v1/job/{name}/evaluations")
+            return next((one.get("QueuePlace") for one in evals if one["Status"] == "blocked"), None)
+        return [place(name) for name in names]
+
+    def test_preemption_is_shown_before_and_after(self) -> None:
+        agent = self.agent
+        agent.run_job(large("low", priority=20))
+        low, = agent.wait_running("low", 1)
+        path = agent.job_file(json.dumps(large("high", "service", 80)), "high.json")
+        self.assertIn("60000 MHz", agent.cli("job", "plan", "-json", "-explain", path, ok=False).stdout)
+        agent.cli("operator", "scheduler", "set-config", "-preempt-service-scheduler=true")
+        self.assertIn(low["ID"], agent.cli("job", "plan", "-json", path, ok=False).stdout.split("Preemptions:")[1])
+
+        agent.cli("job", "run", "-json", "-detach", path)
+        high, = agent.wait_running("high", 1)
+        self.assertIn(low["ID"][:8], agent.cli("alloc", "status", high["ID"]).stdout)
+        self.assertIn(f"Preempted by alloc ID {high['ID']}", agent.cli("alloc", "status", low["ID"]).stdout)
+        ended, = agent.wait_status("low", "complete")
+        self.assertEqual(ended["DesiredStatus"], "evict")
+        agent.cli("job", "stop", "-detach", "high")
+        agent.wait_running("low", 1)
+
+    def test_batch_jobs_keep_their_places(self) -> None:
+        agent = self.agent
+        agent.run_job(large("holder"))
+        agent.wait_running("holder", 1)
+        for name, priority in (("z-first", 50), ("y-second", 50), ("urgent", 55), ("x-third", 50)):
+            agent.run_job(large(name, priority=priority))
+        order = ["urgent", "z-first", "y-second", "x-third"]
+        wait_for("all have their places", lambda: self.places(*order) == [1, 2, 3, 4])
+        self.assertIn("Place 3 of 4 in the queue", agent.cli("job", "status", "y-second").stdout)
+        for before, name in zip(["holder"] + order, order):
+            agent.cli("job", "stop", "-detach", before)
+            agent.wait_running(name, 1)
+
+    def test_a_gang_holds_no_room_while_it_waits(self) -> None:
+        self.agent.run_job(large("ring", count=2, Gang="all"))
+        wait_for("it waits", lambda: self.places("ring") == [1])
+        self.assertIn("room for 1 of its 2 allocations", self.agent.cli("job", "status", "ring").stdout)
+        self.agent.run_job(large("single"))
+        self.agent.wait_running("single", 1)
+        self.assertEqual(self.agent.allocs("ring"), [])
+
+
+class Simulation(unittest.TestCase):
+    def test_says_what_fits_and_what_lacks(self) -> None:
+        nobody = Agent()  # never started
+        self.addCleanup(nobody.destroy)
+        jobs = os.path.join(nobody.dir, "jobs")
+        os.mkdir(jobs)
+        self.assertIn("has no job files", nobody.cli("sim", "-jobs", jobs, ok=False).stderr)
+        nobody.job_file(WEB.replace("memory = 16", "memory = 600"), "jobs/web.hcl")
+        enough = nobody.cli("sim", "--nodes", "2", "--memory", "1000", "--for", "5m", "--jobs", jobs).stdout
+        self.assertRegex(enough, r"web +service +2 +0 +2 +3s")
+        self.assertRegex(enough, r"Memory \(MB\) +2000 +1200 \(60%\)")
+        short = nobody.cli("sim", "-nodes", "1", "-memory", "1000", "-for", "5m", "-jobs", jobs, ok=False)
+        self.assertEqual(short.returncode, 2)
+        self.assertRegex(short.stdout, r"web +service +1 +1 +1 +never")
+        self.assertIn("600 MB asked, 400 MB free", short.stdout)
+        self.assertIn("-nodes is 0", nobody.cli("sim", "-nodes", "0", "-jobs", jobs, ok=False).stderr)
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "tests/sim/cluster/checks.h"
+
+#include "base/clock.h"
+#include "model/status.h"
+
+namespace drover::server::sim {
+namespace {
+
+// Longer than an election and the patience of a new leader with the nodes.
+constexpr int64_t kPassingMax = 15 * kMinute;
+
+}  // namespace
+
+void Checks::look(const std::vector<raft::Standing>& servers) {
+    for (const auto& server : servers) {
+        if (server.role != raft::Role::Leader) continue;
+        if (leaders_.try_emplace(server.term, server.id).first->second != server.id)
+            findings_.push_back(fmt::format("term {} has two leaders", server.term));
+    }
+}
+
+void Checks::look(const State& state, int64_t now) {
+    since_before_ = std::exchange(since_, {});
+    state.nodes.each([&](const std::string&, const NodePtr& node) { look_at_node(state, *node); });
+    state.evals.each([&](const std::string& id, const EvalPtr& eval) {
+        if (eval->status() == model::kEvalStatusPending && eval->wait_until() <= now)
+            lasts(fmt::format("evaluation {} of {} is pending", id, eval->job_id()), now);
+    });
+    // A canary stands beside the allocation of its name, and so does the replacement of one that is unknown.
+    std::set<std::string> names;
+    state.allocs.each([&](const std::string&, const AllocPtr& record) {
+        const auto& alloc = *record->alloc;
+        if (model::terminal(alloc) || alloc.client_status() == model::kAllocClientUnknown ||
+            alloc.deployment_status().canary())
+            return;
+        const auto name = model::runs_on_every_node(record->job->type())
+                              ? alloc.name() + " on " + alloc.node_name()
+                              : alloc.name();
+        if (!names.insert(name).second) lasts(name + " runs twice", now);
+    });
+}
+
+void Checks::look_at_node(const State& state, const model::Node& node) {
+    int64_t cpu = 0, memory = 0;
+    std::set<std::string> taken;
+    const auto take = [&](const std::string& what) {
+        if (!taken.insert(what).second)
+            findings_.push_back(fmt::format("{} of {} is given twice", what, node.name()));
+    };
+    for (const auto& record : state.node_allocs(node.id())) {
+        if (model::terminal(*record->alloc)) continue;
+        const auto& given = record->alloc->allocated_resources();
+        for (const auto& port : given.shared().ports()) take(fmt::format("port {}", port.value()));
+        for (const auto& [name, task] : given.tasks()) {
+            cpu += task.cpu().cpu_shares();
+            memory += task.memory().memory_mb();
+            for (const auto core : task.cpu().reserved_cores()) take(fmt::format("core {}", core));
+            for (const auto& device : task.devices())
+                for (const auto& id : device.device_ids()) take(id);
+        }
+    }
+    if (cpu > node.node_resources().cpu().cpu_shares() || memory > node.node_resources().memory().memory_mb())
+        findings_.push_back(fmt::format("{} is over its capacity: {} MHz, {} MB", node.name(), cpu, memory));
+}
+
+void Checks::lasts(const std::string& what, int64_t now) {
+    const auto before = since_before_.find(what);
+    const int64_t since = since_[what] = before == since_before_.end() ? now : before->second;
+    if (now - since > kPassingMax)
+        findings_.push_back(fmt::format("{} for {}", what, format_duration(now - since)));
+}
+
+}  // namespace drover::server::sim

@@ -1,0 +1,252 @@
+// SPDX-License-Identifier: Apache-2.0
+// Goal: a whole cluster keeps its promises while servers and nodes fail, drain and are cut off, and jobs are
+// updated, scaled and preempted. Method: three real servers and played machines on simulated time
+// (server-lite/sim), trouble from a seed, checks.h twice a minute; then all is repaired, and every job must
+// be whole.
+//
+// DROVER_SIM_SEED=7 DROVER_SIM_SEEDS=20 DROVER_SIM_HOURS=72 runs others and longer ones.
+#include <deque>
+
+#include "base/log.h"
+#include "base/strings.h"
+#include "model/status.h"
+#include "proto/cluster/scaling.pb.h"
+#include "server-lite/server_fixture.h"
+#include "server-lite/sim/machine.h"
+#include "server-lite/sim/servers.h"
+#include "tests/sim/cluster/checks.h"
+
+namespace drover::server::sim {
+namespace {
+
+constexpr size_t kMachines = 8;
+
+uint64_t from_environment(const char* name, uint64_t otherwise) {
+    const char* text = std::getenv(name);
+    return text ? parse_uint(text).value_or(otherwise) : otherwise;
+}
+
+model::Job sized_job(const std::string& id, const std::string& type, int64_t count, int64_t priority,
+                     int64_t memory) {
+    auto job = testing::job(id, type, count);
+    job.set_priority(priority);
+    job.mutable_task_groups(0)->mutable_tasks(0)->mutable_resources()->set_cpu(200);
+    job.mutable_task_groups(0)->mutable_tasks(0)->mutable_resources()->set_memory_mb(memory);
+    return job;
+}
+
+// All of them fit, but not while nodes are away or a training job runs.
+std::vector<model::Job> lasting_jobs() {
+    auto web = sized_job("web", "service", 4, 60, 500), api = sized_job("api", "service", 4, 60, 500),
+         cache = sized_job("cache", "service", 3, 60, 500), logs = sized_job("logs", "system", 1, 90, 100);
+    auto& update = *web.mutable_task_groups(0)->mutable_update();
+    update.set_max_parallel(2);
+    update.set_canary(1);
+    update.set_auto_promote(true);
+    update.set_auto_revert(true);
+    auto& port = *web.mutable_task_groups(0)->add_networks()->add_reserved_ports();
+    port.set_label("http");
+    port.set_value(80);
+    api.mutable_task_groups(0)->add_networks()->add_dynamic_ports()->set_label("rpc");
+    api.mutable_task_groups(0)->mutable_disconnect()->set_lost_after(30 * kMinute);
+    logs.mutable_task_groups(0)->mutable_disconnect()->set_lost_after(30 * kMinute);
+    auto& resources = *cache.mutable_task_groups(0)->mutable_tasks(0)->mutable_resources();
+    resources.clear_cpu();
+    resources.set_cores(1);
+    return {web, api, cache, logs, sized_job("filler", "service", 9, 10, 1500)};
+}
+
+class Days {
+ public:
+    explicit Days(uint64_t seed) : world_(seed), trouble_(seed) {
+        auto options = testing::options(dir_.path, [](auto& config) {
+            config.mutable_server()->set_min_heartbeat_ttl(kMinute);
+            auto& preemption =
+                *config.mutable_server()->mutable_default_scheduler_config()->mutable_preemption_config();
+            preemption.set_system_scheduler_enabled(true);
+            preemption.set_service_scheduler_enabled(true);
+            preemption.set_batch_scheduler_enabled(true);
+        });
+        options.snapshot_threshold = 200;
+        servers_ = Servers::start(world_, std::move(options), 3).value();
+        site_.emplace(Site{.runtime = world_,
+                           .timers = *timers_,
+                           .cluster = *servers_,
+                           .finished = [this](const std::string& name) { ++finished_[name]; }});
+        for (size_t i = 0; i < kMachines; ++i) {
+            auto node = simulated_node(world_, fmt::format("n{}", i), 4, 1000, 4096);
+            add_simulated_driver(node, "mock");
+            add_simulated_gpus(node, i % 2 == 0 ? 2 : 0);
+            machines_.emplace_back(*site_, std::move(node)).switch_on();
+        }
+        for (const auto& job : jobs_) submit(job);
+    }
+
+    void live(int64_t time) {
+        constexpr std::array kTroubles = {
+            &Days::kill_server,     &Days::cut_off_server, &Days::switch_off_machine,
+            &Days::cut_off_machine, &Days::drain,          &Days::fail_task,
+            &Days::update,          &Days::scale,          &Days::train};
+        for (const int64_t end = world_.mono_now() + time; world_.mono_now() < end && fine();) {
+            (this->*kTroubles[pick(kTroubles.size())])();
+            pass(pick(3) == 0 ? minutes(1) / 30 : minutes(30));  // some come on the heels of others
+        }
+    }
+
+    // A new version ends what a failed deployment has left: by design that waits for a person.
+    void recover() {
+        pass(2 * kHour);
+        for (auto& job : jobs_) change(job);
+        pass(kHour);
+    }
+
+    bool fine() const { return checks_.findings().empty(); }
+    std::string findings() const { return join(checks_.findings(), "\n"); }
+
+    void expect_all_whole() const {
+        std::multiset<std::string> running, wanted;
+        for (const auto& machine : machines_)
+            for (const auto& [id, task] : machine.tasks())
+                if (task.finished_at == 0) running.insert(task.name);
+        for (const auto& job : jobs_) {
+            const bool everywhere = job.type() == model::kJobTypeSystem;
+            for (int64_t i = 0; i < (everywhere ? std::ssize(machines_) : job.task_groups(0).count()); ++i)
+                wanted.insert(fmt::format("{}.g[{}]", job.id(), everywhere ? 0 : i));
+        }
+        EXPECT_EQ(join({running.begin(), running.end()}, " "), join({wanted.begin(), wanted.end()}, " "));
+        for (const auto& [name, times] : finished_) EXPECT_GE(times, 1) << name << " has never done its work";
+    }
+
+ private:
+    size_t pick(size_t below) { return trouble_() % below; }
+    int64_t minutes(size_t most) { return static_cast<int64_t>(1 + pick(most * 60)) * kSecond; }
+    void note(const std::string& what) {
+        log::info("sim", what, {{"at", format_duration(world_.mono_now())}});
+    }
+
+    void pass(int64_t time) {
+        for (; time > 0 && fine(); time -= 30 * kSecond) {
+            world_.run_for(std::min(time, 30 * kSecond));
+            checks_.look(servers_->standings());
+            if (const auto state = servers_->state()) checks_.look(*state, world_.unix_now());
+        }
+    }
+
+    // As a person would: until the cluster takes it.
+    template <class Response, class Request>
+    void insist(std::string_view method, const Request& request) {
+        for (int tries = 0; fine(); pass(10 * kSecond)) {
+            const auto answer = servers_->ask<Response>(method, request);
+            if (answer) return;
+            ASSERT_LT(++tries, 1000) << method << ": " << answer.error().message();
+        }
+    }
+    void submit(const model::Job& job) {
+        cluster::JobRegisterRequest request;
+        *request.mutable_job() = job;
+        insist<cluster::JobRegisterResponse>("Job.Register", request);
+    }
+    void change(model::Job& job) {
+        (*job.mutable_task_groups(0)->mutable_tasks(0)->mutable_env())["RELEASE"] =
+            std::to_string(++releases_);
+        submit(job);
+    }
+
+    void kill_server() {
+        const size_t which = pick(3);
+        note(fmt::format("server {} is killed", which));
+        servers_->kill(which);
+        world_.after(minutes(20), [this, which] { EXPECT_TRUE(servers_->revive(which)); });
+    }
+    void cut_off_server() {
+        const size_t which = pick(3);
+        note(fmt::format("server {} is cut off", which));
+        servers_->cut_off(which, true);
+        world_.after(minutes(10), [this, which] { servers_->cut_off(which, false); });
+    }
+    Machine& machine_that(std::string_view suffers) {
+        auto& machine = machines_[pick(kMachines)];
+        note(fmt::format("{} {}", machine.node().name(), suffers));
+        return machine;
+    }
+    void switch_off_machine() {
+        auto& machine = machine_that("is switched off");
+        machine.switch_off();
+        world_.after(minutes(60), [&machine] { machine.switch_on(); });
+    }
+    void cut_off_machine() {
+        auto& machine = machine_that("is cut off");
+        machine.cut_off(true);
+        world_.after(minutes(45), [&machine] { machine.cut_off(false); });
+    }
+    void drain() {
+        cluster::NodeUpdateDrainRequest request;
+        request.set_node_id(machine_that("drains").node().id());
+        request.mutable_drain_spec()->set_deadline(20 * kMinute);
+        insist<cluster::NodeUpdateResponse>("Node.UpdateDrain", request);
+        pass(minutes(25));
+        request.clear_drain_spec();
+        request.set_mark_eligible(true);
+        insist<cluster::NodeUpdateResponse>("Node.UpdateDrain", request);
+    }
+    void fail_task() {
+        auto& machine = machine_that("has a task that fails");
+        for (const auto& [id, task] : machine.tasks())
+            if (task.finished_at == 0 && !task.is_batch && !task.name.starts_with("logs"))
+                return machine.fail(id);
+    }
+    void update() {
+        auto& job = jobs_[pick(jobs_.size())];
+        note(job.id() + " is updated");
+        change(job);
+    }
+    void scale() {
+        auto& job = jobs_[pick(2)];
+        note(job.id() + " is scaled");
+        cluster::JobScaleRequest request;
+        request.set_job_id(job.id());
+        request.set_count(static_cast<int64_t>(1 + pick(5)));
+        (*request.mutable_target())["Group"] = "g";
+        job.mutable_task_groups(0)->set_count(request.count());
+        (void)servers_->ask<cluster::JobRegisterResponse>("Scaling.Scale",
+                                                          request);  // refused during a deployment
+    }
+    void train() {
+        auto job = sized_job(fmt::format("train-{}", ++releases_), "batch", 3, 40, 1500);
+        note(job.id() + " is submitted");
+        job.mutable_task_groups(0)->set_gang("ring");
+        auto& device = *job.mutable_task_groups(0)->mutable_tasks(0)->mutable_resources()->add_devices();
+        device.set_name("gpu");
+        device.set_count(1);
+        for (int i = 0; i < 3; ++i) finished_[fmt::format("{}.g[{}]", job.id(), i)];
+        submit(job);
+    }
+
+    testing::TempDir dir_;
+    SimulatedRuntime world_;
+    std::mt19937_64 trouble_;
+    const std::unique_ptr<TimerQueue> timers_ = world_.timers();
+    std::unique_ptr<Servers> servers_;
+    std::optional<Site> site_;
+    std::deque<Machine> machines_;
+    std::vector<model::Job> jobs_ = lasting_jobs();
+    std::map<std::string, int> finished_;  // of batch jobs, by the allocations' names
+    int releases_ = 0;
+    Checks checks_;
+};
+
+TEST(ClusterSimulation, KeepsItsPromises) {
+    log::set_level(from_environment("DROVER_SIM_LOG", 0) == 0 ? log::Level::Off : log::Level::Info);
+    const uint64_t first = from_environment("DROVER_SIM_SEED", 1);
+    for (uint64_t seed = first; seed < first + from_environment("DROVER_SIM_SEEDS", 1); ++seed) {
+        SCOPED_TRACE(fmt::format("DROVER_SIM_SEED={} DROVER_SIM_LOG=1 tells the story", seed));
+        Days days(seed);
+        days.live(static_cast<int64_t>(from_environment("DROVER_SIM_HOURS", 6)) * kHour);
+        days.recover();
+        EXPECT_EQ(days.findings(), "");
+        if (days.fine()) days.expect_all_whole();
+    }
+}
+
+}  // namespace
+}  // namespace drover::server::sim
