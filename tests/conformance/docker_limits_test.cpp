@@ -51,8 +51,10 @@ TEST_P(DockerLimitsTest, AForkBombStaysWithinItsLimit) {
             group = unified ? "/sys/fs/cgroup" + line.substr(at + 3) : "/sys/fs/cgroup/pids" + line.substr(at + 6);
     ASSERT_FALSE(group.empty());
     EXPECT_TRUE(eventually([&] { return read_file(group + "/pids.events").value_or("max 0\n") != "max 0\n"; }));
+    EXPECT_EQ(trim(read_file(group + "/pids.max").value_or("")), "40");
+    // The kernel counts a fork before it refuses it, and each of the 40 may be at that point.
     for (int i = 0; i < 50; ++i)
-        EXPECT_LE(parse_int(trim(read_file(group + "/pids.current").value_or("99"))).value_or(99), 40);
+        EXPECT_LE(parse_int(trim(read_file(group + "/pids.current").value_or("99"))).value_or(99), 2 * 40);
     ASSERT_OK(plugin_->stop_task(config.id, 0, ""));
     EXPECT_TRUE(eventually([&] { return read_file(group + "/cgroup.procs").value_or("").empty(); }));
 }

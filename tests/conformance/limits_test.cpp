@@ -61,7 +61,10 @@ TEST_P(LimitsTest, AForkBombStaysWithinItsLimit) {
     ASSERT_TRUE(says("up"));
     // Forks were refused, and there were never more than that.
     EXPECT_TRUE(eventually([&] { return refused_forks(config) > 0; }));
-    for (int i = 0; i < 50; ++i) EXPECT_LE(parse_int(knob(config, "pids", "pids.current")).value_or(99), 40);
+    EXPECT_EQ(knob(config, "pids", "pids.max"), "40");
+    // The kernel counts a fork before it refuses it, and each of the 40 may be at that point.
+    for (int i = 0; i < 50; ++i)
+        EXPECT_LE(parse_int(knob(config, "pids", "pids.current")).value_or(99), 2 * 40);
     ASSERT_OK(plugin_->stop_task(config.id, 0, ""));
     EXPECT_TRUE(eventually([&] { return group_size(config) == 0; }));
 }
