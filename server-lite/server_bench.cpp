@@ -210,8 +210,8 @@ void sleep_until(const Check& check) {
                          [&machine = machines.emplace_back(site, std::move(node))] { machine.switch_on(); });
     }
     sleep_until([&] {
-        const auto known =
-            testing::ask<cluster::NodeListResponse>((*server)->port(), "Node.List", cluster::ListRequest());
+        const auto known = testing::ask<cluster::NodeListResponse>((*server)->port(), "Node.List",
+                                                                   cluster::NodeListRequest());
         return static_cast<size_t>(known.nodes_size()) == nodes;
     });
     const double cpu = cpu_seconds();

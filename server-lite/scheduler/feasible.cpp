@@ -227,6 +227,14 @@ GroupFeasibility::GroupFeasibility(const model::Job& job, const model::TaskGroup
     drivers_.assign(drivers.begin(), drivers.end());
 }
 
+bool GroupFeasibility::same_for_a_kind() const {
+    for (const auto& network : group_.networks())
+        for (const auto* ports : {&network.reserved_ports(), &network.dynamic_ports()})
+            for (const auto& port : *ports)
+                if (!port.host_network().empty() && port.host_network() != "default") return false;
+    return by_node_constraints_.empty() && devices_.empty() && volumes_.empty();
+}
+
 const std::string& GroupFeasibility::reason(const model::Node& node) {
     auto [cached, fresh] = by_class_.try_emplace(node.computed_class());
     if (fresh) cached->second = class_reason(node);

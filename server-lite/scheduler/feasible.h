@@ -49,6 +49,7 @@ class GroupFeasibility {
     const std::string& reason(const model::Node& node);
     // Notes what the node has in place of what it lacks, for a reason that reason() gave for it.
     void explain(const std::string& reason, const model::Node& node, Shortages& lacking) const;
+    bool same_for_a_kind() const;  // reason() is, for the nodes of one Roster::Kind
     bool escaped() const { return escaped_; }
     // Whether the class-wide checks pass; only for classes that reason() has seen.
     const std::unordered_map<std::string, std::string>& classes() const { return by_class_; }

@@ -10,6 +10,7 @@
 #include "server-lite/scheduler/fit.h"
 #include "server-lite/scheduler/place_inside.h"
 #include "server-lite/scheduler/preempt.h"
+#include "server-lite/scheduler/roster.h"
 
 namespace drover::server {
 
@@ -33,27 +34,37 @@ Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool c
     spread_algorithm_ = state.config().scheduler_algorithm() == "spread";
     oversubscription_ = state.config().memory_oversubscription_enabled();
     preempts_ = may_preempt(state.config(), job.type());
-    std::vector<const NodePtr*> sorted;
-    state.nodes.each([&](const std::string& id, const NodePtr& node) {
-        if (!in_pool(job, *node)) return;
-        ++in_pool_;
-        if (!node_ready(*node) || !in_datacenters(job, *node)) return;
-        ++available_by_dc_[node->datacenter()];
-        sorted.push_back(&node);
-        by_id_.emplace_back(id, 0);
-    });
+    const auto roster = roster_of(state);
+    std::vector<bool> taken;  // by kind
+    for (const auto& kind : roster->kinds) {
+        const auto& node = *kind.sample;
+        if (in_pool(job, node)) in_pool_ += kind.nodes;
+        taken.push_back(in_pool(job, node) && node_ready(node) && in_datacenters(job, node));
+        if (taken.back()) available_by_dc_[node.datacenter()] += kind.nodes;
+    }
+    std::vector<const Roster::Entry*> sorted;
+    for (const auto& entry : roster->entries)
+        if (taken[entry.kind]) sorted.push_back(&entry);
     // Of nodes that are equally good the first column wins.
     std::vector<size_t> order(sorted.size());
     std::iota(order.begin(), order.end(), 0);
     for (size_t i = order.size(); i > 1; --i) std::swap(order[i - 1], order[seeded.below(i)]);
-    for (size_t i = 0; i < order.size(); ++i) by_id_[order[i]].second = i;
-    nodes_.resize(sorted.size());
-    columns_.resize(sorted.size());
-    const auto column_for = [&](const NodePtr& node) -> Column {
-        return {node, model::available(*node), &state.usage_of(node->id()), {}, nullptr};
-    };
-    for (size_t i = 0; i < sorted.size(); ++i)
-        columns_[by_id_[i].second] = column_for(nodes_[by_id_[i].second] = *sorted[i]);
+    by_id_.resize(sorted.size());
+    nodes_.reserve(sorted.size());
+    columns_.reserve(sorted.size());
+    const NodeUsage* idle = &state.usage_of("");
+    for (const size_t at : order) {
+        const auto& entry = *sorted[at];
+        by_id_[at] = {entry.id, columns_.size()};
+        // The roster's count of owners is in the cache, that of each node is not.
+        nodes_.emplace_back(roster, entry.node.get());
+        columns_.push_back({nodes_.back(), entry.available, entry.allocs_max, entry.kind, idle});
+    }
+    auto next = by_id_.begin();
+    state.usage.each([&](const std::string& id, const UsagePtr& usage) {
+        while (next != by_id_.end() && next->first < id) ++next;
+        if (next != by_id_.end() && next->first == id) columns_[next++->second].usage = usage.get();
+    });
 
     existing_ = state.job_allocs(job.namespace_(), job.id());
     std::map<std::string_view, NodePtr> others;
@@ -62,7 +73,7 @@ Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool c
             if (auto node = state.node(record->alloc->node_id())) others.emplace(node->id(), node);
     for (const auto& [id, node] : others) {
         by_id_.emplace_back(id, columns_.size());
-        columns_.push_back(column_for(node));
+        columns_.push_back({node, model::available(*node), node->node_max_allocs(), 0, &state.usage_of(id)});
     }
     std::inplace_merge(by_id_.begin(), by_id_.begin() + std::ssize(nodes_), by_id_.end());
     for (const auto& record : existing_)
@@ -143,8 +154,7 @@ void Placer::describe(GroupView& v) {
 
 Placer::Room Placer::room(const GroupView& v, const Column& column, const NodeUsage& usage) const {
     if (!v.volumes.empty() && !v.volumes.on(*column.node, usage)) return {kNoVolumes};
-    if (column.node->node_max_allocs() > 0 && usage.allocs >= column.node->node_max_allocs())
-        return {"max allocs"};
+    if (column.allocs_max > 0 && usage.allocs >= column.allocs_max) return {"max allocs"};
     const auto& groups = column.job_groups;
     if (v.distinct_hosts_job && !groups.empty()) return {"distinct_hosts"};
     if (v.distinct_hosts_group && groups.contains(v.group->name())) return {"distinct_hosts"};

@@ -15,9 +15,11 @@ std::pair<int64_t, int64_t> dynamic_ports(const model::Node& node);
 struct Placer::Column {
     NodePtr node;
     model::Comparable available;
+    int64_t allocs_max;
+    size_t kind;                                // in the roster; only of those that take something new
     const NodeUsage* usage;                     // with the plan so far
-    std::map<std::string, int64_t> job_groups;  // allocations of this job, by group
-    std::unique_ptr<NodeUsage> own_usage;       // for the few nodes on which the plan does something
+    std::map<std::string, int64_t> job_groups = {};  // allocations of this job, by group
+    std::unique_ptr<NodeUsage> own_usage = nullptr;  // for the few nodes on which the plan does something
 
     NodeUsage& change_usage() {
         if (!own_usage) usage = (own_usage = std::make_unique<NodeUsage>(*usage)).get();

@@ -46,9 +46,15 @@ void Placer::rank_all(GroupView& v) {
     r.sharing.resize(v.properties.size());
     std::map<std::vector<int>, size_t> kinds;
     std::vector<int> values(v.spreads.size());
+    const bool by_kind = v.feasibility.same_for_a_kind();
+    std::vector<std::optional<std::string>>
+        reasons;  // why nodes are not feasible, by their kind in the roster
     for (size_t at = 0; at < nodes_.size(); ++at) {
         const auto& node = *nodes_[at];
-        if (const auto& reason = v.feasibility.reason(node); !reason.empty()) {
+        const size_t judged = by_kind ? columns_[at].kind : 0;
+        if (judged >= reasons.size()) reasons.resize(judged + 1);
+        if (!by_kind || !reasons[judged]) reasons[judged] = v.feasibility.reason(node);
+        if (const auto& reason = *reasons[judged]; !reason.empty()) {
             rank(at, {false, reason});
             continue;
         }

@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/scheduler/roster.h"
+
+#include <unordered_map>
+
+#include "server-lite/scheduler/feasible.h"
+
+namespace drover::server {
+namespace {
+
+std::string kind_key(const model::Node& node) {
+    std::set<std::string> has;
+    for (const auto& [name, driver] : node.drivers())
+        has.insert(fmt::format("driver {:?} {}", name, driver.detected() && driver.healthy()));
+    for (const auto& network : node.node_resources().networks())
+        has.insert(fmt::format("{:?}", network.mode()));
+    for (const auto& network : node.node_resources().node_networks())
+        has.insert(fmt::format("{:?}", network.mode()));
+    if (!address_of(node, "default").empty()) has.insert("address");
+    auto key = fmt::format("{} {:?} {:?} {}", node.computed_class(), node.datacenter(), node.node_pool(),
+                           node_ready(node));
+    for (const auto& one : has) key += one;
+    return key;
+}
+
+// A stored node never changes, and the roster keeps it alive: the same address means the same node.
+bool is_roster_of(const Roster& roster, const State& state) {
+    bool same = roster.entries.size() == state.nodes.size();
+    size_t at = 0;
+    if (same)
+        state.nodes.each(
+            [&](const std::string&, const NodePtr& node) { same &= roster.entries[at++].node == node; });
+    return same;
+}
+
+Roster next_roster(const Roster& last, const State& state) {
+    Roster out;
+    out.entries.reserve(state.nodes.size());
+    std::unordered_map<std::string, size_t> numbers;
+    const auto kind_of = [&](const std::string& key, const model::Node& node) {
+        const auto [number, fresh] = numbers.try_emplace(key, out.kinds.size());
+        if (fresh) out.kinds.push_back({key, &node});
+        ++out.kinds[number->second].nodes;
+        return number->second;
+    };
+    auto old = last.entries.begin();
+    state.nodes.each([&](const std::string& id, const NodePtr& node) {
+        while (old != last.entries.end() && old->node != node && old->id <= id) ++old;
+        if (old != last.entries.end() && old->node == node) {
+            out.entries.emplace_back(*old).kind = kind_of(last.kinds[old->kind].key, *node);
+            ++old;
+        } else {
+            out.entries.push_back({node, node->id(), model::available(*node), node->node_max_allocs(),
+                                   kind_of(kind_key(*node), *node)});
+        }
+    });
+    return out;
+}
+
+}  // namespace
+
+std::shared_ptr<const Roster> roster_of(const State& state) {
+    thread_local auto last = std::make_shared<const Roster>();
+    if (!is_roster_of(*last, state)) last = std::make_shared<const Roster>(next_roster(*last, state));
+    return last;
+}
+
+}  // namespace drover::server
