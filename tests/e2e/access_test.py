@@ -101,7 +101,8 @@ class Access(unittest.TestCase):
 
         def run(source: str, read_only: bool) -> list[str]:
             volumes = {"v": {"Name": "v", "Type": "host", "Source": source, "ReadOnly": read_only}}
-            return ["job", "run", "-json", "-detach", self.agent.job_file(json.dumps(job("web", [task()], Volumes=volumes)))]
+            path = self.agent.job_file(json.dumps(job("web", [task()], Volumes=volumes)))
+            return ["job", "run", "-json", "-detach", path]
         self.refused(token, *run("secrets", True))
         self.refused(token, *run("certs-web", False))
         self.cli(token, *run("certs-web", True), ok=True)

@@ -86,10 +86,9 @@ class JobFiles(unittest.TestCase):
     def test_unknown_driver_option_is_named(self):
         t = task()
         t["Config"]["comand"] = "x"
-        self.agent.run_job(job("badconfig", [t], ReschedulePolicy={"Attempts": 0, "Unlimited": False}))
-        alloc = self.agent.wait_status("badconfig", "failed")[0]
-        events = self.agent.get(f"/v1/allocation/{alloc['ID']}")["TaskStates"]["t"]["Events"]
-        self.assertIn("comand", " ".join(e["DisplayMessage"] for e in events))
+        with self.assertRaises(ApiError) as refused:
+            self.agent.run_job(job("badconfig", [t]))
+        self.assertIn('config.comand: Invalid label; "comand"', refused.exception.body)
 
     def test_static_port_in_use_is_explained(self):
         networks = [{"Mode": "host", "ReservedPorts": [{"Label": "p", "Value": 23456}]}]

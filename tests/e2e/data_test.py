@@ -67,7 +67,7 @@ class TwoNodes(unittest.TestCase):
         """The one that runs and is none of those."""
         old = {one["ID"] for one in known}
         return wait_for("another allocation", lambda: next(
-            (one for one in self.server.allocs(name) if one["ClientStatus"] == "running" and one["ID"] not in old), None))
+            (a for a in self.server.allocs(name) if a["ClientStatus"] == "running" and a["ID"] not in old), None))
 
 
 class Volumes(TwoNodes):
@@ -78,7 +78,8 @@ class Volumes(TwoNodes):
     def test_a_volume_is_made_claimed_and_removed(self) -> None:
         server, second = self.server, self.agents["second"]
         writer = shell("echo kept >> /data/file", "exec", VolumeMounts=[{"Volume": "v", "Destination": "/data"}])
-        server.run_job(job("db", [writer], Volumes={"v": {"Name": "v", "Type": "host", "Source": "data", "Sticky": True}}))
+        asked = {"Name": "v", "Type": "host", "Source": "data", "Sticky": True}
+        server.run_job(job("db", [writer], Volumes={"v": asked}))
         self.assertIn("ready", self.volume("create", "data", ON_SECOND).stdout)
         made, = server.get("/v1/volumes?type=host")
         path = server.get(f"/v1/volume/host/{made['ID']}")["HostPath"]
@@ -106,7 +107,8 @@ class Volumes(TwoNodes):
         os.mkdir(path)
         self.assertIn("ready", self.volume("register", "disk", where).stdout)
         self.assertIn("already", self.volume("register", "disk", where, ok=False).stderr)
-        self.assertIn('mode is "0999"', self.volume("create", "odd", ON_SECOND.replace("0777", "0999"), ok=False).stderr)
+        odd = self.volume("create", "odd", ON_SECOND.replace("0777", "0999"), ok=False)
+        self.assertIn('mode is "0999"', odd.stderr)
         self.server.cli("volume", "delete", "disk")
         self.assertTrue(os.path.isdir(path))
 
@@ -154,9 +156,21 @@ class Disconnect(TwoNodes):
 
         os.kill(agent.process.pid, signal.SIGCONT)
         wanted = {original["ID"]: "running", replacement["ID"]: "complete"}
-        wait_for("only the original runs", lambda: {a["ID"]: a["ClientStatus"] for a in server.allocs("edge")} == wanted)
+        wait_for("the original alone", lambda: {a["ID"]: a["ClientStatus"] for a in server.allocs("edge")} == wanted)
         self.assertEqual(agent.find_processes("^/bin/sleep 3600"), pids)
         wait_for("it is told", lambda: "Reconnected" in server.cli("alloc", "status", original["ID"]).stdout)
+
+    def test_a_node_that_hears_no_server_stops_what_must_not_run_twice(self) -> None:
+        server = self.server
+        server.run_job(job("single", [task()], Update=NO_ROLLOUT, Disconnect={"StopOnClientAfter": 3 * 10**9},
+                           ReschedulePolicy={"Unlimited": True, "Delay": 5 * 10**9, "DelayFunction": "constant"}))
+        original = self.next_alloc("single")
+        agent = self.agents[original["NodeName"]]
+        agent.wait_processes("^/bin/sleep 3600", 1)
+        server.kill9()
+        wait_for("its end", lambda: not agent.find_processes("^/bin/sleep 3600"))
+        server.start(ready=False)
+        self.next_alloc("single", original)
 
 
 if __name__ == "__main__":

@@ -4,6 +4,7 @@ what jobs do to one another where room is short: preemption, the batch queue, ga
 import json
 import os
 import sys
+import time
 import unittest
 from typing import Any
 
@@ -100,7 +101,8 @@ class Life(OnOneAgent):
         self.assertIn('"golden" => "try6"', agent.cli("job", "history", "-p", "-diff-tag", "good", "web").stdout)
         diffs = json.dumps(agent.get("/v1/job/web/versions?diffs=true&diff_version=7")["Diffs"])
         self.assertEqual(diffs.count('"Old": "try6"'), 6)
-        self.assertIn("no such version", agent.cli("job", "history", "-p", "-diff-version", "99", "web", ok=False).stderr)
+        unknown = agent.cli("job", "history", "-p", "-diff-version", "99", "web", ok=False)
+        self.assertIn("no such version", unknown.stderr)
         agent.cli("job", "revert", "-detach", "web", "good")
         now = agent.get("/v1/job/web")
         self.assertEqual((now["TaskGroups"][0]["Tasks"][0]["Env"], now["VersionTag"]), ({"WORD": "golden"}, None))
@@ -124,13 +126,12 @@ class Life(OnOneAgent):
         def runs() -> list[str]:
             return sorted(one["ID"] for one in agent.get("/v1/jobs?prefix=nightly/") if one["Status"] == "dead")
 
-        def force_another() -> bool:  # a run is named after its second
-            return bool(agent.cli("job", "periodic", "force", "-detach", "nightly", ok=False).returncode == 0)
-        wait_for("three runs", lambda: len(agent.get("/v1/jobs?prefix=nightly/")) >= 3 or not force_another(), every=1.1)
-        wait_for("their end", lambda: len(runs()) == len(agent.get("/v1/jobs?prefix=nightly/")))
-        last = runs()[-2:]
-        agent.cli("system", "gc")
-        self.assertEqual(runs(), last)
+        for count in (1, 2, 3):
+            agent.cli("job", "periodic", "force", "-detach", "nightly")
+            wait_for("the run's end", lambda: len(runs()) == count)
+            time.sleep(1)  # a run is named after its second
+        last = runs()[1:]
+        wait_for("the first is gone", lambda: agent.cli("system", "gc") and runs() == last)
         self.assertEqual(len(agent.allocs(last[0])), 1)
 
     def test_the_server_finds_mistakes_in_a_drivers_config(self) -> None:
