@@ -156,8 +156,8 @@ void Voters::keep(const Servers& known) {
         const bool votes = found != peers.end();
         if (votes && !found->voter) {
             if (!term || !term->health.may_vote(id)) continue;
-            // A new leader takes everybody for stable, and gossip needs seconds to miss a server. A vote for one
-            // that has just died would cost a cluster of one its majority.
+            // A new leader takes everybody for stable, and gossip needs seconds to miss a server. A vote for
+            // one that has just died would cost a cluster of one its majority.
             if (!ask<cluster::PeersResponse>(server, "Cluster.Peers")) continue;
         }
         core_.log->set_peer(server.peer, [votes, name = server.name](const Result<uint64_t>& set) {

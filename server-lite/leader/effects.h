@@ -17,7 +17,7 @@ struct Effects {
     std::set<std::string> deployments;    // changed, or with allocations that did
     std::map<std::string, RowPtr<Variables>> variables;  // changed; null: removed
     bool rules_changed = false;  // of the scheduler, or claims on volumes: what waits may fit anywhere now
-    bool root_keys = false;                              // one has changed
+    bool root_keys = false;      // one has changed
 };
 Effects effects_of(const Changes& changes, StatePtr state);
 
