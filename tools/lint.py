@@ -138,8 +138,11 @@ def check_tidy(build: str, new: Lines) -> list[str]:
         for target, sources in room.items():
             if again := sources & errors:
                 errors -= again
-                output, failed = tidy(target, again, "new_lines.cxx")
-                texts += [output] + [f"{path}:0: clang-tidy failed: it does not compile" for path in sorted(failed)]
+                output, clashing = tidy(target, again, "new_lines.cxx")
+                texts.append(output)
+                for path in sorted(clashing):  # the build has them in different batches
+                    output, failed = tidy(target, [path], "new_lines.cxx")
+                    texts.append(f"{path}:0: clang-tidy failed: it does not compile" if failed else output)
         return "\n".join(texts)
 
     rooms: dict[str, dict[str, set[str]]] = {}

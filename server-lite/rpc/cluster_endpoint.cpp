@@ -15,13 +15,13 @@
 namespace drover::server {
 namespace {
 
-std::string address_of(Core& core) {
+std::string own_address(Core& core) {
     return core.rpc_address().empty() ? "127.0.0.1:4647" : core.rpc_address();
 }
 
 std::string leader_of(Core& core) {
     auto address = leader_address(core);
-    return address.empty() && core.leader() ? address_of(core) : address;
+    return address.empty() && core.leader() ? own_address(core) : address;
 }
 
 // On the leader; nothing waits elsewhere.
@@ -219,7 +219,7 @@ void register_cluster_endpoints(Endpoints& e) {
     e.tell<StatusRequest, PeersResponse>("Cluster.Peers", [&core] {
         PeersResponse response;
         for (auto& address : server_addresses(core)) response.add_addresses(std::move(address));
-        if (response.addresses().empty() && core.leader()) response.add_addresses(address_of(core));
+        if (response.addresses().empty() && core.leader()) response.add_addresses(own_address(core));
         return response;
     });
     e.answer<StatusRequest, model::ServerMembers>("Cluster.Members",
