@@ -21,6 +21,7 @@
 #include "agent/stats/host_stats.h"
 #include "agent/store/store.h"
 #include "agent/strand.h"
+#include "agent/task/shared_cores.h"
 #include "agent/task/user_pool.h"
 #include "agent/volumes/host_volumes.h"
 #include "base/clock.h"
@@ -28,6 +29,7 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "cgroup/services.h"
+#include "fingerprint/fingerprint.h"
 #include "proto/agent/config.pb.h"
 
 namespace drover::agent {
@@ -82,7 +84,7 @@ class ClientAgent::Impl {
     void make_link();
     void make_service();
     void change_node(const std::function<void(model::Node&)>& change);
-    void collect_later();
+    void look_around_later();
     std::shared_ptr<const model::Node> node() const {
         std::lock_guard lock(node_mutex_);
         return node_;
@@ -186,6 +188,7 @@ Status ClientAgent::Impl::start() {
                       .artifacts = artifacts_.get(),
                       .cluster = &cluster_,
                       .sockets = options_.sockets.get(),
+                      .cores = std::make_shared<SharedCores>(*node_),
                       .services = services_.get(),
                       .consul = options_.consul,
                       .vaults = options_.vaults,
@@ -194,6 +197,7 @@ Status ClientAgent::Impl::start() {
                       .driver = [this](const std::string& name) { return host_->driver(name); },
                       .node = [this] { return this->node(); },
                       .reserve = [this](const auto& given) { return devices_->reserve(given); },
+                      .device_trouble = [this](const auto& given) { return devices_->trouble(given); },
                       .alloc_root = client_.alloc_dir(),
                       .mounts_root = client_.alloc_mounts_dir(),
                       .fifo_root = client_.state_dir() + "/fifos",
@@ -217,7 +221,7 @@ Status ClientAgent::Impl::start() {
     logd_->on_event([this](const LogEvent& event) { registry_->log_event(event); });
     registry_->load(std::move(contents_.allocs));
     host_->when_settled(kSettleNs, [this] { link_->start(); });
-    collect_later();
+    look_around_later();
     return {};
 }
 
@@ -389,12 +393,14 @@ void ClientAgent::Impl::reload(std::shared_ptr<const model::Node> fresh, std::st
 
 // ---- while it runs
 
-void ClientAgent::Impl::collect_later() {
+void ClientAgent::Impl::look_around_later() {
     gc_timer_.expires_after(std::chrono::nanoseconds(client_.gc_interval()));
     gc_timer_.async_wait([this](const boost::system::error_code& ec) {
         if (ec) return;
         run_on(*pool_, [this] { registry_->collect_by_rules(); });
-        collect_later();
+        if (auto seen = *node(); fingerprint::refresh(*options_.config, seen))
+            change_node([this](model::Node& node) { fingerprint::refresh(*options_.config, node); });
+        look_around_later();
     });
 }
 

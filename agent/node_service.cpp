@@ -183,7 +183,8 @@ void NodeService::add_device_stats(const model::Allocation& alloc, const std::st
     if (resources == tasks.end()) return;
     std::vector<const model::AllocatedDeviceResource*> given;
     for (const auto& device : resources->second.devices()) given.push_back(&device);
-    for (auto& group : sources_.devices->stats(given)) *usage.add_device_stats() = std::move(group);
+    for (auto& group : sources_.devices->stats(given, alloc.id(), task))
+        *usage.add_device_stats() = std::move(group);
 }
 
 Result<model::HostStats> NodeService::host_stats() {

@@ -178,7 +178,8 @@ Status AgentProcess::start_server() {
 }
 
 Result<std::shared_ptr<const model::Node>> AgentProcess::make_node() const {
-    return fingerprint::node_from(settings_.config, settings_.data_dir);
+    return fingerprint::node_from(settings_.config, settings_.data_dir,
+                                  settings_.dev ? fingerprint::Clouds::Skip : fingerprint::Clouds::Ask);
 }
 
 Status AgentProcess::start_client() {

@@ -369,6 +369,7 @@ void add_node_verbs(std::vector<Command>& all) {
                              {"os", kBool, "Also the operating system."},
                              {"quiet", kBool, "Only the ids, in full."},
                              {"stats", kBool, "Detailed use of the host's resources."},
+                             {"topology", kBool, "Draw its cores and devices, and who has them."},
                              {"allocs", kBool, "Also the number of running allocations."},
                              kVerbose,
                              kJson,
