@@ -14,6 +14,7 @@
 #include "agent/link/remote_cluster.h"
 #include "agent/link/server_link.h"
 #include "agent/logs/logd_client.h"
+#include "agent/metrics/node_metrics.h"
 #include "agent/neighbours.h"
 #include "agent/network/alloc_network.h"
 #include "agent/node_service.h"
@@ -124,6 +125,7 @@ class ClientAgent::Impl {
     std::unique_ptr<AllocRegistry> registry_;
     std::shared_ptr<HostVolumes> volumes_;
     std::unique_ptr<ServerLink> link_;
+    std::unique_ptr<NodeMetrics> metrics_;
     std::unique_ptr<NodeService> service_;
     boost::asio::steady_timer gc_timer_;
     bool stopped_ = false;
@@ -206,7 +208,13 @@ Status ClientAgent::Impl::start() {
         *context_,
         CollectRules{static_cast<int32_t>(client_.gc_max_allocs()), client_.gc_disk_usage_threshold(),
                      client_.gc_inode_usage_threshold()},
-        [this](std::unique_ptr<model::Allocation> update) { link_->update(std::move(update)); });
+        [this](std::unique_ptr<model::Allocation> update) {
+            metrics_->reported(*update);
+            link_->update(std::move(update));
+        });
+    metrics_ =
+        std::make_unique<NodeMetrics>(NodeMetrics::Sources{*registry_, *host_, *devices_, logd_.get()},
+                                      options_.config->telemetry(), *this->node(), client_.alloc_dir());
     make_link();
     make_service();
     task_events_ = host_->on_task_event([this](const sdk::TaskEvent& event) {
@@ -355,6 +363,7 @@ void ClientAgent::Impl::make_service() {
     sources.core_mhz = core_mhz(*options_.node);
     sources.stats = [this] { return stats(); };
     sources.devices = devices_.get();
+    sources.metrics = metrics_.get();
     sources.checks = &services_->results;
     sources.plugin_status_json = [this] { return host_->plugin_status_json(); };
     sources.restart_plugin = [this](const std::string& name, std::function<void(Status)> done) {
@@ -448,6 +457,7 @@ void ClientAgent::Impl::stop(StopKind kind) {
     if (kind != StopKind::Orderly && logd_) {
         if (auto status = logd_->shutdown(); !status) log::warn(kComponent, status.error().message());
     }
+    if (metrics_) metrics_->forget_logd();
     logd_.reset();  // its thread asks the registry, so it goes first
     if (kind == StopKind::Orderly) return;
     store_.reset();

@@ -8,6 +8,7 @@
 
 #include "agent/devices/device_manager.h"
 #include "agent/logs/follow.h"
+#include "agent/metrics/node_metrics.h"
 #include "agent/services/check_results.h"
 #include "agent/strand.h"
 #include "agent/volumes/disk.h"
@@ -190,6 +191,10 @@ Result<model::HostStats> NodeService::host_stats() {
     DROVER_TRY(auto stats, probe_.read());
     for (auto& group : sources_.devices->stats()) *stats.add_device_stats() = std::move(group);
     return stats;
+}
+
+void NodeService::add_metrics(const ports::MetricsSight& sight, cluster::MetricsResponse& out) {
+    if (sources_.metrics) sources_.metrics->write(sight, out);
 }
 
 std::map<std::string, std::map<std::string, std::string>> NodeService::stats() const {

@@ -16,6 +16,7 @@ namespace drover::agent {
 
 class CheckResults;
 class DeviceManager;
+class NodeMetrics;
 
 class NodeService : public ports::NodePort {
  public:
@@ -28,6 +29,7 @@ class NodeService : public ports::NodePort {
         std::function<std::map<std::string, std::map<std::string, std::string>>()> stats;
         const DeviceManager* devices = nullptr;
         const CheckResults* checks = nullptr;
+        NodeMetrics* metrics = nullptr;
         std::function<std::string()> plugin_status_json;
         std::function<void(const std::string& name, std::function<void(Status)> done)> restart_plugin;
     };
@@ -50,6 +52,7 @@ class NodeService : public ports::NodePort {
                                                   const std::string& task) override;
     Result<model::AllocChecks> alloc_checks(const std::string& alloc_id) override;
     Result<model::HostStats> host_stats() override;
+    void add_metrics(const ports::MetricsSight& sight, cluster::MetricsResponse& out) override;
     Status restart_alloc(const std::string& alloc_id, const std::string& task, bool all_tasks) override;
     Status signal_alloc(const std::string& alloc_id, const std::string& task,
                         const std::string& signal) override;

@@ -33,6 +33,7 @@ drover_room(NAME server-lite PCH FULL SUBS etcd gossip
     state/canaries.cpp state/history.cpp state/namespaces.cpp state/state.cpp state/state_store.cpp
     gossip_io/frame.cpp gossip_io/gossip.cpp gossip_io/joining.cpp gossip_io/keys.cpp gossip_io/stream.cpp
     etcd/open.cpp members.cpp open_log.cpp peers_file.cpp voters.cpp keyring/key_exchange.cpp
+    leader/journeys.cpp telemetry/journey.cpp telemetry/measures.cpp telemetry/trace_sender.cpp
   DEPS base proto model acl http jwt ports sqlite
   LIBS drover_proto_peer drover_proto_raft PkgConfig::SQLITE3 PkgConfig::OPENSSL PkgConfig::ARCHIVE ZLIB::ZLIB re2)
 drover_room(NAME simulation ROOM server-lite PCH FULL
