@@ -21,32 +21,23 @@ std::set<std::string> name_set(std::string_view names) {
 bool is_harmless(const std::string& name, ErrorTexts errors) {
     static const auto kHarmless = name_set(
         "ID AllocID DeploymentID EvalID FollowupEvalID JobID NodeID ParentID PrevAllocID PrevNodeID "
-        "DeviceIDs "
-        "BlockedEval NextEval PreviousEval NextAllocation PreviousAllocation PreemptedAllocations "
-        "PreemptedByAllocation PlacedCanaries Name NodeName Node Namespace Region Datacenter Datacenters "
-        "NodeClass "
-        "NodePool ComputedClass TaskGroup TaskName Type JobType Kind Driver Vendor Provider Scheduler Gang "
-        "Quota "
-        "QuotaLimitReached QuotaExhausted SchedulerAlgorithm Status StatusDescription ClientStatus "
-        "ClientDescription "
-        "DesiredStatus DesiredDescription SchedulingEligibility State TriggeredBy Subsystem SerfStatus "
-        "Leader Voters "
-        "Version VersionMetadata APIVersion RaftProtocol ServerName ServerDC ServerRegion Addr HTTPAddr HTTP "
-        "RPC Serf "
-        "BindAddr Servers IP HostIP CIDR Device Mountpoint CPU Unit Mode Label PortLabel AddressMode "
-        "HostNetwork "
-        "LTarget RTarget Operand Attribute Hook ChangeMode ChangeSignal KillSignal DelayFunction HealthCheck "
-        "Spec "
-        "Specs TimeZone DestPath RelativeDest User File Files ConfigPaths DataDir PluginDir AllocDir "
-        "StateDir "
-        "CgroupParent LogLevel LogFile MaxKillTimeout NetworkInterface Timestamp StartedAt FinishedAt "
-        "LastRestart "
-        "Since StableSince UpdateTime WaitUntil RequireProgressBy LastContact "
-        "@timestamp @level @module @message alloc_id eval_id node_id job_id namespace task driver plugin "
-        "type");
+        "DeviceIDs BlockedEval NextEval PreviousEval NextAllocation PreviousAllocation "
+        "PreemptedAllocations PreemptedByAllocation PlacedCanaries Name NodeName Node Namespace Region "
+        "Datacenter Datacenters NodeClass NodePool ComputedClass TaskGroup TaskName Type JobType Kind "
+        "Driver Vendor Provider Scheduler Gang Quota QuotaLimitReached QuotaExhausted SchedulerAlgorithm "
+        "Status StatusDescription ClientStatus ClientDescription DesiredStatus DesiredDescription "
+        "SchedulingEligibility State TriggeredBy Subsystem SerfStatus Leader Voters Version "
+        "VersionMetadata APIVersion RaftProtocol ServerName ServerDC ServerRegion Addr HTTPAddr HTTP RPC "
+        "Serf BindAddr Servers IP HostIP CIDR Device Mountpoint CPU Unit Mode Label PortLabel AddressMode "
+        "HostNetwork LTarget RTarget Operand Attribute Hook ChangeMode ChangeSignal KillSignal "
+        "DelayFunction HealthCheck Spec Specs TimeZone DestPath RelativeDest User File Files ConfigPaths "
+        "DataDir PluginDir AllocDir StateDir CgroupParent LogLevel LogFile MaxKillTimeout "
+        "NetworkInterface Timestamp StartedAt FinishedAt LastRestart Since StableSince UpdateTime "
+        "WaitUntil RequireProgressBy LastContact Address Alias Family @timestamp @level @module @message "
+        "alloc_id eval_id node_id job_id namespace task driver plugin type");
     static const auto kErrors = name_set(
-        "DisplayMessage Message Reason HealthDescription DriverError DriverMessage SetupError DownloadError "
-        "ValidationError KillError KillReason RestartReason VaultError error reason");
+        "DisplayMessage Message Reason HealthDescription DriverError DriverMessage SetupError "
+        "DownloadError ValidationError KillError KillReason RestartReason VaultError error reason");
     return kHarmless.contains(name) || (errors == ErrorTexts::Kept && kErrors.contains(name));
 }
 
@@ -62,8 +53,7 @@ void redact_field(const std::string& name, Document& value, ErrorTexts errors) {
     // People choose the names in these, so a name says nothing about its value; and a number may be a PIN.
     static const auto kFreeForm = name_set(
         "Config Env Meta CanaryMeta Options GetterOptions GetterHeaders Header Headers "
-        "HTTPAPIResponseHeaders Policy "
-        "Parameters Details Connect Secrets TaggedAddresses");
+        "HTTPAPIResponseHeaders Policy Parameters Details Connect Secrets TaggedAddresses");
     // What fingerprints have found and servers say of themselves.
     static const auto kFacts = name_set("Attributes Tags");
     if (kFreeForm.contains(name)) return hide_values(value);

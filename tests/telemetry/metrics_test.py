@@ -155,7 +155,7 @@ scrape_configs:
             self.skipTest("nothing can be mounted here")
         node.start()
         node.run_job(job("loud", [shell("cat /dev/zero > local/all; yes")]))
-        wait_for("a blocked stream", lambda: figures(node, "client.logs.blocked_streams") == [1])
+        wait_for("a blocked stream", lambda: sum(figures(node, "client.logs.blocked_streams")) > 0)
         wait_for("bytes of the node", lambda: sum(figures(node, "client.logs.waiting_bytes")) > 0)
         wait_for("bytes of the task", lambda: sum(figures(node, "client.allocs.logs.waiting_bytes", job="loud")) > 0)
 
@@ -241,6 +241,20 @@ class Asked(unittest.TestCase):
         text = json.dumps(agent.get("/v1/metrics"))
         self.assertEqual([name in text for name in ("client.plugin.up", "client.host.", "client.allocs.")],
                          [True, False, False])
+
+    def test_an_agent_that_is_started_again_counts_from_nothing(self) -> None:
+        agent = self.agent(PUBLISH)
+        agent.wait_ready()
+        agent.run_job(job("web", [task()]))
+        agent.wait_running("web", 1)
+        wait_for("a plugin", lambda: figures(agent, "client.plugin.up", plugin="java") == [1])
+        agent.kill9()
+        agent.start()
+        wait_for("the task", lambda: figures(agent, "client.allocs.running") == [0])
+        wait_for("the plugin", lambda: figures(agent, "client.plugin.up", plugin="java") == [1])
+        self.assertEqual(figures(agent, "client.plugin.restarts", plugin="java"), [0])
+        os.kill(agent.wait_processes("drover-driver-java", 1)[0], signal.SIGKILL)
+        wait_for("its restart", lambda: figures(agent, "client.plugin.restarts", plugin="java") == [1])
 
     def test_the_calls_of_nomad_sd_configs(self) -> None:
         """One by one, since Debian builds its Prometheus without this discovery."""

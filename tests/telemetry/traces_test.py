@@ -74,6 +74,10 @@ class Traces(unittest.TestCase):
         return sum(one["Count"] for one in self.agent.get("/v1/metrics")["Counters"]
                    if one["Name"] == "nomad.nomad.traces." + name)
 
+    def latencies(self) -> dict[str, float]:
+        return {one["Name"].split(".")[2]: one["Sum"] for one in self.agent.get("/v1/metrics")["Samples"]
+                if one["Name"].endswith(".latency_seconds")}
+
     def test_from_submit_to_running_and_only_once(self) -> None:
         evaluation = self.agent.get("/v1/evaluation/" + self.agent.run_job(job("web", [task()])))
         alloc, = self.agent.wait_running("web", 1)
@@ -93,11 +97,14 @@ class Traces(unittest.TestCase):
     def test_the_wait_for_room_is_a_span(self) -> None:
         large = [task(Resources={"CPU": 1, "MemoryMB": 150000})]
         self.agent.run_job(job("first", large))
-        self.agent.wait_running("first", 1)
+        self.trace(self.agent.wait_running("first", 1)[0])
+        before = self.latencies()
         submitted = self.agent.run_job(job("second", large))
         blocked = wait_for("no room", lambda: self.agent.get("/v1/evaluation/" + submitted).get("BlockedEval"))
         self.agent.delete("/v1/job/first")
-        _, parts = self.trace(self.agent.wait_running("second", 1)[0])
+        root, parts = self.trace(self.agent.wait_running("second", 1)[0])
+        for name, until in ("placement", parts[2]), ("start", root):  # the histograms count the wait too
+            self.assertAlmostEqual(self.latencies()[name] - before[name], (times(until)[1] - times(root)[0]) / 1e9)
         self.assertEqual([span["name"] for span in parts[:3]], ["scheduling", "waiting for room", "scheduling"])
         self.assertEqual(times(parts[0]), tuple(self.agent.get("/v1/evaluation/" + one)["CreateTime"]
                                                 for one in (submitted, blocked)))
