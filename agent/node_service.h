@@ -54,6 +54,8 @@ class NodeService : public ports::NodePort {
     Status signal_alloc(const std::string& alloc_id, const std::string& task,
                         const std::string& signal) override;
     Result<std::unique_ptr<ports::ExecSession>> exec(const ports::ExecRequest& request) override;
+    Result<std::unique_ptr<ports::ExecSession>> forward_port(const ports::PortRequest& request) override;
+    Result<std::unique_ptr<ports::ExecSession>> upload(const ports::UploadRequest& request) override;
     Status collect_alloc(const std::string& alloc_id) override;
     Status collect_all() override;
     std::map<std::string, std::map<std::string, std::string>> stats() const override;
@@ -62,6 +64,9 @@ class NodeService : public ports::NodePort {
 
  private:
     Result<std::shared_ptr<AllocRunner>> runner(const std::string& alloc_id) const;
+    using Reached = std::pair<std::shared_ptr<AllocRunner>, std::shared_ptr<const model::Allocation>>;
+    Result<Reached> reach(
+        const std::string& alloc_id) const;  // one that has not ended, where exec is allowed
     void add_device_stats(const model::Allocation& alloc, const std::string& task,
                           model::ResourceUsage& usage) const;
 

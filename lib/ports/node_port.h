@@ -13,6 +13,7 @@
 
 #include "base/fd.h"
 #include "base/result.h"
+#include "ports/alloc_reach.h"
 #include "ports/exec_session.h"
 
 namespace drover::model {
@@ -80,6 +81,9 @@ class NodePort {
     // InvalidArgument for an unknown task, FailedPrecondition for one that does not run. What the driver refuses
     // later (a missing program) ends the session.
     virtual Result<std::unique_ptr<ExecSession>> exec(const ExecRequest& request) = 0;
+    // Refused where exec is, and for an allocation that has ended (agent/reach).
+    virtual Result<std::unique_ptr<ExecSession>> forward_port(const PortRequest& request) = 0;
+    virtual Result<std::unique_ptr<ExecSession>> upload(const UploadRequest& request) = 0;
     virtual Status collect_alloc(const std::string& alloc_id) = 0;  // garbage-collects a terminal allocation
     virtual Status collect_all() = 0;
 
