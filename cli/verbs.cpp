@@ -461,6 +461,7 @@ const std::vector<Command>& commands() {
         add_node_verbs(*all);
         add_cluster_verbs(*all);
         add_catalogue_verbs(*all);
+        add_comfort_verbs(*all);
         add_tls_verbs(*all);
         add_variable_verbs(*all);
         add_acl_verbs(*all);
