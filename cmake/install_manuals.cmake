@@ -16,7 +16,8 @@ drover_put(zsh/vendor-completions/_drover ${DROVER_PROGRAM} completion zsh)
 drover_put(fish/vendor_completions.d/drover.fish ${DROVER_PROGRAM} completion fish)
 drover_put(doc/drover/changelog.gz gzip -9nc ${DROVER_SOURCE}/packaging/doc/changelog)
 # What is compiled into the programs, as the packages that they were built with tell it.
-foreach(package IN ITEMS musl nlohmann-json3-dev libexpected-dev)
+foreach(package IN ITEMS musl libc6 libgrpc-dev libprotobuf-dev libabsl-dev libre2-dev libc-ares-dev libssl-dev zlib1g-dev
+                         nlohmann-json3-dev libexpected-dev)
   if(EXISTS /usr/share/doc/${package}/copyright)
     drover_put(doc/drover/notices/${package}.gz gzip -9nc /usr/share/doc/${package}/copyright)
   else()
