@@ -15,14 +15,14 @@ namespace drover::cli {
 namespace {
 
 // Something that the cluster has a list of.
-struct Listed {
+struct Listing {
     std::string_view word;  // how it is called in usages and as a flag
     std::string_view path;
     std::string_view name, about;  // fields of an entry
     bool uuid = false;
 };
 
-constexpr Listed kListed[] = {
+constexpr Listing kListed[] = {
     {"job", "/v1/jobs", "ID", "Status"},
     {"node", "/v1/nodes", "ID", "Name", true},
     {"alloc", "/v1/allocations", "ID", "Name", true},
@@ -159,7 +159,7 @@ class Completer {
 
     void list(Invocation& in, std::string_view word) {
         const auto& listed = *std::find_if(std::begin(kListed), std::end(kListed),
-                                           [&](const Listed& one) { return one.word == word; });
+                                           [&](const Listing& one) { return one.word == word; });
         const auto entries = ask(in, listed.path, listed.uuid ? even_prefix(typed_) : typed_);
         for (const auto& entry : entries.list_value().values()) {
             const auto name = text_of(field(entry, listed.name));
