@@ -15,7 +15,7 @@ drover_room(NAME cli_agent ROOM cli PCH FULL
 
 if(TARGET drover_agent AND TARGET drover_server-lite)
   add_executable(drover main.cpp)
-  target_link_libraries(drover PRIVATE drover_flags drover_cli_agent drover_cli drover_agent drover_server-lite)
+  target_link_libraries(drover PRIVATE drover_flags drover_cli_agent drover_cli drover_agent drover_server-lite drover_ui)
   # Of what the agent does for a short task, a quarter was malloc(3): protobuf messages are made of many small strings.
   if(NOT DROVER_SANITIZE)
     target_link_libraries(drover PRIVATE PkgConfig::JEMALLOC)

@@ -37,8 +37,9 @@ set(DROVER_ALLOWED_fingerprint base proto model cgroup)
 set(DROVER_ALLOWED_agent base proto template model hcl cgroup http fingerprint plugin-sdk ports sqlite)
 set(DROVER_ALLOWED_server-lite base proto model acl http jwt ports sqlite)
 set(DROVER_ALLOWED_api base proto model jobspec ports http)
+set(DROVER_ALLOWED_ui api)
 set(DROVER_ALLOWED_discovery base proto model ports api)
-set(DROVER_ALLOWED_cli base tls http proto template model hcl jobspec ports fingerprint plugin-sdk agent server-lite api discovery)
+set(DROVER_ALLOWED_cli base tls http proto template model hcl jobspec ports fingerprint plugin-sdk agent server-lite api discovery ui)
 
 # The precompiled headers. STD for pure rooms; FULL adds Asio, protobuf and the model's messages. The generated code has
 # its own: FULL contains what is made there.

@@ -34,6 +34,8 @@ constexpr std::string_view kWorking[] = {
     "ports",
     "addresses",
     "advertise",
+    "ui.enabled",
+    "ui.show_cli_hints",
     "plugin",
     "consul.name",
     "consul.address",

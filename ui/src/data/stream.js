@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+// The tab's one event stream. A browser has six connections to an agent for all its tabs, so a tab that nobody sees
+// gives its own back, and catches up when it is looked at again.
+import { records, request, token } from './api.js';
+import { pause, signal } from './signal.js';
+
+// `state` is connecting, live, refused (this token gets no events), away (the agent does not answer) or hidden.
+// Each new value means that events may have been missed: whoever follows reads anew.
+export const link = signal({ state: 'connecting' });
+
+const SILENCE_MS_MAX = 75_000; // the agent says something every 30 s
+const listeners = new Set();
+
+export function onEvent(listener, abort) {
+  listeners.add(listener);
+  abort.addEventListener('abort', () => listeners.delete(listener));
+}
+
+async function listen(abort) {
+  const connection = new AbortController();
+  const cut = () => connection.abort();
+  let silence = setTimeout(cut, SILENCE_MS_MAX);
+  abort.addEventListener('abort', cut);
+  try {
+    const response = await request('/v1/event/stream?namespace=*', { abort: connection.signal });
+    link.set({ state: 'live' });
+    for await (const { Events } of records(response)) {
+      clearTimeout(silence);
+      silence = setTimeout(cut, SILENCE_MS_MAX);
+      for (const event of Events ?? []) for (const listener of listeners) listener(event);
+    }
+  } finally {
+    clearTimeout(silence);
+    abort.removeEventListener('abort', cut);
+    cut();
+  }
+}
+
+async function follow(abort) {
+  for (let delay = 250; !abort.aborted; delay = Math.min(2 * delay, 4000)) {
+    const error = await listen(abort).catch((thrown) => thrown);
+    if (abort.aborted) return;
+    if (error?.status === 403) return link.set({ state: 'refused' });
+    if (link.get().state === 'live') delay = 250;
+    if (link.get().state !== 'away') link.set({ state: 'away' });
+    await pause(delay, abort);
+  }
+}
+
+export function startStream() {
+  let controller;
+  const restart = () => {
+    controller?.abort();
+    controller = new AbortController();
+    link.set({ state: document.hidden ? 'hidden' : 'connecting' });
+    if (!document.hidden) follow(controller.signal);
+  };
+  token.on(restart);
+  document.addEventListener('visibilitychange', restart);
+  restart();
+}
