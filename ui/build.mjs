@@ -46,8 +46,10 @@ const [script, { cssBundle }] = Object.entries(metafile.outputs).find(([, o]) =>
 const assets = outputFiles.filter((file) => !file.path.endsWith('.css') || file.path.endsWith(cssBundle));
 
 function index() {
-  return fs.readFileSync(path.join(source, 'index.html'), 'utf8')
-    .replace('{script}', `/ui/${script}`).replace('{style}', `/ui/${cssBundle}`);
+  return fs
+    .readFileSync(path.join(source, 'index.html'), 'utf8')
+    .replace('{script}', `/ui/${script}`)
+    .replace('{style}', `/ui/${cssBundle}`);
 }
 
 const pack = (bytes) => zlib.gzipSync(bytes, { level: 9 });
@@ -59,7 +61,9 @@ const files = [
 ];
 
 const literal = (bytes) => Array.from(bytes, (byte) => `\\${byte.toString(8).padStart(3, '0')}`).join('');
-fs.writeFileSync('page_files.cpp', `// Written by ui/build.mjs.
+fs.writeFileSync(
+  'page_files.cpp',
+  `// Written by ui/build.mjs.
 #include "ui/page.h"
 
 std::span<const drover::api::PageFile> drover::ui::page_files() {
@@ -68,4 +72,5 @@ ${files.map(([name, bytes]) => `        {"${name}", {"${literal(bytes)}", ${byte
     };
     return kFiles;
 }
-`);
+`,
+);

@@ -17,6 +17,7 @@ import urllib.request
 from typing import Any, Callable
 
 TAB, ENTER, CONTROL, ESCAPE, END, DOWN, RIGHT = "\ue004", "\ue007", "\ue009", "\ue00c", "\ue010", "\ue015", "\ue014"
+BACKSPACE = "\ue003"
 PATIENCE = 60
 CONTROLS = "a, button"
 FLAGS = ["--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-proxy-server",
@@ -113,9 +114,9 @@ class Browser:
         self.until(f"no {text!r} in {within}", lambda: text not in self.text(within))
 
     def fetched(self) -> list[dict[str, Any]]:
-        """The requests of this document that have ended: name, and encodedBodySize."""
+        """The requests of this document that have ended: name, encodedBodySize and responseEnd."""
         return list(self.script("return performance.getEntries().filter((e) => 'encodedBodySize' in e)"
-                                ".map(({name, encodedBodySize}) => ({name, encodedBodySize}))"))
+                                ".map((e) => e.toJSON())"))
 
     def downloaded(self, name: str, part: str) -> None:
         def has() -> bool:
@@ -151,6 +152,7 @@ class Browser:
     def paste(self, text: str) -> None:
         """In place of all that the field with the focus holds."""
         self.type("a", held=CONTROL)
+        self.type(BACKSPACE)
         self.devtools("Input.insertText", text=text)
 
     def fill(self, selector: str, text: str) -> None:

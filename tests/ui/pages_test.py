@@ -73,7 +73,7 @@ class Pages(PageTest):
     def test_jobs_come_and_go_without_a_reload(self) -> None:
         page = self.visit("/ui/jobs")
         page.see("1 running", "3 queued", "waiting", within="tbody")
-        self.agent.run_job(job("<i>odd/one?#%", [task()]))
+        self.agent.run_job(job("<i>odd/one?#%", [task()], Update={"MaxParallel": 0}))
         page.fill("input[type=search]", "odd")
         page.miss("hungry")
         page.see("1 running", within="tbody")
@@ -116,7 +116,7 @@ class Pages(PageTest):
         page.see("var.word", within=".cm-content")
         page.fill("textarea", f'word = "{HTML}"')
         page.click("Plan")
-        page.see(f"first → {HTML}", "1 as canaries")
+        page.see(f"first → {HTML}", "1 to try as canary")
         page.click("Run", ".desk button")
         page.see("Deployment of version 1", "Canaries: 1 of 1", "1 of 1 healthy")
         page.click("Promote")
@@ -239,7 +239,8 @@ class Pages(PageTest):
         page = self.visit("/ui/")
 
         def is_dark() -> bool:
-            return int(re.findall(r"\d+", page.script("return getComputedStyle(document.body).backgroundColor"))[0]) < 99
+            ground = page.script("return getComputedStyle(document.body).backgroundColor")
+            return int(re.findall(r"\d+", ground)[0]) < 99
         for scheme in ("dark", "light"):
             page.devtools("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": scheme}])
             page.until(f"{scheme} like the system", lambda: is_dark() == (scheme == "dark"))

@@ -15,6 +15,7 @@ from scene import client_of, gpus, job, node, shell, start, wait_for, wait_nodes
 FOLDER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs", "ui")
 # The nodes with GPUs tell hwloc to see a larger machine than this one may be.
 LARGE = {"HWLOC_SYNTHETIC": "pack:2 numa:1 l3:2 core:4 pu:2"}
+SERVER = 'name = "server-1"\nserver {\n default_scheduler_config {\n scheduler_algorithm = "spread"\n }\n}'
 NODES = [("ams-a1", "a", 0), ("ams-a2", "a", 0), ("ams-a3", "a", 0), ("ams-b1", "b", 0), ("ams-b2", "b", 0),
          ("ams-g1", "g", 8), ("ams-g2", "g", 8), ("fra-c1", "c", 0), ("fra-c2", "c", 0), ("fra-h1", "h", 4)]
 SERVE = """i=0; while :; do i=$((i + 1)); echo "$(date +%T) GET /cart/$((i * 37 % 900)) 200 $((i * 7 % 40 + 3)) ms"
@@ -58,7 +59,7 @@ def run(server: Any, name: str, count: int, cpu: int, gigabytes: int, gpu: int =
 
 
 def build_cluster(stack: contextlib.ExitStack) -> Any:
-    server = start(stack, 'name = "server-1"', client=False)
+    server = start(stack, SERVER, client=False)
     for name, rack, count in NODES:
         size = "cpu_total_compute = 48000\n memory_total_mb = 65536"
         text = node(name, {"ams": "amsterdam", "fra": "frankfurt"}[name[:3]], rack, size)

@@ -11,7 +11,7 @@ from typing import Any
 from browser import Browser
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-import drover  # type: ignore[import]  # noqa: E402
+import drover  # noqa: E402
 
 Agent: Any = drover.Agent
 job: Any = drover.job

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The page under access control. It is served by a server alone, so logs, graphs and the terminal are passed on."""
 import json
+import urllib.request
 from typing import Any
 
 from browser import ENTER, Browser
@@ -15,9 +16,10 @@ class Tokens(PageTest):
 
     @classmethod
     def api(cls, method: str, path: str, body: Any = None) -> Any:
-        data = ("-d", json.dumps(body)) if body else ()
-        done = cls.agent.cli("operator", "api", "-X", method, *data, path, env={"NOMAD_TOKEN": cls.root})
-        return json.loads(done.stdout or "null")
+        data = json.dumps(body).encode() if body else None
+        request = urllib.request.Request(cls.agent.address + path, data, {"X-Nomad-Token": cls.root}, method=method)
+        with urllib.request.urlopen(request, timeout=60) as answer:
+            return json.loads(answer.read() or "null")
 
     @classmethod
     def setUpClass(cls) -> None:

@@ -5,7 +5,6 @@ Those are placed by the real scheduler on a real node, whose agent is killed bef
 printed and not judged, since they depend on the machine's load.
 """
 import contextlib
-import time
 import urllib.error
 import urllib.request
 
@@ -76,10 +75,11 @@ class Weight(PageTest):
             wait_for("all are placed", lambda: self.agent.get(
                 f"/v1/job/herd-{number}/summary")["Summary"]["g"]["Starting"] == 1000)
         for path, text in (("/ui/", "10,000 allocations of 10 jobs"), ("/ui/allocations", "10,000 allocations")):
-            began = time.monotonic()
             page = self.visit(path)
             page.see(text)
-            print(f"{path}: {time.monotonic() - began:.1f} s, {page.count('*')} elements")
+            shown = page.script("return performance.now()")
+            listed = max(each["responseEnd"] for each in page.fetched() if "/v1/allocations" in each["name"])
+            print(f"{path}: the list came after {listed:.0f} ms and was drawn {shown - listed:.0f} ms later")
             self.assertLess(page.count("*"), 1500)
         page.click("Allocation", "th button")
         page.see("herd-0.g[0]")

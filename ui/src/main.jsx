@@ -39,41 +39,65 @@ const SECTIONS = [
 ];
 
 const LINK_TEXTS = {
-  live: ['good', 'Live'], refused: ['quiet', 'No events'], away: ['bad', 'Reconnecting'],
-  connecting: ['busy', 'Connecting'], hidden: ['quiet', 'Paused'],
+  live: ['good', 'Live'],
+  refused: ['quiet', 'No events'],
+  away: ['bad', 'Reconnecting'],
+  troubled: ['bad', 'Reconnecting'],
+  connecting: ['busy', 'Connecting'],
+  hidden: ['quiet', 'Paused'],
 };
 
 const KEYS = [
-  ['/', 'Search'], ['↓ ↑ j k', 'Through a list'], ['Enter', 'Open'], ['Ctrl Enter', 'Plan, in the editor'],
-  ['Ctrl ]', 'Out of the terminal'], ...SECTIONS.map(({ key, name }) => [`g ${key}`, name]),
+  ['/', 'Search'],
+  ['↓ ↑ j k', 'Through a list'],
+  ['Enter', 'Open'],
+  ['Ctrl Enter', 'Plan, in the editor'],
+  ['Ctrl ]', 'Out of the terminal'],
+  ...SECTIONS.map(({ key, name }) => [`g ${key}`, name]),
 ];
 
 function useKeys(showHelp) {
   useLayoutEffect(() => {
     let before;
-    addEventListener('keydown', (event) => {
-      if (event.ctrlKey || event.metaKey || event.altKey) return;
-      if (event.key === 'ArrowDown' && event.target.type === 'search') {
+    addEventListener(
+      'keydown',
+      (event) => {
+        if (event.ctrlKey || event.metaKey || event.altKey) return;
+        if (event.key === 'ArrowDown' && event.target.type === 'search') {
+          event.preventDefault();
+          return document.querySelector('main tbody a[tabindex="0"]')?.focus();
+        }
+        if (event.target.closest?.('input, textarea, select, dialog, [contenteditable]')) return;
+        const section = before === 'g' && SECTIONS.find(({ key }) => key === event.key);
+        before = event.key;
+        if (section) go(`/ui/${section.path}`);
+        else if (event.key === '/') document.querySelector('main input[type=search]')?.focus();
+        else if (event.key === '?') showHelp();
+        else return;
         event.preventDefault();
-        return document.querySelector('main tbody a[tabindex="0"]')?.focus();
-      }
-      if (event.target.closest?.('input, textarea, select, dialog, [contenteditable]')) return;
-      const section = before === 'g' && SECTIONS.find(({ key }) => key === event.key);
-      before = event.key;
-      if (section) go(`/ui/${section.path}`);
-      else if (event.key === '/') document.querySelector('main input[type=search]')?.focus();
-      else if (event.key === '?') showHelp();
-      else return;
-      event.preventDefault();
-      event.stopPropagation();
-    }, true);
+        event.stopPropagation();
+      },
+      true,
+    );
   }, []);
 }
 
 function Guarded({ Page, ...props }) {
   const [error] = useErrorBoundary((thrown) => console.error(thrown));
-  if (error) return <p class="notice bad" role="alert">This page could not be drawn: {error.message}</p>;
-  return Page ? <Page {...props} /> : <><Head title="Not found" /><Empty>Nothing has this address.</Empty></>;
+  if (error)
+    return (
+      <p class="notice bad" role="alert">
+        This page could not be drawn: {error.message}
+      </p>
+    );
+  return Page ? (
+    <Page {...props} />
+  ) : (
+    <>
+      <Head title="Not found" />
+      <Empty>Nothing has this address.</Empty>
+    </>
+  );
 }
 
 function App() {
@@ -81,7 +105,7 @@ function App() {
   const section = SECTIONS.find(({ path }) => path === first);
   const what = rest ? named(first === 'variables' ? rest.replace(/^var\//, '') : rest, section?.tabs) : {};
   const key = `${first} ${what.id} ${what.namespace}`;
-  const { state } = link.use();
+  const { state, reason } = link.use();
   const [help, setHelp] = useState(false);
   const main = useRef();
   useKeys(() => setHelp(true));
@@ -92,31 +116,56 @@ function App() {
   return (
     <>
       <aside class="side">
-        <a class="brand" href="/ui/"><img src="/ui/icon.svg" alt="" width="24" height="24" />drover</a>
+        <a class="brand" href="/ui/">
+          <img src="/ui/icon.svg" alt="" width="24" height="24" />
+          drover
+        </a>
         <nav aria-label="Pages">
           {SECTIONS.map((each) => (
-            <a href={`/ui/${each.path}`} class={each.apart ? 'apart' : ''} aria-current={each === section ? 'page' : null}>
-              {each.name}<kbd aria-hidden="true">g {each.key}</kbd>
+            <a
+              href={`/ui/${each.path}`}
+              class={each.apart ? 'apart' : ''}
+              aria-current={each === section ? 'page' : null}
+            >
+              {each.name}
+              <kbd aria-hidden="true">g {each.key}</kbd>
             </a>
           ))}
         </nav>
         <footer>
-          <span id="link" role="status" class={`status ${LINK_TEXTS[state][0]}`}>{LINK_TEXTS[state][1]}</span>
+          <span id="link" role="status" class={`status ${LINK_TEXTS[state][0]}`}>
+            {LINK_TEXTS[state][1]}
+          </span>
           <button onClick={nextTheme}>Theme: {theme.use()}</button>
           <button onClick={() => setHelp(true)}>Keys</button>
-          <a href="/ui/licences.txt" target="_blank">Licences</a>
+          <a href="/ui/licences.txt" target="_blank">
+            Licences
+          </a>
         </footer>
       </aside>
       <main ref={main} tabIndex={-1}>
-        {state === 'away' && (
-          <p class="notice bad" role="alert">The agent does not answer. What you see may be out of date.</p>
+        {(state === 'away' || reason) && (
+          <p class="notice bad" role="alert">
+            {reason ? `The agent says: ${reason}` : 'The agent does not answer'}. What you see may be out of date.
+          </p>
         )}
         <Guarded key={key} Page={rest ? section?.One : section?.List} {...what} />
       </main>
       {help && (
         <Dialog title="Keys" onClose={() => setHelp(false)}>
-          <dl class="keys">{KEYS.map(([keys, text]) => <><dt><kbd>{keys}</kbd></dt><dd>{text}</dd></>)}</dl>
-          <div class="row end"><button onClick={(event) => event.target.closest('dialog').close()}>Close</button></div>
+          <dl class="keys">
+            {KEYS.map(([keys, text]) => (
+              <>
+                <dt>
+                  <kbd>{keys}</kbd>
+                </dt>
+                <dd>{text}</dd>
+              </>
+            ))}
+          </dl>
+          <div class="row end">
+            <button onClick={(event) => event.target.closest('dialog').close()}>Close</button>
+          </div>
         </Dialog>
       )}
       <Toast />

@@ -8,7 +8,8 @@ export const short = (id) => id?.slice(0, 8);
 const NUMBER = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });
 export const number = (value) => NUMBER.format(value ?? 0);
 export const count = (n, noun) => `${number(n)} ${noun}${n === 1 ? '' : 's'}`;
-export const percent = (part, whole) => (part && part < whole / 100 ? '<1%' : `${Math.round((100 * part) / whole || 0)}%`);
+export const percent = (part, whole) =>
+  part && part < whole / 100 ? '<1%' : `${Math.round((100 * part) / whole || 0)}%`;
 
 function scaled(value, step, units) {
   let unit = 0;
@@ -23,7 +24,11 @@ export const megahertz = (value) => scaled(value, 1000, ['MHz', 'GHz', 'THz']);
 export const moment = (time) => Math.max(0, (typeof time === 'string' ? Date.parse(time) : time / 1e6) || 0);
 
 export function duration(ms) {
-  const [size, unit] = [[864e5, 'd'], [36e5, 'h'], [6e4, 'min']].find(([length]) => ms >= length) ?? [1e3, 's'];
+  const [size, unit] = [
+    [864e5, 'd'],
+    [36e5, 'h'],
+    [6e4, 'min'],
+  ].find(([length]) => ms >= length) ?? [1e3, 's'];
   return `${Math.floor(ms / size)} ${unit}`;
 }
 
@@ -83,9 +88,18 @@ export function jobHealth(job) {
 export const tasksOf = (alloc) => Object.values(alloc.AllocatedResources?.Tasks ?? {});
 
 // Each device that an allocation has: {id, type, share, memory, enforced}.
-export const devicesOf = (alloc) => tasksOf(alloc).flatMap((task) => (task.Devices ?? []).flatMap(
-  (given) => (given.DeviceIDs ?? []).map((id) => ({
-    id, type: given.Type, share: given.Share || 1, memory: given.MemoryMB, enforced: given.Enforced }))));
+export const devicesOf = (alloc) =>
+  tasksOf(alloc).flatMap((task) =>
+    (task.Devices ?? []).flatMap((given) =>
+      (given.DeviceIDs ?? []).map((id) => ({
+        id,
+        type: given.Type,
+        share: given.Share || 1,
+        memory: given.MemoryMB,
+        enforced: given.Enforced,
+      })),
+    ),
+  );
 
 // As the scheduler counts: tasks that run before or after the main ones need no room beside them.
 function peak(alloc, of) {
@@ -110,8 +124,10 @@ export function takes(alloc) {
   return taken.get(alloc);
 }
 
-export const nodeDevices = (node) => (node.NodeResources?.Devices ?? []).flatMap(
-  (group) => (group.Instances ?? []).map((instance) => ({ ...instance, group })));
+export const nodeDevices = (node) =>
+  (node.NodeResources?.Devices ?? []).flatMap((group) =>
+    (group.Instances ?? []).map((instance) => ({ ...instance, group })),
+  );
 export const gpusOf = (node) => nodeDevices(node).filter((device) => device.group.Type === 'gpu');
 
 export const capacity = (node) => ({
@@ -127,8 +143,11 @@ export const RESOURCES = [
 ];
 
 // Device id -> [{alloc, share, ...}].
-export const holders = (allocs) => groupBy(
-  allocs.flatMap((alloc) => devicesOf(alloc).map((device) => ({ ...device, alloc }))), (held) => held.id);
+export const holders = (allocs) =>
+  groupBy(
+    allocs.flatMap((alloc) => devicesOf(alloc).map((device) => ({ ...device, alloc }))),
+    (held) => held.id,
+  );
 
 export const jobKey = (alloc) => `${alloc.JobID}@${alloc.Namespace}`;
 
@@ -137,6 +156,9 @@ export function jobColours(allocs) {
   const weight = (list) => sum(list, (alloc) => takes(alloc).memory + takes(alloc).cpu + 1e4 * takes(alloc).gpu);
   const jobs = [...groupBy(allocs, jobKey)].map(([key, list]) => ({ key, allocs: list, weight: weight(list) }));
   jobs.sort((a, b) => b.weight - a.weight || compare(a.key, b.key));
-  const first = jobs.slice(0, 8).map((job) => job.key).sort(compare);
+  const first = jobs
+    .slice(0, 8)
+    .map((job) => job.key)
+    .sort(compare);
   return { jobs, colour: (key) => (first.includes(key) ? `var(--job-${first.indexOf(key)})` : 'var(--job-other)') };
 }

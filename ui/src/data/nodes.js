@@ -7,7 +7,7 @@ import { capacity, groupBy, holding, sum, takes } from './model.js';
 import { useWork } from './signal.js';
 import { onEvent } from './stream.js';
 
-export const ALL_ALLOCS = '/v1/allocations?namespace=*&resources=true&task_states=false';
+const ALL_ALLOCS = '/v1/allocations?namespace=*&resources=true&task_states=false';
 
 export function load(node, allocs) {
   const used = (key) => [key, sum(allocs, (alloc) => takes(alloc)[key])];
@@ -34,18 +34,21 @@ export function useRacks(nodes) {
   const [, redraw] = useState();
   const drawn = useRef(0);
   useLinked((abort) => onEvent((event) => event.Topic === 'Node' && learn(event.Payload.Node), abort), []);
-  useWork(async (abort) => {
-    const missing = (nodes ?? []).filter((node) => !(known.get(node.ID)?.index >= node.ModifyIndex));
-    const ask = async () => {
-      while (missing.length && !abort.aborted) {
-        await json(v1`node/${missing.shift().ID}`, { abort }).then(learn, () => {});
-        if (Date.now() - drawn.current < 500) continue;
-        drawn.current = Date.now();
-        redraw({});
-      }
-    };
-    await Promise.all([ask(), ask()]);
-    redraw({});
-  }, [nodes?.map((node) => node.ModifyIndex).join()]);
+  useWork(
+    async (abort) => {
+      const missing = (nodes ?? []).filter((node) => !(known.get(node.ID)?.index >= node.ModifyIndex));
+      const ask = async () => {
+        while (missing.length && !abort.aborted) {
+          await json(v1`node/${missing.shift().ID}`, { abort }).then(learn, () => {});
+          if (Date.now() - drawn.current < 500) continue;
+          drawn.current = Date.now();
+          redraw({});
+        }
+      };
+      await Promise.all([ask(), ask()]);
+      redraw({});
+    },
+    [nodes?.map((node) => node.ModifyIndex).join()],
+  );
   return (node) => known.get(node.ID)?.rack ?? '';
 }

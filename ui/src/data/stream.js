@@ -4,7 +4,8 @@
 import { records, request, token } from './api.js';
 import { pause, signal } from './signal.js';
 
-// `state` is connecting, live, refused (this token gets no events), away (the agent does not answer) or hidden.
+// `state` is connecting, live, refused (this token gets no events), troubled (the agent answers with an error, which is
+// the `reason`), away (it does not answer) or hidden.
 // Each new value means that events may have been missed: whoever follows reads anew.
 export const link = signal({ state: 'connecting' });
 
@@ -42,7 +43,8 @@ async function follow(abort) {
     if (abort.aborted) return;
     if (error?.status === 403) return link.set({ state: 'refused' });
     if (link.get().state === 'live') delay = 250;
-    if (link.get().state !== 'away') link.set({ state: 'away' });
+    const next = error?.status ? { state: 'troubled', reason: error.message } : { state: 'away' };
+    if (link.get().state !== next.state) link.set(next);
     await pause(delay, abort);
   }
 }

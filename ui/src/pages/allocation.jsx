@@ -8,7 +8,21 @@ import { to, useParam } from '../data/route.js';
 import { Action } from '../parts/action.jsx';
 import { AllocTable } from '../parts/allocs.jsx';
 import {
-  Ago, AllocLink, Card, Choice, Empty, Facts, Head, JobLink, Loaded, NodeLink, Search, Status, Tabs, Tags, lazy,
+  Ago,
+  AllocLink,
+  Card,
+  Choice,
+  Empty,
+  Facts,
+  Head,
+  JobLink,
+  Loaded,
+  NodeLink,
+  Search,
+  Status,
+  Tabs,
+  Tags,
+  lazy,
 } from '../parts/basics.jsx';
 import { Files } from '../parts/files.jsx';
 import { Logs } from '../parts/logs.jsx';
@@ -41,24 +55,51 @@ const restart = (alloc, task = '') => put(v1`client/allocation/${alloc.ID}/resta
 function tasksOf(alloc) {
   const group = alloc.Job?.TaskGroups.find(({ Name }) => Name === alloc.TaskGroup);
   return (group?.Tasks ?? []).map((task) => ({
-    ...task, state: alloc.TaskStates?.[task.Name] ?? { State: 'pending' }, given: alloc.AllocatedResources?.Tasks?.[task.Name],
+    ...task,
+    state: alloc.TaskStates?.[task.Name] ?? { State: 'pending' },
+    given: alloc.AllocatedResources?.Tasks?.[task.Name],
   }));
 }
 
 function Tasks({ alloc }) {
   const columns = [
-    { name: 'Task', by: (task) => task.Name,
-      cell: (task) => <a href={`${to.alloc(alloc.ID)}/logs?task=${encodeURIComponent(task.Name)}`}>{task.Name}</a> },
+    {
+      name: 'Task',
+      by: (task) => task.Name,
+      cell: (task) => <a href={`${to.alloc(alloc.ID)}/logs?task=${encodeURIComponent(task.Name)}`}>{task.Name}</a>,
+    },
     { name: 'State', cell: ({ state }) => <Status of={state.Failed ? 'failed' : state.State} /> },
-    { name: 'Driver', cell: (task) => <>{task.Driver} <Tags of={task.Lifecycle && [task.Lifecycle.Hook]} /></> },
-    { name: 'Given', width: '22%',
-      cell: ({ given }) => given && `${megahertz(given.Cpu.CpuShares)}, ${megabytes(given.Memory.MemoryMB)}` },
+    {
+      name: 'Driver',
+      cell: (task) => (
+        <>
+          {task.Driver} <Tags of={task.Lifecycle && [task.Lifecycle.Hook]} />
+        </>
+      ),
+    },
+    {
+      name: 'Given',
+      width: '22%',
+      cell: ({ given }) => given && `${megahertz(given.Cpu.CpuShares)}, ${megabytes(given.Memory.MemoryMB)}`,
+    },
     { name: 'Restarts', cell: ({ state }) => state.Restarts ?? 0 },
     { name: 'Started', cell: ({ state }) => <Ago time={state.StartedAt} /> },
-    { name: '', width: '100px', cell: ({ Name, state }) => state.State === 'running' && (
-      <Action ask={`Restart task ${Name}?`} run={() => restart(alloc, Name)} done="Restarted.">Restart</Action>) },
+    {
+      name: '',
+      width: '100px',
+      cell: ({ Name, state }) =>
+        state.State === 'running' && (
+          <Action ask={`Restart task ${Name}?`} run={() => restart(alloc, Name)} done="Restarted.">
+            Restart
+          </Action>
+        ),
+    },
   ];
-  return <Card title="Tasks" kind="flush"><Table label="Tasks" columns={columns} rows={tasksOf(alloc)} /></Card>;
+  return (
+    <Card title="Tasks" kind="flush">
+      <Table label="Tasks" columns={columns} rows={tasksOf(alloc)} />
+    </Card>
+  );
 }
 
 function Overview({ alloc }) {
@@ -68,13 +109,20 @@ function Overview({ alloc }) {
   const cores = entries(alloc.AllocatedResources?.Tasks).flatMap(([, task]) => task.Cpu.ReservedCores ?? []);
   return (
     <>
-      <Facts of={{
-        ID: <span class="mono">{short(alloc.ID)}</span>, Node: <NodeLink of={alloc} />, Version: alloc.Job?.Version,
-        Created: <Ago time={alloc.CreateTime} />, Ports: ports?.join(', '), Cores: cores.join(', '), Devices: devices.join(', '),
-        Replaces: alloc.PreviousAllocation && <AllocLink id={alloc.PreviousAllocation} />,
-        'Replaced by': alloc.NextAllocation && <AllocLink id={alloc.NextAllocation} />,
-        'Why it stops': alloc.DesiredDescription,
-      }} />
+      <Facts
+        of={{
+          ID: <span class="mono">{short(alloc.ID)}</span>,
+          Node: <NodeLink of={alloc} />,
+          Version: alloc.Job?.Version,
+          Created: <Ago time={alloc.CreateTime} />,
+          Ports: ports?.join(', '),
+          Cores: cores.join(', '),
+          Devices: devices.join(', '),
+          Replaces: alloc.PreviousAllocation && <AllocLink id={alloc.PreviousAllocation} />,
+          'Replaced by': alloc.NextAllocation && <AllocLink id={alloc.NextAllocation} />,
+          'Why it stops': alloc.DesiredDescription,
+        }}
+      />
       {alloc.ClientStatus === 'running' && <Graphs id={alloc.ID} given={takes(alloc)} />}
       <Tasks alloc={alloc} />
       <Events allocs={allocs} />
@@ -87,9 +135,19 @@ function OfTask({ alloc, tab }) {
   const [name, pick] = useParam('task', (tasks.find((task) => !task.Lifecycle) ?? tasks[0])?.Name);
   const state = tasks.find((task) => task.Name === name)?.state;
   const chooser = <Choice label="Task" of={tasks.map((task) => task.Name)} value={name} onPick={pick} />;
-  if (!state) return <>{chooser}<Empty>There is no such task.</Empty></>;
+  if (!state)
+    return (
+      <>
+        {chooser}
+        <Empty>There is no such task.</Empty>
+      </>
+    );
   const Part = tab === 'logs' ? Logs : Terminal;
-  return <Part key={`${tab} ${name}`} id={alloc.ID} task={name} state={state}>{chooser}</Part>;
+  return (
+    <Part key={`${tab} ${name}`} id={alloc.ID} task={name} state={state}>
+      {chooser}
+    </Part>
+  );
 }
 
 export function Allocation({ id, tab }) {
@@ -98,18 +156,35 @@ export function Allocation({ id, tab }) {
   const Part = { '': Overview, files: Files }[tab] ?? OfTask;
   return (
     <>
-      <Head title={alloc?.Name ?? short(id)} status={alloc?.ClientStatus}
-        above={<><a href="/ui/jobs">Jobs</a> / {alloc && <JobLink of={alloc} />}</>}>
+      <Head
+        title={alloc?.Name ?? short(id)}
+        status={alloc?.ClientStatus}
+        above={
+          <>
+            <a href="/ui/jobs">Jobs</a> / {alloc && <JobLink of={alloc} />}
+          </>
+        }
+      >
         {alloc && !ended(alloc) && (
           <>
-            <Action ask="Restart its running tasks?" run={() => restart(alloc)} done="Restarted.">Restart</Action>
-            <Action kind="danger" ask="Stop it? The scheduler places another." done="It is being stopped."
-              run={() => put(v1`allocation/${id}/stop?namespace=${alloc.Namespace}`)}>Stop</Action>
+            <Action ask="Restart its running tasks?" run={() => restart(alloc)} done="Restarted.">
+              Restart
+            </Action>
+            <Action
+              kind="danger"
+              ask="Stop it? The scheduler places another."
+              done="It is being stopped."
+              run={() => put(v1`allocation/${id}/stop?namespace=${alloc.Namespace}`)}
+            >
+              Stop
+            </Action>
           </>
         )}
       </Head>
       <Tabs base={to.alloc(id)} names={ALLOC_TABS} current={tab} />
-      <Loaded query={query} what="this allocation">{() => <Part alloc={alloc} tab={tab} />}</Loaded>
+      <Loaded query={query} what="this allocation">
+        {() => <Part alloc={alloc} tab={tab} />}
+      </Loaded>
     </>
   );
 }

@@ -2,8 +2,21 @@
 // The cluster as a picture: datacenters, their racks (`meta.rack`), and nodes filled with the colours of their jobs.
 import { useMemo } from 'preact/hooks';
 import {
-  RESOURCES, compare, count, gpusOf, groupBy, holders, jobColours, jobKey, matcher, nodeState, number, percent, sum,
-  takes, tone,
+  RESOURCES,
+  compare,
+  count,
+  gpusOf,
+  groupBy,
+  holders,
+  jobColours,
+  jobKey,
+  matcher,
+  nodeState,
+  number,
+  percent,
+  sum,
+  takes,
+  tone,
 } from '../data/model.js';
 import { useLoadedNodes, useRacks } from '../data/nodes.js';
 import { to, useParam } from '../data/route.js';
@@ -21,7 +34,14 @@ function Gpus({ node, colour }) {
     <span class="gpus">
       {gpusOf(node).map(({ ID, Healthy }) => {
         const parts = (held.get(ID) ?? []).map(({ share, alloc }) => [share, colour(jobKey(alloc))]);
-        const label = `${ID}: ${!Healthy ? 'unhealthy' : held.get(ID)?.map(({ alloc }) => alloc.Name).join(', ') ?? 'free'}`;
+        const label = `${ID}: ${
+          !Healthy
+            ? 'unhealthy'
+            : (held
+                .get(ID)
+                ?.map(({ alloc }) => alloc.Name)
+                .join(', ') ?? 'free')
+        }`;
         return <Bar parts={Healthy ? parts : [[1, 'var(--sick)']]} whole={1} label={label} />;
       })}
     </span>
@@ -33,14 +53,29 @@ function Tile({ node, colour, picked, faded, onPick }) {
   const coloured = byColour(node.allocs, colour);
   return (
     <button class={`tile ${tone(state)} ${faded ? 'faded' : ''}`} aria-pressed={picked} onClick={onPick}>
-      <span class="name"><b>{node.Name}</b>{state === 'ready' ? number(node.allocs.length) : <Status of={state} />}</span>
-      {[['cpu', 'cpu'], ['memory', 'mem']].map(([key, name]) => (
+      <span class="name">
+        <b>{node.Name}</b>
+        {state === 'ready' ? number(node.allocs.length) : <Status of={state} />}
+      </span>
+      {[
+        ['cpu', 'cpu'],
+        ['memory', 'mem'],
+      ].map(([key, name]) => (
         <>
           <small>{name}</small>
-          <Bar parts={partsOf(coloured, key)} whole={node.whole[key]} label={percent(node.used[key], node.whole[key])} />
+          <Bar
+            parts={partsOf(coloured, key)}
+            whole={node.whole[key]}
+            label={percent(node.used[key], node.whole[key])}
+          />
         </>
       ))}
-      {node.whole.gpu > 0 && <><small>gpu</small><Gpus node={node} colour={colour} /></>}
+      {node.whole.gpu > 0 && (
+        <>
+          <small>gpu</small>
+          <Gpus node={node} colour={colour} />
+        </>
+      )}
     </button>
   );
 }
@@ -63,23 +98,33 @@ function Gauges({ nodes, allocs, colour }) {
   const coloured = byColour(allocs, colour);
   return RESOURCES.map((resource) => {
     const whole = sum(nodes, (node) => node.whole[resource.key]);
-    return whole > 0 && (
-      <Gauge resource={resource} whole={whole} used={taken(allocs, resource.key)} parts={partsOf(coloured, resource.key)} />
+    return (
+      whole > 0 && (
+        <Gauge
+          resource={resource}
+          whole={whole}
+          used={taken(allocs, resource.key)}
+          parts={partsOf(coloured, resource.key)}
+        />
+      )
     );
   });
 }
 
-const share = (allocs) => RESOURCES.filter(({ key }) => taken(allocs, key) > 0)
-  .map(({ key, text }) => text(taken(allocs, key)) + (key === 'gpu' ? ' GPU' : '')).join(' · ');
+const share = (allocs) =>
+  RESOURCES.filter(({ key }) => taken(allocs, key) > 0)
+    .map(({ key, text }) => text(taken(allocs, key)) + (key === 'gpu' ? ' GPU' : ''))
+    .join(' · ');
 
 function verdict(node) {
   const state = nodeState(node);
   if (state === 'draining') return 'Its allocations are being moved away, and it takes no new ones.';
   if (state === 'ineligible') return 'It is marked ineligible: what runs stays, nothing new comes.';
   if (state !== 'ready') return `It takes nothing while it is ${state}. ${node.StatusDescription}`;
-  const free = RESOURCES.filter(({ key }) => node.whole[key] > 0)
-    .map(({ key, text }) => text(Math.max(0, node.whole[key] - node.used[key])) + (key === 'gpu' ? ' GPU' : ''));
-  return `It has room for ${new Intl.ListFormat('en').format(free)} more.`;
+  const free = RESOURCES.filter(({ key }) => node.whole[key] > 0).map(
+    ({ key, text }) => text(Math.max(0, node.whole[key] - node.used[key])) + (key === 'gpu' ? ' GPU' : ''),
+  );
+  return `It has room for ${new Intl.ListFormat('en-GB').format(free)}.`;
 }
 
 const NodePanel = ({ node, rack, colour, onClose }) => (
@@ -91,7 +136,9 @@ const NodePanel = ({ node, rack, colour, onClose }) => (
       {inOrder(groupBy(node.allocs, jobKey)).map(([key, allocs]) => (
         <li>
           <a href={allocs.length === 1 ? to.alloc(allocs[0].ID) : to.job(allocs[0].JobID, allocs[0].Namespace)}>
-            <Swatch colour={colour(key)} /><b>{allocs[0].JobID}</b><span>× {number(allocs.length)}</span>
+            <Swatch colour={colour(key)} />
+            <b>{allocs[0].JobID}</b>
+            <span>× {number(allocs.length)}</span>
             <small>{share(allocs)}</small>
           </a>
         </li>
@@ -105,22 +152,32 @@ function JobsPanel({ jobs, colour, picked, onPick }) {
   return (
     <Card title="What runs">
       <p class="dim">
-        {one
-          ? <><a href={to.job(one[0].JobID, one[0].Namespace)}>{one[0].JobID}</a> is on{' '}
-            {count(new Set(one.map((alloc) => alloc.NodeID)).size, 'node')}.</>
-          : jobs.length ? 'Pick a job to see where it runs, or a node to see what it holds.' : 'Nothing yet.'}
+        {one ? (
+          <>
+            <a href={to.job(one[0].JobID, one[0].Namespace)}>{one[0].JobID}</a> is on{' '}
+            {count(new Set(one.map((alloc) => alloc.NodeID)).size, 'node')}.
+          </>
+        ) : jobs.length ? (
+          'Pick a job to see where it runs, or a node to see what it holds.'
+        ) : (
+          'Nothing yet.'
+        )}
       </p>
       <ul class="legend">
         {jobs.slice(0, JOBS_LISTED_MAX).map(({ key, allocs }) => (
           <li key={key}>
             <button aria-pressed={key === picked} onClick={() => onPick(key === picked ? '' : key)}>
-              <Swatch colour={colour(key)} /><b>{key.replace(/@default$/, '')}</b><span>× {number(allocs.length)}</span>
+              <Swatch colour={colour(key)} />
+              <b>{key.replace(/@default$/, '')}</b>
+              <span>× {number(allocs.length)}</span>
               <small>{share(allocs)}</small>
             </button>
           </li>
         ))}
       </ul>
-      {jobs.length > JOBS_LISTED_MAX && <p class="dim">The search finds {jobs.length - JOBS_LISTED_MAX} smaller ones.</p>}
+      {jobs.length > JOBS_LISTED_MAX && (
+        <p class="dim">The search finds {jobs.length - JOBS_LISTED_MAX} smaller ones.</p>
+      )}
     </Card>
   );
 }
@@ -134,18 +191,26 @@ function Picture({ nodes, running, search }) {
   const fits = matcher(search);
   const found = palette.jobs.filter(({ key }) => fits(key));
   const wanted = new Set(job ? [job] : found.map(({ key }) => key));
-  const lit = (node) => (!job && fits(node.Name, node.Datacenter, rackOf(node)))
-    || node.allocs.some((alloc) => wanted.has(jobKey(alloc)));
+  const lit = (node) =>
+    (!job && fits(node.Name, node.Datacenter, rackOf(node))) || node.allocs.some((alloc) => wanted.has(jobKey(alloc)));
   const ready = nodes.filter((node) => node.Status === 'ready');
   const picked = nodes.find((node) => node.ID === nodeId);
   const rack = ([name, members]) => (
     <div class="rack" key={name}>
       <h3>{name ? `Rack ${name}` : 'No rack'}</h3>
       <div>
-        {members.sort((a, b) => compare(a.Name, b.Name)).map((node) => (
-          <Tile key={node.ID} node={node} colour={colour} picked={node === picked} faded={!lit(node)}
-            onPick={() => pickNode(node === picked ? '' : node.ID)} />
-        ))}
+        {members
+          .sort((a, b) => compare(a.Name, b.Name))
+          .map((node) => (
+            <Tile
+              key={node.ID}
+              node={node}
+              colour={colour}
+              picked={node === picked}
+              faded={!lit(node)}
+              onPick={() => pickNode(node === picked ? '' : node.ID)}
+            />
+          ))}
       </div>
     </div>
   );
@@ -153,10 +218,21 @@ function Picture({ nodes, running, search }) {
     <>
       <div class="figures">
         <div class="gauge">
-          <span class="dim">Nodes ready</span><b>{number(ready.length)} of {number(nodes.length)}</b>
-          <Bar parts={[[ready.length, 'var(--good-fill)'], [nodes.length - ready.length, 'var(--bad-fill)']]}
-            whole={nodes.length} label="Nodes that are ready" />
-          <small>{count(running.length, 'allocation')} of {count(palette.jobs.length, 'job')}</small>
+          <span class="dim">Nodes ready</span>
+          <b>
+            {number(ready.length)} of {number(nodes.length)}
+          </b>
+          <Bar
+            parts={[
+              [ready.length, 'var(--good-fill)'],
+              [nodes.length - ready.length, 'var(--bad-fill)'],
+            ]}
+            whole={nodes.length}
+            label="Nodes that are ready"
+          />
+          <small>
+            {count(running.length, 'allocation')} of {count(palette.jobs.length, 'job')}
+          </small>
         </div>
         <Gauges nodes={ready} allocs={running} colour={colour} />
       </div>
@@ -170,9 +246,11 @@ function Picture({ nodes, running, search }) {
           ))}
         </div>
         <aside class="stack" aria-label="Explanation">
-          {picked
-            ? <NodePanel node={picked} rack={rackOf(picked)} colour={colour} onClose={() => pickNode('')} />
-            : <JobsPanel jobs={found} colour={colour} picked={job} onPick={pickJob} />}
+          {picked ? (
+            <NodePanel node={picked} rack={rackOf(picked)} colour={colour} onClose={() => pickNode('')} />
+          ) : (
+            <JobsPanel jobs={found} colour={colour} picked={job} onPick={pickJob} />
+          )}
         </aside>
       </div>
     </>
@@ -184,9 +262,13 @@ export function Cluster() {
   const [search, setSearch] = useParam('q');
   return (
     <>
-      <Head title="Cluster"><Search label="Node, rack or job" value={search} onInput={setSearch} /></Head>
+      <Head title="Cluster">
+        <Search label="Node, rack or job" value={search} onInput={setSearch} />
+      </Head>
       {nodes.data && allocs.error && !allocs.data && <Problem error={allocs.error} what="allocations" />}
-      <Loaded query={nodes} what="nodes">{(list) => <Picture nodes={list} running={running} search={search} />}</Loaded>
+      <Loaded query={nodes} what="nodes">
+        {(list) => <Picture nodes={list} running={running} search={search} />}
+      </Loaded>
     </>
   );
 }

@@ -13,17 +13,24 @@ const WAITING = 'Status == "blocked" or Status == "pending"';
 
 function why(evaluation) {
   const { Status: status, QueuePlace, QueueLength, QuotaLimitReached, FailedTGAllocs, WaitUntil } = evaluation;
-  const lacks = entries(FailedTGAllocs).flatMap(([, metrics]) => metrics.Shortages ?? []).map((each) => each.What);
+  const lacks = entries(FailedTGAllocs)
+    .flatMap(([, metrics]) => metrics.Shortages ?? [])
+    .map((each) => each.What);
   const what = lacks.length ? `: ${[...new Set(lacks)].join(', ')}` : '';
   if (QueuePlace) return `Number ${QueuePlace} of ${QueueLength} in the queue${what}`;
   if (status === 'blocked') return QuotaLimitReached ? `Waits for quota ${QuotaLimitReached}` : `Waits for room${what}`;
   if (status === 'pending' && moment(WaitUntil)) return `Waits until ${new Date(WaitUntil).toLocaleString()}`;
   if (status === 'pending') return 'Waits for a scheduler';
-  return FailedTGAllocs ? `Not all found a place${what}` : evaluation.StatusDescription ?? '';
+  return FailedTGAllocs ? `Not all found a place${what}` : (evaluation.StatusDescription ?? '');
 }
 
 const COLUMNS = [
-  { name: 'Evaluation', by: (each) => each.ID, cell: (each) => <span class="mono">{short(each.ID)}</span>, width: '120px' },
+  {
+    name: 'Evaluation',
+    by: (each) => each.ID,
+    cell: (each) => <span class="mono">{short(each.ID)}</span>,
+    width: '120px',
+  },
   { name: 'Job', by: (each) => each.JobID },
   { name: 'Status', by: (each) => each.Status, cell: (each) => <Status of={each.Status} />, width: '120px' },
   { name: 'Because of', by: (each) => each.TriggeredBy },
@@ -32,24 +39,51 @@ const COLUMNS = [
 ];
 
 export const EvalTable = ({ evals, empty }) => (
-  <Table label="Evaluations" columns={COLUMNS} rows={evals} href={(each) => to.eval(each.ID)} order="-Created" tall
-    empty={empty} />);
+  <Table
+    label="Evaluations"
+    columns={COLUMNS}
+    rows={evals}
+    href={(each) => to.eval(each.ID)}
+    order="-Created"
+    tall
+    empty={empty}
+  />
+);
 
 const useEval = (id) => useQuery(id && v1`evaluation/${id}`, (event) => event.Key === id);
-const evalLink = (id) => id && <a class="mono" href={to.eval(id)}>{short(id)}</a>;
+const evalLink = (id) =>
+  id && (
+    <a class="mono" href={to.eval(id)}>
+      {short(id)}
+    </a>
+  );
 
 // One that is blocked may leave the reasons to the one that made it.
 function Explained({ of, onClose }) {
   const before = useEval(of.Status === 'blocked' && !of.FailedTGAllocs && of.PreviousEval).data;
   const failures = of.FailedTGAllocs ?? before?.FailedTGAllocs;
   return (
-    <Card title={`Evaluation ${short(of.ID)}`} kind={failures ? 'warn' : ''}
-      tools={<><Status of={of.Status} /><button onClick={onClose}>Close</button></>}>
+    <Card
+      title={`Evaluation ${short(of.ID)}`}
+      kind={failures ? 'warn' : ''}
+      tools={
+        <>
+          <Status of={of.Status} />
+          <button onClick={onClose}>Close</button>
+        </>
+      }
+    >
       <p>{why(of)}</p>
-      <Facts of={{
-        Job: <JobLink of={of} />, 'Because of': of.TriggeredBy, Priority: of.Priority, Created: <Ago time={of.CreateTime} />,
-        Before: evalLink(of.PreviousEval), 'Goes on in': evalLink(of.BlockedEval ?? of.NextEval),
-      }} />
+      <Facts
+        of={{
+          Job: <JobLink of={of} />,
+          'Because of': of.TriggeredBy,
+          Priority: of.Priority,
+          Created: <Ago time={of.CreateTime} />,
+          Before: evalLink(of.PreviousEval),
+          'Goes on in': evalLink(of.BlockedEval ?? of.NextEval),
+        }}
+      />
       <Failures of={failures} />
     </Card>
   );
@@ -60,7 +94,10 @@ export function Evaluations() {
   const [which, setWhich] = useParam('show', 'all');
   const [current, setCurrent] = useParam('currentEval');
   const filter = which === 'all' ? '' : WAITING;
-  const query = useQuery(v1`evaluations?namespace=*&reverse=true&per_page=${LISTED_MAX}&filter=${filter}`, topics('Evaluation'));
+  const query = useQuery(
+    v1`evaluations?namespace=*&reverse=true&per_page=${LISTED_MAX}&filter=${filter}`,
+    topics('Evaluation'),
+  );
   const one = useEval(current);
   const fits = matcher(search);
   return (
@@ -69,13 +106,21 @@ export function Evaluations() {
         <Choice label="Which" of={['all', 'waiting']} value={which} onPick={setWhich} />
         <Search label="Search evaluations" value={search} onInput={setSearch} />
       </Head>
-      {current && <Loaded query={one} what="this evaluation">{(of) => <Explained of={of} onClose={() => setCurrent('')} />}</Loaded>}
+      {current && (
+        <Loaded query={one} what="this evaluation">
+          {(of) => <Explained of={of} onClose={() => setCurrent('')} />}
+        </Loaded>
+      )}
       <Loaded query={query} what="evaluations">
         {(list) => (
           <>
-            <EvalTable evals={list.filter((each) => fits(each.ID, each.JobID, each.Status, each.TriggeredBy))}
-              empty={filter && !search ? 'Nothing waits.' : null} />
-            {list.length === LISTED_MAX && <p class="dim">These are the newest {LISTED_MAX}. A job's page has all of its own.</p>}
+            <EvalTable
+              evals={list.filter((each) => fits(each.ID, each.JobID, each.Status, each.TriggeredBy))}
+              empty={filter && !search ? 'Nothing waits.' : null}
+            />
+            {list.length === LISTED_MAX && (
+              <p class="dim">These are the newest {LISTED_MAX}. A job's page has all of its own.</p>
+            )}
           </>
         )}
       </Loaded>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // All jobs that the token may see, each with its health.
-import { topics, useQuery } from '../data/live.js';
+import { useQuery } from '../data/live.js';
 import { groupBy, jobCounts, jobHealth, matcher, tone } from '../data/model.js';
 import { to, useParam } from '../data/route.js';
 import { Ago, Counts, Head, Loaded, Search, Status } from '../parts/basics.jsx';
@@ -25,31 +25,50 @@ const COLUMNS = [
 ];
 
 export const JobTable = ({ jobs, ...more }) => (
-  <Table label="Jobs" columns={COLUMNS} rows={jobs} href={(job) => to.job(job.ID, job.Namespace)} order="Job" {...more} />);
+  <Table
+    label="Jobs"
+    columns={COLUMNS}
+    rows={jobs}
+    href={(job) => to.job(job.ID, job.Namespace)}
+    order="Job"
+    {...more}
+  />
+);
 
-export const JOBS_CHANGE = topics('Job', 'Allocation', 'Evaluation');
-
+// By a blocking query: no event tells of a job's summary, or that an old job has been forgotten.
 export function Jobs() {
-  const query = useQuery('/v1/jobs?namespace=*', JOBS_CHANGE);
+  const query = useQuery('/v1/jobs?namespace=*');
   const [search, setSearch] = useParam('q');
   const [health, setHealth] = useParam('health');
   const fits = matcher(search);
-  const shown = (job) => (!health || jobHealth(job) === health) && fits(job.ID, job.Namespace, job.Type, jobHealth(job));
+  const shown = (job) =>
+    (!health || jobHealth(job) === health) && fits(job.ID, job.Namespace, job.Type, jobHealth(job));
   return (
     <>
       <Head title="Jobs">
-        <Search label="Search jobs" value={search} onInput={setSearch} /><a class="button primary" href="/ui/run">Run a job</a>
+        <Search label="Search jobs" value={search} onInput={setSearch} />
+        <a class="button primary" href="/ui/run">
+          Run a job
+        </a>
       </Head>
       <Loaded query={query} what="jobs">
         {(jobs) => (
           <>
             <div class="row chips">
               {health && <button onClick={() => setHealth('')}>All</button>}
-              {[...groupBy(jobs, jobHealth)].sort(([a], [b]) => a.localeCompare(b)).map(([name, some]) => (
-                <button key={name} aria-pressed={name === health} onClick={() => setHealth(name === health ? '' : name)}>
-                  <span class={`status ${tone(name)}`}>{some.length} {name}</span>
-                </button>
-              ))}
+              {[...groupBy(jobs, jobHealth)]
+                .sort(([a], [b]) => a.localeCompare(b))
+                .map(([name, some]) => (
+                  <button
+                    key={name}
+                    aria-pressed={name === health}
+                    onClick={() => setHealth(name === health ? '' : name)}
+                  >
+                    <span class={`status ${tone(name)}`}>
+                      {some.length} {name}
+                    </span>
+                  </button>
+                ))}
             </div>
             <JobTable jobs={jobs.filter(shown)} tall empty={jobs.length ? 'No job matches.' : 'No jobs yet.'} />
           </>

@@ -4,8 +4,21 @@ import { useMemo } from 'preact/hooks';
 import { put, v1 } from '../data/api.js';
 import { useAllocs, useQuery } from '../data/live.js';
 import {
-  RESOURCES, count, ended, entries, holders, holding, jobColours, matcher, megabytes, moment, nodeDevices, nodeState,
-  number, percent, short,
+  RESOURCES,
+  count,
+  ended,
+  entries,
+  holders,
+  holding,
+  jobColours,
+  matcher,
+  megabytes,
+  moment,
+  nodeDevices,
+  nodeState,
+  number,
+  percent,
+  short,
 } from '../data/model.js';
 import { load, useLoadedNodes } from '../data/nodes.js';
 import { to, useParam } from '../data/route.js';
@@ -19,12 +32,17 @@ import { PluginTable } from './plugins.jsx';
 const fill = ({ key, name, text }) => ({
   name,
   by: (node) => node.used[key] / node.whole[key] || 0,
-  cell: ({ used, whole }) => whole[key] > 0 && (
-    <span class="counts narrow">
-      <Bar parts={[[used[key], 'var(--accent)']]} whole={whole[key]} label={`${text(used[key])} of ${text(whole[key])}`} />
-      {percent(used[key], whole[key])}
-    </span>
-  ),
+  cell: ({ used, whole }) =>
+    whole[key] > 0 && (
+      <span class="counts narrow">
+        <Bar
+          parts={[[used[key], 'var(--accent)']]}
+          whole={whole[key]}
+          label={`${text(used[key])} of ${text(whole[key])}`}
+        />
+        {percent(used[key], whole[key])}
+      </span>
+    ),
 });
 
 const COLUMNS = [
@@ -40,13 +58,23 @@ export function Nodes() {
   const { nodes } = useLoadedNodes();
   const [search, setSearch] = useParam('q');
   const fits = matcher(search);
-  const shown = (node) => fits(node.Name, node.ID, node.Datacenter, node.NodePool, node.NodeClass, node.Address, nodeState(node));
+  const shown = (node) =>
+    fits(node.Name, node.ID, node.Datacenter, node.NodePool, node.NodeClass, node.Address, nodeState(node));
   return (
     <>
-      <Head title="Nodes"><Search label="Search nodes" value={search} onInput={setSearch} /></Head>
+      <Head title="Nodes">
+        <Search label="Search nodes" value={search} onInput={setSearch} />
+      </Head>
       <Loaded query={nodes} what="nodes">
         {(list) => (
-          <Table label="Nodes" columns={COLUMNS} rows={list.filter(shown)} href={(node) => to.node(node.ID)} order="Node" tall />
+          <Table
+            label="Nodes"
+            columns={COLUMNS}
+            rows={list.filter(shown)}
+            href={(node) => to.node(node.ID)}
+            order="Node"
+            tall
+          />
         )}
       </Loaded>
     </>
@@ -55,19 +83,32 @@ export function Nodes() {
 
 function Buttons({ node }) {
   const drain = (body) => put(v1`node/${node.ID}/drain`, { NodeID: node.ID, ...body });
-  if (node.DrainStrategy) return <Action run={() => drain({ DrainSpec: null, MarkEligible: true })}>Cancel drain</Action>;
+  if (node.DrainStrategy)
+    return <Action run={() => drain({ DrainSpec: null, MarkEligible: true })}>Cancel drain</Action>;
   const Eligibility = node.SchedulingEligibility === 'eligible' ? 'ineligible' : 'eligible';
-  const start = ({ minutes, keep }) => drain({ DrainSpec: { Deadline: minutes * 60e9, IgnoreSystemJobs: Boolean(keep) } });
+  const start = ({ minutes, keep }) =>
+    drain({ DrainSpec: { Deadline: minutes * 60e9, IgnoreSystemJobs: Boolean(keep) } });
   const fields = (
     <>
-      <Field label="Minutes until what is left is stopped" name="minutes" type="number" min="1" defaultValue="60" required />
+      <Field
+        label="Minutes until what is left is stopped"
+        name="minutes"
+        type="number"
+        min="1"
+        defaultValue="60"
+        required
+      />
       <Check label="Leave system jobs running" name="keep" />
     </>
   );
   return (
     <>
-      <Action run={() => put(v1`node/${node.ID}/eligibility`, { NodeID: node.ID, Eligibility })}>Mark {Eligibility}</Action>
-      <Action kind="danger" ask={`Move all allocations away from ${node.Name}?`} fields={fields} run={start}>Drain</Action>
+      <Action run={() => put(v1`node/${node.ID}/eligibility`, { NodeID: node.ID, Eligibility })}>
+        Mark {Eligibility}
+      </Action>
+      <Action kind="danger" ask={`Move all allocations away from ${node.Name}?`} fields={fields} run={start}>
+        Drain
+      </Action>
     </>
   );
 }
@@ -81,10 +122,22 @@ function Drain({ node, allocs }) {
   const text = `${number(gone)} of ${count(gone + left.length, 'allocation')} gone, ${moving} on their way`;
   return (
     <Card title="Draining" kind="warn">
-      <Bar parts={[[gone, 'var(--good-fill)'], [moving, 'var(--busy-fill)']]} whole={gone + left.length} label={text} />
+      <Bar
+        parts={[
+          [gone, 'var(--good-fill)'],
+          [moving, 'var(--busy-fill)'],
+        ]}
+        whole={gone + left.length}
+        label={text}
+      />
       <p>
         {text}. It began <Ago time={StartedAt} />
-        {moment(ForceDeadline) > 0 && <>; what is left is stopped <Ago time={ForceDeadline} /></>}.
+        {moment(ForceDeadline) > 0 && (
+          <>
+            ; what is left is stopped <Ago time={ForceDeadline} />
+          </>
+        )}
+        .
       </p>
     </Card>
   );
@@ -94,26 +147,46 @@ function Devices({ node }) {
   const held = holders(node.allocs);
   const holder = ({ alloc, share, memory, enforced }) => (
     <a class="holder" href={to.alloc(alloc.ID)}>
-      {alloc.Name}{share < 1 && ` (${memory ? megabytes(memory) : percent(share, 1)}${enforced ? ', enforced' : ''})`}
+      {alloc.Name}
+      {share < 1 && ` (${memory ? megabytes(memory) : percent(share, 1)}${enforced ? ', enforced' : ''})`}
     </a>
   );
-  const sharing = ({ Sharing: how }) => (
-    how?.MemoryMB ? `by memory, ${megabytes(how.MemoryMB)}` : how?.Replicas > 1 ? `among ${how.Replicas}` : 'no');
+  const sharing = ({ Sharing: how }) =>
+    how?.MemoryMB ? `by memory, ${megabytes(how.MemoryMB)}` : how?.Replicas > 1 ? `among ${how.Replicas}` : 'no';
   const columns = [
     { name: 'Device', by: (device) => device.ID },
     { name: 'Kind', by: ({ group }) => `${group.Vendor}/${group.Type}/${group.Name}`, width: '22%' },
-    { name: 'Health', cell: (device) => <><Status of={device.Healthy ? 'healthy' : 'unhealthy'} /> {device.HealthDescription}</> },
+    {
+      name: 'Health',
+      cell: (device) => (
+        <>
+          <Status of={device.Healthy ? 'healthy' : 'unhealthy'} /> {device.HealthDescription}
+        </>
+      ),
+    },
     { name: 'Shared', cell: ({ group }) => sharing(group) },
     { name: 'Held by', width: '32%', cell: ({ ID }) => held.get(ID)?.map(holder) ?? <span class="dim">free</span> },
   ];
-  return <Card title="Devices" kind="flush"><Table label="Devices" columns={columns} rows={nodeDevices(node)} /></Card>;
+  return (
+    <Card title="Devices" kind="flush">
+      <Table label="Devices" columns={columns} rows={nodeDevices(node)} />
+    </Card>
+  );
 }
 
 const EVENT_COLUMNS = [
-  { name: 'When', by: (event) => moment(event.Timestamp), cell: (event) => <Ago time={event.Timestamp} />, width: '120px' },
+  {
+    name: 'When',
+    by: (event) => moment(event.Timestamp),
+    cell: (event) => <Ago time={event.Timestamp} />,
+    width: '120px',
+  },
   { name: 'What', cell: (event) => event.Message },
 ];
-const PAIR_COLUMNS = [{ name: 'Name', by: ([name]) => name }, { name: 'Value', cell: ([, text]) => <span title={text}>{text}</span> }];
+const PAIR_COLUMNS = [
+  { name: 'Name', by: ([name]) => name },
+  { name: 'Value', cell: ([, text]) => <span title={text}>{text}</span> },
+];
 
 function Details({ node: plain, allocs }) {
   const node = useMemo(() => load(plain, (allocs.data ?? []).filter(holding)), [plain, allocs.data]);
@@ -121,11 +194,23 @@ function Details({ node: plain, allocs }) {
   const pairs = [...entries(node.Meta).map(([name, value]) => [`meta.${name}`, value]), ...entries(has)];
   return (
     <>
-      <Facts of={{
-        ID: <span class="mono">{short(node.ID)}</span>, Datacenter: node.Datacenter, Rack: node.Meta?.rack, Pool: node.NodePool,
-        Class: node.NodeClass, Address: node.HTTPAddr, Kernel: has?.['kernel.version'], Processor: has?.['cpu.modelname'],
-        'Last drain': LastDrain && !node.DrainStrategy && <>{LastDrain.Status}, <Ago time={LastDrain.UpdatedAt} /></>,
-      }} />
+      <Facts
+        of={{
+          ID: <span class="mono">{short(node.ID)}</span>,
+          Datacenter: node.Datacenter,
+          Rack: node.Meta?.rack,
+          Pool: node.NodePool,
+          Class: node.NodeClass,
+          Address: node.HTTPAddr,
+          Kernel: has?.['kernel.version'],
+          Processor: has?.['cpu.modelname'],
+          'Last drain': LastDrain && !node.DrainStrategy && (
+            <>
+              {LastDrain.Status}, <Ago time={LastDrain.UpdatedAt} />
+            </>
+          ),
+        }}
+      />
       {node.DrainStrategy && <Drain node={node} allocs={allocs.data ?? []} />}
       <div class="figures">
         {RESOURCES.filter(({ key }) => node.whole[key] > 0).map((resource) => (
@@ -135,12 +220,20 @@ function Details({ node: plain, allocs }) {
       <Topology node={node} colour={jobColours(node.allocs).colour} />
       {nodeDevices(node).length > 0 && <Devices node={node} />}
       <Card title="Allocations" kind="flush">
-        <Loaded query={allocs} what="allocations">{(list) => <AllocTable allocs={list} without={['Node', 'Version']} />}</Loaded>
+        <Loaded query={allocs} what="allocations">
+          {(list) => <AllocTable allocs={list} without={['Node', 'Version']} />}
+        </Loaded>
       </Card>
-      <Card title="Plugins" kind="flush"><PluginTable node={node.ID} /></Card>
+      <Card title="Plugins" kind="flush">
+        <PluginTable node={node.ID} />
+      </Card>
       <div class="pair">
-        <Card title="Events" kind="flush"><Table label="Events" columns={EVENT_COLUMNS} rows={node.Events ?? []} order="-When" /></Card>
-        <Card title="Attributes" kind="flush"><Table label="Attributes" columns={PAIR_COLUMNS} rows={pairs} /></Card>
+        <Card title="Events" kind="flush">
+          <Table label="Events" columns={EVENT_COLUMNS} rows={node.Events ?? []} order="-When" />
+        </Card>
+        <Card title="Attributes" kind="flush">
+          <Table label="Attributes" columns={PAIR_COLUMNS} rows={pairs} />
+        </Card>
       </div>
     </>
   );
@@ -155,7 +248,9 @@ export function Node({ id }) {
       <Head title={node?.Name ?? short(id)} above={<a href="/ui/clients">Nodes</a>} status={node && nodeState(node)}>
         {node && <Buttons node={node} />}
       </Head>
-      <Loaded query={query} what="this node">{() => <Details node={node} allocs={allocs} />}</Loaded>
+      <Loaded query={query} what="this node">
+        {() => <Details node={node} allocs={allocs} />}
+      </Loaded>
     </>
   );
 }

@@ -26,7 +26,9 @@ function Health({ of }) {
   ];
   return (
     <>
-      <Facts of={{ Leader: leader?.Name, Voters: of.Voters?.length, 'May fail': count(of.FailureTolerance, 'server') }} />
+      <Facts
+        of={{ Leader: leader?.Name, Voters: of.Voters?.length, 'May fail': count(of.FailureTolerance, 'server') }}
+      />
       <Table label="Servers" columns={columns} rows={of.Servers ?? []} order="Server" />
     </>
   );
@@ -39,8 +41,14 @@ export function Servers() {
       <Head title="Servers" status={query.data && (query.data.Healthy ? 'healthy' : 'unhealthy')}>
         <button onClick={query.reload}>Refresh</button>
       </Head>
-      {query.data && query.error && <p class="notice bad" role="alert">{query.error.message}</p>}
-      <Loaded query={query} what="servers">{(health) => <Health of={health} />}</Loaded>
+      {query.data && query.error && (
+        <p class="notice bad" role="alert">
+          {query.error.message}
+        </p>
+      )}
+      <Loaded query={query} what="servers">
+        {(health) => <Health of={health} />}
+      </Loaded>
     </>
   );
 }

@@ -16,25 +16,40 @@ const COLUMNS = [
 export function Services() {
   const query = useQuery('/v1/services?namespace=*', topics('Service'));
   const [search, setSearch] = useParam('q');
-  const rows = (spaces) => (spaces ?? []).flatMap(({ Namespace, Services: all }) => all.map((one) => ({ ...one, Namespace })))
-    .filter((service) => matcher(search)(service.ServiceName, service.Namespace, service.Tags));
+  const rows = (spaces) =>
+    (spaces ?? [])
+      .flatMap(({ Namespace, Services: all }) => all.map((one) => ({ ...one, Namespace })))
+      .filter((service) => matcher(search)(service.ServiceName, service.Namespace, service.Tags));
   return (
     <>
-      <Head title="Services"><Search label="Search services" value={search} onInput={setSearch} /></Head>
+      <Head title="Services">
+        <Search label="Search services" value={search} onInput={setSearch} />
+      </Head>
       <Loaded query={query} what="services">
         {(spaces) => (
-          <Table label="Services" columns={COLUMNS} rows={rows(spaces)} order="Service" tall
-            href={(service) => to.service(service.ServiceName, service.Namespace)} />
+          <Table
+            label="Services"
+            columns={COLUMNS}
+            rows={rows(spaces)}
+            order="Service"
+            tall
+            href={(service) => to.service(service.ServiceName, service.Namespace)}
+          />
         )}
       </Loaded>
     </>
   );
 }
 
-const said = (instance) => (instance.Checks ?? []).map((check) => `${check.Name}: ${check.Output || check.Status}`).join('; ');
+const said = (instance) =>
+  (instance.Checks ?? []).map((check) => `${check.Name}: ${check.Output || check.Status}`).join('; ');
 
 const INSTANCE_COLUMNS = [
-  { name: 'Address', by: ({ Address, Port }) => `${Address.includes(':') ? `[${Address}]` : Address}:${Port}`, width: '18%' },
+  {
+    name: 'Address',
+    by: ({ Address, Port }) => `${Address.includes(':') ? `[${Address}]` : Address}:${Port}`,
+    width: '18%',
+  },
   { name: 'State', cell: (instance) => <Status of={instance.Checks?.length ? instance.Status : 'no checks'} /> },
   { name: 'Checks', cell: (instance) => <span title={said(instance)}>{said(instance)}</span>, width: '32%' },
   { name: 'Job', by: (instance) => instance.JobID, cell: (instance) => <JobLink of={instance} /> },
@@ -44,7 +59,14 @@ const INSTANCE_COLUMNS = [
 
 export const Service = ({ id, namespace }) => (
   <>
-    <Head title={id} above={<><a href="/ui/services">Services</a> / {namespace}</>} />
+    <Head
+      title={id}
+      above={
+        <>
+          <a href="/ui/services">Services</a> / {namespace}
+        </>
+      }
+    />
     <Loaded query={useQuery(v1`service/${id}?namespace=${namespace}`, topics('Service'))} what="this service">
       {(list) => <Table label="Instances" columns={INSTANCE_COLUMNS} rows={list ?? []} order="Address" tall />}
     </Loaded>

@@ -35,13 +35,19 @@ const EXAMPLE = `job "example" {
 `;
 
 const EFFECTS = {
-  Place: 'to create', Canary: 'as canaries', DestructiveUpdate: 'to replace', InPlaceUpdate: 'to update in place',
-  Migrate: 'to move', Stop: 'to stop', Preemptions: 'of others to preempt', Ignore: 'unchanged',
+  Place: 'to create',
+  Canary: 'to try as canary',
+  DestructiveUpdate: 'to replace',
+  InPlaceUpdate: 'to update in place',
+  Migrate: 'to move',
+  Stop: 'to stop',
+  Preemptions: 'of others to preempt',
+  Ignore: 'unchanged',
 };
 
 // A flag of the command line is text, unless it is written as a list or an object.
-const assignment = ([name, value]) => `${name} = ${
-  /^\s*[[{]/.test(value) ? value : JSON.stringify(value).replace(/([$%])\{/g, '$1$1{')}`;
+const assignment = ([name, value]) =>
+  `${name} = ${/^\s*[[{]/.test(value) ? value : JSON.stringify(value).replace(/([$%])\{/g, '$1$1{')}`;
 
 // The file that the job was submitted as; where there is none, the job as JSON.
 async function sourceOf(id, namespace) {
@@ -50,7 +56,9 @@ async function sourceOf(id, namespace) {
     if (error.status !== 404) throw error;
   });
   const flags = entries(file?.VariableFlags);
-  const lines = (file?.Variables ?? '').split('\n').filter((line) => !flags.some(([name]) => line.split('=')[0].trim() === name));
+  const lines = (file?.Variables ?? '')
+    .split('\n')
+    .filter((line) => !flags.some(([name]) => line.split('=')[0].trim() === name));
   return {
     text: file?.Source || JSON.stringify(job, (_, value) => value ?? undefined, 2),
     variables: [...lines, ...flags.map(assignment)].join('\n').trim(),
@@ -59,7 +67,8 @@ async function sourceOf(id, namespace) {
 
 async function makePlan({ text, variables }, namespace = 'default') {
   const isJson = text.trimStart().startsWith('{');
-  const read = isJson ? JSON.parse(text)
+  const read = isJson
+    ? JSON.parse(text)
     : await put(v1`jobs/parse?namespace=${namespace}`, { JobHCL: text, Variables: variables });
   const job = read.Job ?? read;
   job.ID ||= job.Name;
@@ -69,8 +78,12 @@ async function makePlan({ text, variables }, namespace = 'default') {
 }
 
 async function run({ job, answer, submission }) {
-  await put(v1`jobs?namespace=${job.Namespace}`,
-    { Job: job, Submission: submission, EnforceIndex: true, JobModifyIndex: answer.JobModifyIndex });
+  await put(v1`jobs?namespace=${job.Namespace}`, {
+    Job: job,
+    Submission: submission,
+    EnforceIndex: true,
+    JobModifyIndex: answer.JobModifyIndex,
+  });
   go(to.job(job.ID, job.Namespace));
 }
 
@@ -82,11 +95,18 @@ const Plan = ({ job, answer }) => (
     </p>
     {entries(answer.Annotations?.DesiredTGUpdates).map(([group, updates]) => (
       <p>
-        <b>{group}</b>: {Object.entries(EFFECTS).filter(([key]) => updates[key])
-          .map(([key, words]) => `${updates[key]} ${words}`).join(', ') || 'nothing to do'}
+        <b>{group}</b>:{' '}
+        {Object.entries(EFFECTS)
+          .filter(([key]) => updates[key])
+          .map(([key, words]) => `${updates[key]} ${words}`)
+          .join(', ') || 'nothing to do'}
       </p>
     ))}
-    {answer.FailedTGAllocs && <div class="notice warn"><Failures of={answer.FailedTGAllocs} /></div>}
+    {answer.FailedTGAllocs && (
+      <div class="notice warn">
+        <Failures of={answer.FailedTGAllocs} />
+      </div>
+    )}
     {answer.Warnings && <pre class="notice warn">{answer.Warnings}</pre>}
     <Diff of={answer.Diff} />
   </>
@@ -103,25 +123,53 @@ function Desk({ source, namespace }) {
     if (asked.current === file) setResult({ ...made, file });
   };
   const fresh = result?.file === file;
+  const ready = fresh && !result.error;
   const line = Number(result?.error?.message.match(/input\.hcl:(\d+)/)?.[1]);
   const tools = (
     <>
-      <Action run={plan} kind={fresh && !result.error ? '' : 'primary'}>Plan</Action>
-      {fresh && !result.error && <Action kind="primary" run={() => run(result)} done="Submitted.">Run</Action>}
+      <Action run={plan} kind={ready ? '' : 'primary'}>
+        Plan
+      </Action>
+      <Action kind={ready ? 'primary' : ''} disabled={!ready} run={() => run(result)} done="Submitted.">
+        Run
+      </Action>
     </>
   );
   return (
     <div class="pair desk">
       <Card kind="flush">
-        <Editor initial={source.text} onChange={(text) => setFile((old) => ({ ...old, text }))} onPlan={plan} jump={jump} />
-        <textarea class="mono" rows={2} aria-label="Variables" placeholder={'Values of its variables: name = "value"'}
-          value={file.variables} onInput={(event) => setFile({ ...file, variables: event.target.value })} />
+        <Editor
+          initial={source.text}
+          onChange={(text) => setFile((old) => ({ ...old, text }))}
+          onPlan={plan}
+          jump={jump}
+        />
+        <textarea
+          class="mono"
+          rows={2}
+          aria-label="Variables"
+          placeholder={'Values of its variables: name = "value"'}
+          value={file.variables}
+          onInput={(event) => setFile({ ...file, variables: event.target.value })}
+        />
       </Card>
       <Card title="Plan" tools={tools}>
-        {!result && <Empty>Plan says what would change, and changes nothing. <kbd>Ctrl Enter</kbd></Empty>}
+        {!result && (
+          <Empty>
+            Plan says what would change, and changes nothing. <kbd>Ctrl Enter</kbd>
+          </Empty>
+        )}
         {result && !fresh && <p class="notice">The file has changed since this plan.</p>}
-        {result?.error && <pre class="notice bad" role="alert">{result.error.message}</pre>}
-        {line > 0 && <div><button onClick={() => setJump({ line })}>Go to line {line}</button></div>}
+        {result?.error && (
+          <pre class="notice bad" role="alert">
+            {result.error.message}
+          </pre>
+        )}
+        {line > 0 && (
+          <div>
+            <button onClick={() => setJump({ line })}>Go to line {line}</button>
+          </div>
+        )}
         {result?.answer && <Plan {...result} />}
       </Card>
     </div>
@@ -130,12 +178,24 @@ function Desk({ source, namespace }) {
 
 export function Submit({ id, namespace }) {
   const [query, setQuery] = useState(id ? {} : { data: { text: EXAMPLE, variables: '' } });
-  useWork(() => id && sourceOf(id, namespace).then((data) => setQuery({ data }), (error) => setQuery({ error })),
-    [token.use()]);
+  useWork(
+    () =>
+      id &&
+      sourceOf(id, namespace).then(
+        (data) => setQuery({ data }),
+        (error) => setQuery({ error }),
+      ),
+    [token.use()],
+  );
   return (
     <>
-      <Head title={id ? `Change ${id}` : 'Run a job'} above={id && <a href={to.job(id, namespace)}>Back to the job</a>} />
-      <Loaded query={query} what="this job">{(source) => <Desk source={source} namespace={namespace} />}</Loaded>
+      <Head
+        title={id ? `Change ${id}` : 'Run a job'}
+        above={id && <a href={to.job(id, namespace)}>Back to the job</a>}
+      />
+      <Loaded query={query} what="this job">
+        {(source) => <Desk source={source} namespace={namespace} />}
+      </Loaded>
     </>
   );
 }

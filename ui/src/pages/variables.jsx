@@ -10,13 +10,15 @@ import { Ago, Card, Facts, Head, Loaded, Search, Tags } from '../parts/basics.js
 import { Table } from '../parts/table.jsx';
 
 const CONFLICT = 409;
-const pathOf = ({ Path, Namespace }) => `/v1/var/${Path.split('/').map(encodeURIComponent).join('/')}?namespace=${
-  encodeURIComponent(Namespace)}`;
+const pathOf = ({ Path, Namespace }) =>
+  `/v1/var/${Path.split('/').map(encodeURIComponent).join('/')}?namespace=${encodeURIComponent(Namespace)}`;
 
 function unlessChanged(variable, send) {
   return send(`${pathOf(variable)}&cas=${variable.ModifyIndex ?? 0}`).catch((error) => {
     if (error.status !== CONFLICT) throw error;
-    throw new Error(variable.ModifyIndex ? 'It is locked, or has been changed meanwhile.' : 'That variable exists already.');
+    throw new Error(
+      variable.ModifyIndex ? 'It is locked, or has been changed meanwhile.' : 'That variable exists already.',
+    );
   });
 }
 const save = (variable, Items) => unlessChanged(variable, (path) => put(path, { Path: variable.Path, Items }));
@@ -24,7 +26,10 @@ const save = (variable, Items) => unlessChanged(variable, (path) => put(path, { 
 const ItemFields = ({ name, value }) => (
   <>
     <Field label="Key" name="key" required defaultValue={name} readOnly={Boolean(name)} />
-    <label class="field"><span>Value</span><textarea class="mono" name="value" rows={4} defaultValue={value} /></label>
+    <label class="field">
+      <span>Value</span>
+      <textarea class="mono" name="value" rows={4} defaultValue={value} />
+    </label>
   </>
 );
 
@@ -38,8 +43,8 @@ const COLUMNS = [
 export function Variables() {
   const query = useQuery('/v1/vars?namespace=*', topics('Variable'));
   const [search, setSearch] = useParam('q');
-  const create = ({ Path, Namespace, key, value }) => (
-    save({ Path, Namespace }, { [key]: value }).then(() => go(to.variable(Path, Namespace))));
+  const create = ({ Path, Namespace, key, value }) =>
+    save({ Path, Namespace }, { [key]: value }).then(() => go(to.variable(Path, Namespace)));
   const fields = (
     <>
       <Field label="Path" name="Path" required placeholder="nomad/jobs/web" />
@@ -51,12 +56,20 @@ export function Variables() {
     <>
       <Head title="Variables">
         <Search label="Search variables" value={search} onInput={setSearch} />
-        <Action kind="primary" ask="A new variable" fields={fields} run={create}>Create</Action>
+        <Action kind="primary" ask="A new variable" fields={fields} run={create}>
+          Create
+        </Action>
       </Head>
       <Loaded query={query} what="variables">
         {(list) => (
-          <Table label="Variables" columns={COLUMNS} order="Path" tall href={(each) => to.variable(each.Path, each.Namespace)}
-            rows={(list ?? []).filter((each) => matcher(search)(each.Path, each.Namespace))} />
+          <Table
+            label="Variables"
+            columns={COLUMNS}
+            order="Path"
+            tall
+            href={(each) => to.variable(each.Path, each.Namespace)}
+            rows={(list ?? []).filter((each) => matcher(search)(each.Path, each.Namespace))}
+          />
         )}
       </Loaded>
     </>
@@ -69,17 +82,28 @@ function Items({ variable }) {
   const drop = (name) => save(variable, Object.fromEntries(entries(variable.Items).filter(([key]) => key !== name)));
   const tools = (
     <>
-      <button aria-pressed={shown} onClick={() => setShown(!shown)}>Show values</button>
-      <Action ask="A new item" fields={<ItemFields />} run={set}>Add</Action>
+      <button aria-pressed={shown} onClick={() => setShown(!shown)}>
+        Show values
+      </button>
+      <Action ask="A new item" fields={<ItemFields />} run={set}>
+        Add
+      </Action>
     </>
   );
   return (
     <Card title="Items" tools={tools}>
       {entries(variable.Items).map(([name, value], _, all) => (
         <div class="item" key={name}>
-          <b>{name}</b><pre>{shown ? value : '••••••••'}</pre>
-          <Action ask={`Change ${name}`} fields={<ItemFields name={name} value={value} />} run={set}>Change</Action>
-          {all.length > 1 && <Action kind="danger" ask={`Remove ${name}?`} run={() => drop(name)}>Remove</Action>}
+          <b>{name}</b>
+          <pre>{shown ? value : '••••••••'}</pre>
+          <Action ask={`Change ${name}`} fields={<ItemFields name={name} value={value} />} run={set}>
+            Change
+          </Action>
+          {all.length > 1 && (
+            <Action kind="danger" ask={`Remove ${name}?`} run={() => drop(name)}>
+              Remove
+            </Action>
+          )}
         </div>
       ))}
     </Card>
@@ -92,8 +116,19 @@ export function Variable({ id, namespace }) {
   const destroy = () => unlessChanged(query.data, remove).then(() => go('/ui/variables'));
   return (
     <>
-      <Head title={id} above={<><a href="/ui/variables">Variables</a> / {namespace}</>}>
-        {query.data && <Action kind="danger" ask={`Delete ${id}?`} run={destroy} done="Deleted.">Delete</Action>}
+      <Head
+        title={id}
+        above={
+          <>
+            <a href="/ui/variables">Variables</a> / {namespace}
+          </>
+        }
+      >
+        {query.data && (
+          <Action kind="danger" ask={`Delete ${id}?`} run={destroy} done="Deleted.">
+            Delete
+          </Action>
+        )}
       </Head>
       <Loaded query={query} what="this variable">
         {(variable) => (

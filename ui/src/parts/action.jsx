@@ -9,7 +9,12 @@ export function Toast() {
   const now = message.use();
   return (
     <div class="toasts" aria-live="polite">
-      {now && <p class={`toast ${now.tone}`}>{now.text}<button onClick={() => message.set(null)}>Close</button></p>}
+      {now && (
+        <p class={`toast ${now.tone}`}>
+          {now.text}
+          <button onClick={() => message.set(null)}>Close</button>
+        </p>
+      )}
     </div>
   );
 }
@@ -23,11 +28,16 @@ export function say(text, tone = 'good') {
 export function Dialog({ title, onClose, children }) {
   const dialog = useRef();
   useLayoutEffect(() => dialog.current.showModal(), []);
-  return <dialog ref={dialog} aria-label={title} onClose={onClose}><h2>{title}</h2>{children}</dialog>;
+  return (
+    <dialog ref={dialog} aria-label={title} onClose={onClose}>
+      <h2>{title}</h2>
+      {children}
+    </dialog>
+  );
 }
 
 // `run` gets the values of `fields`, which are inputs shown with the question `ask`.
-export function Action({ run, ask, fields, done, kind = '', children }) {
+export function Action({ run, ask, fields, done, disabled, kind = '', children }) {
   const [asking, setAsking] = useState(false);
   const [busy, setBusy] = useState(false);
   const perform = async (values) => {
@@ -49,13 +59,17 @@ export function Action({ run, ask, fields, done, kind = '', children }) {
   };
   return (
     <>
-      <button class={kind} aria-busy={busy} onClick={() => (ask ? setAsking(true) : perform())}>{children}</button>
+      <button class={kind} disabled={disabled} aria-busy={busy} onClick={() => (ask ? setAsking(true) : perform())}>
+        {children}
+      </button>
       {asking && (
         <Dialog title={ask} onClose={() => setAsking(false)}>
           <form onSubmit={submit}>
             {fields}
             <div class="row end">
-              <button type="button" onClick={close}>Cancel</button>
+              <button type="button" onClick={close}>
+                Cancel
+              </button>
               <button class={kind === 'danger' ? 'primary danger' : 'primary'}>{children}</button>
             </div>
           </form>
@@ -65,5 +79,15 @@ export function Action({ run, ask, fields, done, kind = '', children }) {
   );
 }
 
-export const Field = ({ label, ...input }) => <label class="field"><span>{label}</span><input {...input} /></label>;
-export const Check = ({ label, ...input }) => <label class="row"><input type="checkbox" {...input} />{label}</label>;
+export const Field = ({ label, ...input }) => (
+  <label class="field">
+    <span>{label}</span>
+    <input {...input} />
+  </label>
+);
+export const Check = ({ label, ...input }) => (
+  <label class="row">
+    <input type="checkbox" {...input} />
+    {label}
+  </label>
+);

@@ -28,7 +28,14 @@ export function AllocTable({ allocs, search = '', without = [], tall }) {
     return allocs.filter((alloc) => fits(alloc.Name, alloc.ID, alloc.ClientStatus, alloc.NodeName, alloc.Namespace));
   }, [allocs, search]);
   return (
-    <Table label="Allocations" columns={COLUMNS.filter(({ name }) => !without.includes(name))} rows={rows} tall={tall}
-      href={(alloc) => to.alloc(alloc.ID)} order="-Created" empty={search ? 'No allocation matches.' : null} />
+    <Table
+      label="Allocations"
+      columns={COLUMNS.filter(({ name }) => !without.includes(name))}
+      rows={rows}
+      tall={tall}
+      href={(alloc) => to.alloc(alloc.ID)}
+      order="-Created"
+      empty={search ? 'No allocation matches.' : null}
+    />
   );
 }

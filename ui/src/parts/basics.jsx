@@ -11,7 +11,11 @@ export const Empty = ({ children }) => <p class="empty">{children}</p>;
 export const Tags = ({ of }) => (of ?? []).map((tag) => <span class="tag">{tag}</span>);
 export const JobLink = ({ of }) => <a href={to.job(of.JobID, of.Namespace)}>{of.JobID}</a>;
 export const NodeLink = ({ of }) => <a href={to.node(of.NodeID)}>{of.NodeName || short(of.NodeID)}</a>;
-export const AllocLink = ({ id }) => <a class="mono" href={to.alloc(id)}>{short(id)}</a>;
+export const AllocLink = ({ id }) => (
+  <a class="mono" href={to.alloc(id)}>
+    {short(id)}
+  </a>
+);
 export const Swatch = ({ colour }) => <i class="swatch" style={{ background: colour }} />;
 
 export const clock = signal(Date.now());
@@ -27,12 +31,17 @@ export function Ago({ time }) {
 }
 
 export function Head({ title, above, status, children }) {
-  useEffect(() => { document.title = `${title} · drover`; }, [title]);
+  useEffect(() => {
+    document.title = `${title} · drover`;
+  }, [title]);
   return (
     <header class="head">
       <div>
         {above && <div class="above">{above}</div>}
-        <div class="row"><h1>{title}</h1>{status && <Status of={status} />}</div>
+        <div class="row">
+          <h1>{title}</h1>
+          {status && <Status of={status} />}
+        </div>
       </div>
       <div class="row">{children}</div>
     </header>
@@ -41,7 +50,12 @@ export function Head({ title, above, status, children }) {
 
 export const Card = ({ title, tools, kind = '', children }) => (
   <section class={`card ${kind}`}>
-    {title && <header><h2>{title}</h2><div class="row">{tools}</div></header>}
+    {title && (
+      <header>
+        <h2>{title}</h2>
+        <div class="row">{tools}</div>
+      </header>
+    )}
     {children}
   </section>
 );
@@ -49,37 +63,58 @@ export const Card = ({ title, tools, kind = '', children }) => (
 // Pairs without a value are left out.
 export const Facts = ({ of }) => (
   <dl class="facts">
-    {Object.entries(of).map(([name, value]) => (value || value === 0) && <div><dt>{name}</dt><dd>{value}</dd></div>)}
+    {Object.entries(of).map(
+      ([name, value]) =>
+        (value || value === 0) && (
+          <div>
+            <dt>{name}</dt>
+            <dd>{value}</dd>
+          </div>
+        ),
+    )}
   </dl>
 );
 
 export const Tabs = ({ base, names, current }) => (
   <nav class="tabs" aria-label="Parts">
     {['', ...names].map((name) => (
-      <a href={name ? `${base}/${name}` : base} aria-current={name === current ? 'page' : null}>{name || 'overview'}</a>
+      <a href={name ? `${base}/${name}` : base} aria-current={name === current ? 'page' : null}>
+        {name || 'overview'}
+      </a>
     ))}
   </nav>
 );
 
 export const Search = ({ value, onInput, label }) => (
-  <input type="search" placeholder={`${label}  ( / )`} aria-label={label} value={value}
-    onInput={(event) => onInput(event.target.value)} />
+  <input
+    type="search"
+    placeholder={`${label}  ( / )`}
+    aria-label={label}
+    value={value}
+    onInput={(event) => onInput(event.target.value)}
+  />
 );
 
 export const Choice = ({ label, of, value, onPick }) => (
   <div class="choice" role="group" aria-label={label}>
-    {of.map((name) => <button type="button" aria-pressed={name === value} onClick={() => onPick(name)}>{name}</button>)}
+    {of.map((name) => (
+      <button type="button" aria-pressed={name === value} onClick={() => onPick(name)}>
+        {name}
+      </button>
+    ))}
   </div>
 );
 
 // One element however many `parts` ([amount, colour]) it has: a cluster has thousands of these.
 export function Bar({ parts, whole, label }) {
   let at = 0;
-  const stops = parts.filter(([amount]) => amount > 0).map(([amount, colour]) => {
-    const from = at;
-    at += (100 * amount) / whole;
-    return `${colour} ${from}% ${at}%`;
-  });
+  const stops = parts
+    .filter(([amount]) => amount > 0)
+    .map(([amount, colour]) => {
+      const from = at;
+      at += (100 * amount) / whole;
+      return `${colour} ${from}% ${at}%`;
+    });
   const background = `linear-gradient(90deg, ${[...stops, `var(--track) ${at}% 100%`].join()})`;
   return <span class="bar" role="img" aria-label={label} title={label} style={{ background }} />;
 }
@@ -90,15 +125,22 @@ export function Counts({ of, whole = 0 }) {
   const all = some.reduce((total, [, amount]) => total + amount, 0);
   const text = some.map(([status, amount]) => `${number(amount)} ${status}`).join(', ') || 'none';
   const parts = some.map(([status, amount]) => [amount, `var(--${tone(status)}-fill)`]);
-  return <span class="counts"><Bar parts={parts} whole={Math.max(all, whole)} label={text} /><span>{text}</span></span>;
+  return (
+    <span class="counts">
+      <Bar parts={parts} whole={Math.max(all, whole)} label={text} />
+      <span>{text}</span>
+    </span>
+  );
 }
 
 export function Gauge({ resource, used, whole, parts = [[used, 'var(--accent)']] }) {
   const text = `${resource.text(used)} of ${resource.text(whole)}`;
   return (
     <div class="gauge">
-      <span class="dim">{resource.name}</span><b>{percent(used, whole)}</b>
-      <Bar parts={parts} whole={whole} label={`${resource.name}: ${text}`} /><small>{text}</small>
+      <span class="dim">{resource.name}</span>
+      <b>{percent(used, whole)}</b>
+      <Bar parts={parts} whole={whole} label={`${resource.name}: ${text}`} />
+      <small>{text}</small>
     </div>
   );
 }
@@ -112,22 +154,48 @@ export function Problem({ error, what }) {
       </p>
     );
   }
-  return <p class="notice bad" role="alert">Cannot read {what}: {error.message}</p>;
+  return (
+    <p class="notice bad" role="alert">
+      Cannot read {what}: {error.message}
+    </p>
+  );
 }
 
 // Draws children(data) once there is an answer, and until then why there is none.
 export function Loaded({ query, what, children }) {
   if (query.data !== undefined) return children(query.data);
-  return query.error ? <Problem error={query.error} what={what} /> : <p class="empty" aria-busy="true">Loading…</p>;
+  return query.error ? (
+    <Problem error={query.error} what={what} />
+  ) : (
+    <p class="empty" aria-busy="true">
+      Loading…
+    </p>
+  );
 }
 
 // A component whose code is fetched when it is first shown.
 export function lazy(load) {
   return function Lazy(props) {
     const [{ Part, error }, set] = useState({});
-    useEffect(() => { load().then((module) => set({ Part: module.default }), (thrown) => set({ error: thrown })); }, []);
-    if (error) return <p class="notice bad" role="alert">This part did not load. Please reload the page.</p>;
-    return Part ? <Part {...props} /> : <p class="empty" aria-busy="true">Loading…</p>;
+    useEffect(() => {
+      load().then(
+        (module) => set({ Part: module.default }),
+        (thrown) => set({ error: thrown }),
+      );
+    }, []);
+    if (error)
+      return (
+        <p class="notice bad" role="alert">
+          This part did not load. Please reload the page.
+        </p>
+      );
+    return Part ? (
+      <Part {...props} />
+    ) : (
+      <p class="empty" aria-busy="true">
+        Loading…
+      </p>
+    );
   };
 }
 

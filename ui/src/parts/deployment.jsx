@@ -12,13 +12,23 @@ function Progress({ name, state, active }) {
   const starting = active ? PlacedAllocs - healthy - unhealthy : 0;
   return (
     <div class="group">
-      <div><b>{name}</b><div class="dim">{healthy} of {DesiredTotal} healthy</div></div>
+      <div>
+        <b>{name}</b>
+        <div class="dim">
+          {healthy} of {DesiredTotal} healthy
+        </div>
+      </div>
       <div class="dim">
         {DesiredCanaries > 0 && (
-          <div>Canaries: {state.PlacedCanaries?.length ?? 0} of {DesiredCanaries}{state.Promoted && ', promoted'}</div>
+          <div>
+            Canaries: {state.PlacedCanaries?.length ?? 0} of {DesiredCanaries}
+            {state.Promoted && ', promoted'}
+          </div>
         )}
         {active && healthy < PlacedAllocs && moment(state.RequireProgressBy) > 0 && (
-          <div>Progress is due <Ago time={state.RequireProgressBy} /></div>
+          <div>
+            Progress is due <Ago time={state.RequireProgressBy} />
+          </div>
         )}
       </div>
       <Counts of={{ healthy, starting, unhealthy }} whole={DesiredTotal} />
@@ -27,22 +37,40 @@ function Progress({ name, state, active }) {
 }
 
 export function Deployment({ of }) {
-  const tell = (what, body) => () => (
-    put(v1`deployment/${what}/${of.ID}?namespace=${of.Namespace}`, { DeploymentID: of.ID, ...body }));
+  const tell = (what, body) => () =>
+    put(v1`deployment/${what}/${of.ID}?namespace=${of.Namespace}`, { DeploymentID: of.ID, ...body });
   const canaries = Object.values(of.TaskGroups ?? {}).some((group) => group.DesiredCanaries && !group.Promoted);
   const paused = of.Status === 'paused';
   const buttons = underWay(of) && (
     <>
-      {canaries && <Action kind="primary" run={tell('promote', { All: true })} done="Promoted.">Promote</Action>}
+      {canaries && (
+        <Action kind="primary" run={tell('promote', { All: true })} done="Promoted.">
+          Promote
+        </Action>
+      )}
       <Action run={tell('pause', { Pause: !paused })}>{paused ? 'Resume' : 'Pause'}</Action>
-      <Action kind="danger" ask="Give this deployment up?" run={tell('fail')}>Fail</Action>
+      <Action kind="danger" ask="Give this deployment up?" run={tell('fail')}>
+        Fail
+      </Action>
     </>
   );
   return (
-    <Card title={`Deployment of version ${of.JobVersion}`} tools={<><Status of={of.Status} />{buttons}</>}
-      kind={underWay(of) ? 'busy' : ''}>
-      <p class="dim">{of.StatusDescription} · <Ago time={of.ModifyTime} /></p>
-      {entries(of.TaskGroups).map(([name, state]) => <Progress name={name} state={state} active={underWay(of)} />)}
+    <Card
+      title={`Deployment of version ${of.JobVersion}`}
+      tools={
+        <>
+          <Status of={of.Status} />
+          {buttons}
+        </>
+      }
+      kind={underWay(of) ? 'busy' : ''}
+    >
+      <p class="dim">
+        {of.StatusDescription} · <Ago time={of.ModifyTime} />
+      </p>
+      {entries(of.TaskGroups).map(([name, state]) => (
+        <Progress name={name} state={state} active={underWay(of)} />
+      ))}
     </Card>
   );
 }

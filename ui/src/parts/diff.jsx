@@ -8,22 +8,47 @@ const Notes = ({ of }) => of.Annotations?.map((note) => <em> {note}</em>);
 
 const FieldChange = ({ of }) => (
   <li class={of.Type}>
-    <i>{SIGNS[of.Type]}</i>{of.Name}: {of.Type !== 'Added' && <del>{of.Old || '""'}</del>}
-    {of.Type === 'Edited' && ' → '}{of.Type !== 'Deleted' && <ins>{of.New || '""'}</ins>}<Notes of={of} />
+    <i>{SIGNS[of.Type]}</i>
+    {of.Name}: {of.Type !== 'Added' && <del>{of.Old || '""'}</del>}
+    {of.Type === 'Edited' && ' → '}
+    {of.Type !== 'Deleted' && <ins>{of.New || '""'}</ins>}
+    <Notes of={of} />
   </li>
 );
 
 function Changes({ of }) {
-  const blocks = [['', of.Objects], ['group ', of.TaskGroups], ['task ', of.Tasks]];
+  const blocks = [
+    ['', of.Objects],
+    ['group ', of.TaskGroups],
+    ['task ', of.Tasks],
+  ];
   return (
     <ul>
-      {changed(of.Fields).map((field) => <FieldChange of={field} />)}
-      {blocks.map(([kind, list]) => changed(list).map((part) => (
-        <li class={part.Type}><i>{SIGNS[part.Type]}</i><b>{kind}{part.Name}</b><Notes of={part} /><Changes of={part} /></li>
-      )))}
+      {changed(of.Fields).map((field) => (
+        <FieldChange of={field} />
+      ))}
+      {blocks.map(([kind, list]) =>
+        changed(list).map((part) => (
+          <li class={part.Type}>
+            <i>{SIGNS[part.Type]}</i>
+            <b>
+              {kind}
+              {part.Name}
+            </b>
+            <Notes of={part} />
+            <Changes of={part} />
+          </li>
+        )),
+      )}
     </ul>
   );
 }
 
-export const Diff = ({ of }) => (
-  !of || of.Type === 'None' ? <Empty>Nothing differs.</Empty> : <div class="diff"><Changes of={of} /></div>);
+export const Diff = ({ of }) =>
+  !of || of.Type === 'None' ? (
+    <Empty>Nothing differs.</Empty>
+  ) : (
+    <div class="diff">
+      <Changes of={of} />
+    </div>
+  );

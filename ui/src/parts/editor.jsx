@@ -2,7 +2,11 @@
 // The editor for job files: CodeMirror with enough of HCL to colour it and to indent. Loaded on demand.
 import { defaultKeymap, history, historyKeymap } from '@codemirror/commands';
 import {
-  HighlightStyle, StreamLanguage, bracketMatching, indentOnInput, syntaxHighlighting,
+  HighlightStyle,
+  StreamLanguage,
+  bracketMatching,
+  indentOnInput,
+  syntaxHighlighting,
 } from '@codemirror/language';
 import { EditorView, highlightActiveLine, keymap, lineNumbers } from '@codemirror/view';
 import { tags } from '@lezer/highlight';
@@ -41,7 +45,11 @@ const hcl = StreamLanguage.define({
 });
 
 const colours = HighlightStyle.define(
-  ['keyword', 'string', 'number', 'comment', 'propertyName'].map((name) => ({ tag: tags[name], class: `code-${name}` })));
+  ['keyword', 'string', 'number', 'comment', 'propertyName'].map((name) => ({
+    tag: tags[name],
+    class: `code-${name}`,
+  })),
+);
 
 // Tab is not taken: it leaves the editor, as it leaves everything else. `jump` is {line} to put the cursor there.
 export default function Editor({ initial, onChange, onPlan, jump }) {
@@ -54,10 +62,17 @@ export default function Editor({ initial, onChange, onPlan, jump }) {
       doc: initial,
       parent: box.current,
       extensions: [
-        EditorView.cspNonce.of(nonce), EditorView.contentAttributes.of({ 'aria-label': 'Job file' }),
+        EditorView.cspNonce.of(nonce),
+        EditorView.contentAttributes.of({ 'aria-label': 'Job file' }),
         keymap.of([{ key: 'Mod-Enter', run: () => Boolean(plan.current()) }, ...defaultKeymap, ...historyKeymap]),
         EditorView.updateListener.of((update) => update.docChanged && onChange(update.state.doc.toString())),
-        lineNumbers(), history(), highlightActiveLine(), bracketMatching(), indentOnInput(), hcl, syntaxHighlighting(colours),
+        lineNumbers(),
+        history(),
+        highlightActiveLine(),
+        bracketMatching(),
+        indentOnInput(),
+        hcl,
+        syntaxHighlighting(colours),
       ],
     });
     return () => view.current.destroy();
@@ -65,7 +80,10 @@ export default function Editor({ initial, onChange, onPlan, jump }) {
   useLayoutEffect(() => {
     if (!jump) return;
     const { doc } = view.current.state;
-    view.current.dispatch({ selection: { anchor: doc.line(Math.min(jump.line, doc.lines)).from }, scrollIntoView: true });
+    view.current.dispatch({
+      selection: { anchor: doc.line(Math.min(jump.line, doc.lines)).from },
+      scrollIntoView: true,
+    });
     view.current.focus();
   }, [jump]);
   return <div class="editor" ref={box} />;

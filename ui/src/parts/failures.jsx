@@ -7,7 +7,10 @@ import { Bar } from './basics.jsx';
 function Shortage({ of }) {
   const amount = (value) => `${number(value)} ${of.Unit ?? ''}`.trim();
   const best = <a href={to.node(of.NodeID)}>{of.Nodes === 1 ? 'the one node' : `the best of ${of.Nodes} nodes`}</a>;
-  const parts = [[of.Free, 'var(--warn-fill)'], [of.Preemptible, 'var(--busy-fill)']];
+  const parts = [
+    [of.Free, 'var(--warn-fill)'],
+    [of.Preemptible, 'var(--busy-fill)'],
+  ];
   return (
     <li>
       <b>{of.What}</b>
@@ -18,7 +21,12 @@ function Shortage({ of }) {
           <Bar parts={parts} whole={of.Asked} label={`${amount(of.Free)} of ${amount(of.Asked)}`} />
         </>
       )}
-      {of.Found?.map((found) => <div class="dim">{of.What.startsWith('${') && 'found '}{found}</div>)}
+      {of.Found?.map((found) => (
+        <div class="dim">
+          {of.What.startsWith('${') && 'found '}
+          {found}
+        </div>
+      ))}
     </li>
   );
 }
@@ -34,16 +42,23 @@ function reasons(metrics) {
   ].filter(Boolean);
 }
 
-export const Failures = ({ of }) => entries(of).map(([group, metrics]) => (
-  <div class="failure">
-    <h3>{count((metrics.CoalescedFailures ?? 0) + 1, 'allocation')} of group {group} cannot be placed</h3>
-    <p class="dim">
-      {count(metrics.NodesEvaluated ?? 0, 'node')} looked at: {number(metrics.NodesFiltered)} ruled out,{' '}
-      {number(metrics.NodesExhausted)} without room.
-    </p>
-    <ul>
-      {metrics.Shortages?.map((shortage) => <Shortage of={shortage} />)}
-      {reasons(metrics).map((reason) => <li>{reason}</li>)}
-    </ul>
-  </div>
-));
+export const Failures = ({ of }) =>
+  entries(of).map(([group, metrics]) => (
+    <div class="failure">
+      <h3>
+        {count((metrics.CoalescedFailures ?? 0) + 1, 'allocation')} of group {group} cannot be placed
+      </h3>
+      <p class="dim">
+        {count(metrics.NodesEvaluated ?? 0, 'node')} looked at: {number(metrics.NodesFiltered)} ruled out,{' '}
+        {number(metrics.NodesExhausted)} without room.
+      </p>
+      <ul>
+        {metrics.Shortages?.map((shortage) => (
+          <Shortage of={shortage} />
+        ))}
+        {reasons(metrics).map((reason) => (
+          <li>{reason}</li>
+        ))}
+      </ul>
+    </div>
+  ));

@@ -13,8 +13,12 @@ const SHOWN_BYTES_MAX = 256 << 10;
 const address = (id, parts) => `${to.alloc(id)}/files?path=${encodeURIComponent(`/${parts.join('/')}`)}`;
 
 const COLUMNS = [
-  { name: 'Name', by: (file) => `${file.IsDir ? 'a' : 'b'} ${file.Name}`, width: '45%',
-    cell: (file) => file.Name + (file.IsDir ? '/' : '') },
+  {
+    name: 'Name',
+    by: (file) => `${file.IsDir ? 'a' : 'b'} ${file.Name}`,
+    width: '45%',
+    cell: (file) => file.Name + (file.IsDir ? '/' : ''),
+  },
   { name: 'Size', by: (file) => file.Size, cell: (file) => (file.IsDir ? '' : bytes(file.Size)) },
   { name: 'Mode', cell: (file) => <span class="mono dim">{file.FileMode}</span> },
   { name: 'Changed', by: (file) => file.ModTime, cell: (file) => <Ago time={file.ModTime} /> },
@@ -23,27 +27,49 @@ const COLUMNS = [
 const Folder = ({ id, path, parts }) => (
   <Loaded query={useQuery(v1`client/fs/ls/${id}?path=${path}`, never)} what="this directory">
     {(files) => (
-      <Table label="Files" columns={COLUMNS} rows={files ?? []} order="Name" tall
-        href={(file) => address(id, [...parts, file.Name])} />
+      <Table
+        label="Files"
+        columns={COLUMNS}
+        rows={files ?? []}
+        order="Name"
+        tall
+        href={(file) => address(id, [...parts, file.Name])}
+      />
     )}
   </Loaded>
 );
 
 function File({ id, path, size }) {
   const [answer, setAnswer] = useState({});
-  useLinked((abort) => {
-    request(v1`client/fs/readat/${id}?path=${path}&offset=0&limit=${SHOWN_BYTES_MAX}`, { abort })
-      .then((response) => response.text())
-      .then((data) => setAnswer({ data }), (error) => abort.aborted || setAnswer({ error }));
-  }, [path]);
+  useLinked(
+    (abort) => {
+      request(v1`client/fs/readat/${id}?path=${path}&offset=0&limit=${SHOWN_BYTES_MAX}`, { abort })
+        .then((response) => response.text())
+        .then(
+          (data) => setAnswer({ data }),
+          (error) => abort.aborted || setAnswer({ error }),
+        );
+    },
+    [path],
+  );
   return (
     <Loaded query={answer} what="this file">
-      {(text) => (text.includes('\0') ? <Empty>This is not text.</Empty> : (
-        <>
-          {size > SHOWN_BYTES_MAX && <p class="dim">The first {bytes(SHOWN_BYTES_MAX)} of {bytes(size)}.</p>}
-          <pre class="text" tabIndex={0}>{text}</pre>
-        </>
-      ))}
+      {(text) =>
+        text.includes('\0') ? (
+          <Empty>This is not text.</Empty>
+        ) : (
+          <>
+            {size > SHOWN_BYTES_MAX && (
+              <p class="dim">
+                The first {bytes(SHOWN_BYTES_MAX)} of {bytes(size)}.
+              </p>
+            )}
+            <pre class="text" tabIndex={0}>
+              {text}
+            </pre>
+          </>
+        )
+      }
     </Loaded>
   );
 }
@@ -62,7 +88,12 @@ export function Files({ alloc: { ID: id } }) {
       <div class="row">
         <nav class="mono grow" aria-label="Path">
           <a href={address(id, [])}>top</a>
-          {parts.map((part, at) => <> / <a href={address(id, parts.slice(0, at + 1))}>{part}</a></>)}
+          {parts.map((part, at) => (
+            <>
+              {' '}
+              / <a href={address(id, parts.slice(0, at + 1))}>{part}</a>
+            </>
+          ))}
         </nav>
         {stat.data?.IsDir === false && (
           <Action run={() => download(v1`client/fs/cat/${id}?path=${path}`, parts.at(-1))}>Download</Action>
@@ -70,7 +101,9 @@ export function Files({ alloc: { ID: id } }) {
         <button onClick={refresh}>Refresh</button>
       </div>
       <Loaded key={`${round} ${path}`} query={stat} what="its files">
-        {({ IsDir, Size }) => (IsDir ? <Folder id={id} path={path} parts={parts} /> : <File id={id} path={path} size={Size} />)}
+        {({ IsDir, Size }) =>
+          IsDir ? <Folder id={id} path={path} parts={parts} /> : <File id={id} path={path} size={Size} />
+        }
       </Loaded>
     </>
   );

@@ -17,7 +17,11 @@ function options(colour, text, onCursor) {
   const axis = { stroke: colourOf('dim'), ticks: { show: false }, font: `11px ${colourOf('sans')}` };
   const times = (_, ticks) => ticks.map((tick) => new Date(1000 * tick).toTimeString().slice(0, 8));
   return {
-    width: 100, height: 170, legend: { show: false }, cursor: { y: false, drag: { x: false } }, padding: [8, 4, 0, 0],
+    width: 100,
+    height: 170,
+    legend: { show: false },
+    cursor: { y: false, drag: { x: false } },
+    padding: [8, 4, 0, 0],
     scales: {
       x: { range: (_, first, last) => [Math.min(first, last - SECONDS_MIN), last] },
       y: { range: (_, least, most) => [0, Math.max(1, 1.25 * most)] },
@@ -51,7 +55,16 @@ function Graph({ title, samples, field, given, text, colour }) {
   }, [samples, theme]);
   const shown = samples[pointed] ?? samples.at(-1);
   return (
-    <Card title={title} tools={shown && <span><b>{text(shown[field])}</b> <span class="dim">of {text(given)}</span></span>}>
+    <Card
+      title={title}
+      tools={
+        shown && (
+          <span>
+            <b>{text(shown[field])}</b> <span class="dim">of {text(given)}</span>
+          </span>
+        )
+      }
+    >
       <div class="graph" ref={box} role="img" aria-label={`${title}: ${samples.length} samples`} />
     </Card>
   );
@@ -60,22 +73,31 @@ function Graph({ title, samples, field, given, text, colour }) {
 export default function Graphs({ id, given }) {
   const [samples, setSamples] = useState([]);
   const [error, setError] = useState();
-  useLinked(async (abort) => {
-    while (!abort.aborted) {
-      try {
-        const response = await request(v1`client/allocation/${id}/stats/stream`, { abort });
-        setError(null);
-        for await (const { Timestamp, ResourceUsage: { CpuStats, MemoryStats } } of records(response)) {
-          const memory = (MemoryStats.RSS || MemoryStats.Usage) / 2 ** 20;
-          setSamples((old) => [...old.slice(1 - SAMPLES_MAX), { at: Timestamp / 1e9, cpu: CpuStats.TotalTicks, memory }]);
+  useLinked(
+    async (abort) => {
+      while (!abort.aborted) {
+        try {
+          const response = await request(v1`client/allocation/${id}/stats/stream`, { abort });
+          setError(null);
+          for await (const {
+            Timestamp,
+            ResourceUsage: { CpuStats, MemoryStats },
+          } of records(response)) {
+            const memory = (MemoryStats.RSS || MemoryStats.Usage) / 2 ** 20;
+            setSamples((old) => [
+              ...old.slice(1 - SAMPLES_MAX),
+              { at: Timestamp / 1e9, cpu: CpuStats.TotalTicks, memory },
+            ]);
+          }
+        } catch (thrown) {
+          if (thrown.status) setError(thrown);
+          if (!passing(thrown)) return;
         }
-      } catch (thrown) {
-        if (thrown.status) setError(thrown);
-        if (!passing(thrown)) return;
+        await pause(2000, abort);
       }
-      await pause(2000, abort);
-    }
-  }, [id]);
+    },
+    [id],
+  );
   if (error) return <Problem error={error} what="what it uses" />;
   return (
     <div class="pair">

@@ -20,7 +20,8 @@ const ESCAPES = /\x1b\[[0-9;?]*[A-Za-z]|\r/g;
 function append(lines, piece) {
   for (const line of (lines.pop() + piece).split('\n')) {
     const plain = line.replace(ESCAPES, '');
-    for (let at = 0; at === 0 || at < plain.length; at += LINE_CHARS_MAX) lines.push(plain.slice(at, at + LINE_CHARS_MAX));
+    for (let at = 0; at === 0 || at < plain.length; at += LINE_CHARS_MAX)
+      lines.push(plain.slice(at, at + LINE_CHARS_MAX));
   }
 }
 
@@ -28,30 +29,33 @@ function append(lines, piece) {
 // twice the limit: the reader may be looking at them.
 function useLines(path, state, held) {
   const [answer, setAnswer] = useState({});
-  useLinked(async (abort) => {
-    while (!abort.aborted) {
-      const lines = [''];
-      let timer;
-      const draw = () => {
-        timer = null;
-        if (!abort.aborted) setAnswer({ path, lines: lines.slice(0, lines.at(-1) ? undefined : -1) });
-      };
-      try {
-        const response = await request(`${path}&follow=true&origin=end&offset=${TAIL_BYTES}`, { abort });
-        timer = setTimeout(draw, 100);
-        for await (const piece of pieces(response)) {
-          append(lines, piece);
-          lines.splice(0, lines.length - (held.current ? 2 : 1) * LINES_MAX);
-          timer ??= setTimeout(draw, 100);
+  useLinked(
+    async (abort) => {
+      while (!abort.aborted) {
+        const lines = [''];
+        let timer;
+        const draw = () => {
+          timer = null;
+          if (!abort.aborted) setAnswer({ path, lines: lines.slice(0, lines.at(-1) ? undefined : -1) });
+        };
+        try {
+          const response = await request(`${path}&follow=true&origin=end&offset=${TAIL_BYTES}`, { abort });
+          timer = setTimeout(draw, 100);
+          for await (const piece of pieces(response)) {
+            append(lines, piece);
+            lines.splice(0, lines.length - (held.current ? 2 : 1) * LINES_MAX);
+            timer ??= setTimeout(draw, 100);
+          }
+          if (state.State === 'dead') return;
+        } catch (error) {
+          if (error.status) setAnswer({ path, error });
+          if (!passing(error)) return;
         }
-        if (state.State === 'dead') return;
-      } catch (error) {
-        if (error.status) setAnswer({ path, error });
-        if (!passing(error)) return;
+        await pause(2000, abort);
       }
-      await pause(2000, abort);
-    }
-  }, [path, state.State]);
+    },
+    [path, state.State],
+  );
   return answer.path === path ? answer : {};
 }
 
@@ -70,7 +74,9 @@ export function Logs({ id, task, state, children }) {
   const path = v1`client/fs/logs/${id}?task=${task}&type=${type}&plain=true`;
   const { lines, error } = useLines(path, state, held);
   const found = useMemo(
-    () => (lines ?? []).filter((line) => !search || line.toLowerCase().includes(search.toLowerCase())), [lines, search]);
+    () => (lines ?? []).filter((line) => !search || line.toLowerCase().includes(search.toLowerCase())),
+    [lines, search],
+  );
   const { scroller, shown, above, below } = useWindow(found.length, LINE_PX);
   const top = useRef(0);
   useLayoutEffect(() => {
@@ -88,14 +94,31 @@ export function Logs({ id, task, state, children }) {
         {children}
         <Choice label="Output" of={['stdout', 'stderr']} value={type} onPick={setType} />
         <Search label="Search the log" value={search} onInput={setSearch} />
-        <span class="dim grow">{search && `${number(found.length)} of `}{count(lines?.length ?? 0, 'line')}</span>
-        <button aria-pressed={follow} onClick={() => setFollow(!follow)}>Follow</button>
+        <span class="dim grow">
+          {search && `${number(found.length)} of `}
+          {count(lines?.length ?? 0, 'line')}
+        </span>
+        <button aria-pressed={follow} onClick={() => setFollow(!follow)}>
+          Follow
+        </button>
         <Action run={() => download(`${path}&origin=start`, `${task}-${short(id)}.${type}.log`)}>Download</Action>
       </div>
       {error && <Problem error={error} what="this log" />}
-      <div class="console log" ref={scroller} tabIndex={0} role="log" aria-label="Log" aria-live="off" onScroll={onScroll}>
+      <div
+        class="console log"
+        ref={scroller}
+        tabIndex={0}
+        role="log"
+        aria-label="Log"
+        aria-live="off"
+        onScroll={onScroll}
+      >
         <div style={{ paddingTop: above, paddingBottom: below }}>
-          {shown.map((at) => <div key={at} class="line"><Marked line={found[at]} word={search} /></div>)}
+          {shown.map((at) => (
+            <div key={at} class="line">
+              <Marked line={found[at]} word={search} />
+            </div>
+          ))}
         </div>
         {lines && !found.length && <Empty>{search ? 'No line matches.' : 'Nothing has been written.'}</Empty>}
       </div>

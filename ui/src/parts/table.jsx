@@ -13,9 +13,16 @@ export function useWindow(count, rowPx, more = {}) {
   const scroller = useRef();
   const [, redraw] = useState();
   const options = {
-    count, estimateSize: () => rowPx, overscan: 12, getScrollElement: () => scroller.current,
-    initialRect: { width: 0, height: innerHeight }, onChange: () => redraw({}),
-    observeElementRect, observeElementOffset, scrollToFn: elementScroll, ...more,
+    count,
+    estimateSize: () => rowPx,
+    overscan: 12,
+    getScrollElement: () => scroller.current,
+    initialRect: { width: 0, height: innerHeight },
+    onChange: () => redraw({}),
+    observeElementRect,
+    observeElementOffset,
+    scrollToFn: elementScroll,
+    ...more,
   };
   const virtual = useMemo(() => new Virtualizer(options), []);
   virtual.setOptions(options);
@@ -41,8 +48,14 @@ export function Table({ label, columns, rows, href, order: firstOrder = '', empt
   const wanted = useRef(false); // the row at the cursor gets the focus as soon as it is drawn
   const sortedBy = order.replace(/^-/, '');
   const list = useMemo(
-    () => sorted(rows, columns.find((column) => column.by && column.name === sortedBy), order[0] === '-' ? -1 : 1),
-    [rows, order]);
+    () =>
+      sorted(
+        rows,
+        columns.find((column) => column.by && column.name === sortedBy),
+        order[0] === '-' ? -1 : 1,
+      ),
+    [rows, order],
+  );
   const { scroller, shown, above, below } = useWindow(list.length, ROW_PX);
   const stop = shown.includes(cursor) ? cursor : shown[0];
 
@@ -72,7 +85,10 @@ export function Table({ label, columns, rows, href, order: firstOrder = '', empt
         <thead>
           <tr>
             {columns.map(({ name, by, width }) => (
-              <th style={{ width }} aria-sort={name !== sortedBy ? null : order[0] === '-' ? 'descending' : 'ascending'}>
+              <th
+                style={{ width }}
+                aria-sort={name !== sortedBy ? null : order[0] === '-' ? 'descending' : 'ascending'}
+              >
                 {by ? <button onClick={() => setOrder(order === name ? `-${name}` : name)}>{name}</button> : name}
               </th>
             ))}
@@ -81,14 +97,21 @@ export function Table({ label, columns, rows, href, order: firstOrder = '', empt
         <tbody onKeyDown={onKeyDown}>
           <tr key="above" aria-hidden="true" style={{ height: above }} />
           {shown.map((at) => (
-            <tr key={at} aria-rowindex={at + 2} class={href ? 'link' : ''}
-              onClick={href && ((event) => open(event, list[at]))}>
+            <tr
+              key={at}
+              aria-rowindex={at + 2}
+              class={href ? 'link' : ''}
+              onClick={href && ((event) => open(event, list[at]))}
+            >
               {columns.map((column, place) => (
                 <td>
-                  {href && !place
-                    ? <a href={href(list[at])} tabIndex={at === stop ? 0 : -1} onFocus={() => setCursor(at)}>
-                      {cell(column, list[at])}</a>
-                    : cell(column, list[at])}
+                  {href && !place ? (
+                    <a href={href(list[at])} tabIndex={at === stop ? 0 : -1} onFocus={() => setCursor(at)}>
+                      {cell(column, list[at])}
+                    </a>
+                  ) : (
+                    cell(column, list[at])
+                  )}
                 </td>
               ))}
             </tr>

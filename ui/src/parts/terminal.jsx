@@ -14,11 +14,11 @@ const PIECE_BYTES = 16 << 10;
 // xterm.js knows nothing of the content security policy. In this document its style elements get the nonce, and its
 // style attributes go through the object model, which the policy allows.
 function createElement(tag) {
-  const element = document.createElement(tag);
+  const element = Document.prototype.createElement.call(document, tag);
   if (tag === 'style') element.nonce = nonce;
   if (tag === 'span') {
-    element.setAttribute = (name, value) => (
-      name === 'style' ? (element.style.cssText = value) : Element.prototype.setAttribute.call(element, name, value));
+    element.setAttribute = (name, value) =>
+      name === 'style' ? (element.style.cssText = value) : Element.prototype.setAttribute.call(element, name, value);
   }
   return element;
 }
@@ -28,6 +28,16 @@ const documentOverride = new Proxy(document, {
     return typeof real[name] === 'function' ? real[name].bind(real) : real[name];
   },
 });
+
+// Its scroll bar is styled through the real document all the same, once, when it opens.
+function openIn(terminal, parent) {
+  document.createElement = createElement;
+  try {
+    terminal.open(parent);
+  } finally {
+    delete document.createElement;
+  }
+}
 
 // Returns what ends it.
 function connect(terminal, path, onEnd) {
@@ -72,10 +82,16 @@ function Screen({ path, onEnd, onLeave }) {
   const box = useRef();
   useLayoutEffect(() => {
     const theme = { background: colourOf('console'), foreground: colourOf('console-text') };
-    const terminal = new Terminal({ documentOverride, theme, fontFamily: colourOf('mono'), fontSize: 13, scrollback: 5000 });
+    const terminal = new Terminal({
+      documentOverride,
+      theme,
+      fontFamily: colourOf('mono'),
+      fontSize: 13,
+      scrollback: 5000,
+    });
     const fit = new FitAddon();
     terminal.loadAddon(fit);
-    terminal.open(box.current);
+    openIn(terminal, box.current);
     terminal.attachCustomKeyEventHandler((event) => {
       if (!event.ctrlKey || event.key !== ']') return true;
       onLeave();
@@ -91,7 +107,11 @@ function Screen({ path, onEnd, onLeave }) {
       terminal.dispose();
     };
   }, []);
-  return <div class="console shell"><div ref={box} /></div>;
+  return (
+    <div class="console shell">
+      <div ref={box} />
+    </div>
+  );
 }
 
 // Nothing is run by following a link: the reader has to ask.
@@ -101,9 +121,14 @@ export default function TaskTerminal({ id, task, state, children }) {
   const input = useRef();
   const open = (event) => {
     event.preventDefault();
-    const words = (input.current.value.match(/"[^"]*"|'[^']*'|\S+/g) ?? []).map((word) => word.replace(/^(["'])(.*)\1$/, '$2'));
+    const words = (input.current.value.match(/"[^"]*"|'[^']*'|\S+/g) ?? []).map((word) =>
+      word.replace(/^(["'])(.*)\1$/, '$2'),
+    );
     setEnding(null);
-    setSession({ key: Date.now(), path: v1`client/allocation/${id}/exec?task=${task}&tty=true&command=${JSON.stringify(words)}` });
+    setSession({
+      key: Date.now(),
+      path: v1`client/allocation/${id}/exec?task=${task}&tty=true&command=${JSON.stringify(words)}`,
+    });
   };
   const running = state.State === 'running';
   return (
@@ -111,12 +136,25 @@ export default function TaskTerminal({ id, task, state, children }) {
       <form class="row" onSubmit={open}>
         {children}
         <input class="mono" ref={input} aria-label="Command" defaultValue="/bin/sh" required />
-        <button class="primary" disabled={!running}>Open</button>
-        <span class="dim" role="status">{ending ?? (session && <><kbd>Ctrl ]</kbd> takes the keyboard out of it</>)}</span>
+        <button class="primary" disabled={!running}>
+          Open
+        </button>
+        <span class="dim" role="status">
+          {ending ??
+            (session && (
+              <>
+                <kbd>Ctrl ]</kbd> takes the keyboard out of it
+              </>
+            ))}
+        </span>
       </form>
-      {session
-        ? <Screen {...session} onEnd={setEnding} onLeave={() => input.current.focus()} />
-        : <div class="console"><Empty>{running ? `Open runs the command in task ${task}.` : 'The task is not running.'}</Empty></div>}
+      {session ? (
+        <Screen {...session} onEnd={setEnding} onLeave={() => input.current.closest('main').focus()} />
+      ) : (
+        <div class="console">
+          <Empty>{running ? `Open runs the command in task ${task}.` : 'The task is not running.'}</Empty>
+        </div>
+      )}
     </>
   );
 }

@@ -6,8 +6,10 @@ import { to } from '../data/route.js';
 import { AllocLink, Card, clock } from './basics.jsx';
 import { Table } from './table.jsx';
 
-const eventsOf = (alloc) => entries(alloc.TaskStates).flatMap(
-  ([task, state]) => (state.Events ?? []).map((event) => ({ ...event, task, alloc, at: moment(event.Time) })));
+const eventsOf = (alloc) =>
+  entries(alloc.TaskStates).flatMap(([task, state]) =>
+    (state.Events ?? []).map((event) => ({ ...event, task, alloc, at: moment(event.Time) })),
+  );
 
 function toneOf(event) {
   const exit = event.ExitCode || Number(event.Details?.exit_code);
@@ -23,18 +25,36 @@ function timeText(ms) {
 }
 
 const EVENT_COLUMNS = [
-  { name: 'Time', by: (event) => event.Time, cell: (event) => <span class="mono">{timeText(event.at)}</span>, width: '160px' },
-  { name: 'Allocation', by: (event) => event.alloc.ID, cell: (event) => <AllocLink id={event.alloc.ID} />, width: '120px' },
+  {
+    name: 'Time',
+    by: (event) => event.Time,
+    cell: (event) => <span class="mono">{timeText(event.at)}</span>,
+    width: '160px',
+  },
+  {
+    name: 'Allocation',
+    by: (event) => event.alloc.ID,
+    cell: (event) => <AllocLink id={event.alloc.ID} />,
+    width: '120px',
+  },
   { name: 'Task', by: (event) => event.task, width: '14%' },
-  { name: 'Event', by: (event) => event.Type, width: '190px',
-    cell: (event) => <span class={`status ${toneOf(event)}`}>{event.Type}</span> },
+  {
+    name: 'Event',
+    by: (event) => event.Type,
+    width: '190px',
+    cell: (event) => <span class={`status ${toneOf(event)}`}>{event.Type}</span>,
+  },
   { name: 'Message', cell: (event) => <span title={event.DisplayMessage}>{event.DisplayMessage}</span> },
 ];
 
 export function Events({ allocs }) {
   const rows = useMemo(() => allocs.flatMap(eventsOf), [allocs]);
   const columns = EVENT_COLUMNS.filter(({ name }) => allocs.length > 1 || name !== 'Allocation');
-  return <Card title="Events" kind="flush"><Table label="Events" columns={columns} rows={rows} order="-Time" /></Card>;
+  return (
+    <Card title="Events" kind="flush">
+      <Table label="Events" columns={columns} rows={rows} order="-Time" />
+    </Card>
+  );
 }
 
 function endOf(alloc) {
@@ -50,24 +70,52 @@ export function Timeline({ allocs }) {
   const part = (ms) => `${(100 * ms) / (until - from)}%`;
   const lane = (alloc) => (
     <div class="lane">
-      <span class={tone(alloc.ClientStatus)} role="img" aria-label={alloc.ClientStatus} title={alloc.ClientStatus}
-        style={{ left: part(moment(alloc.CreateTime) - from), width: part(endOf(alloc) - moment(alloc.CreateTime)) }} />
+      <span
+        class={tone(alloc.ClientStatus)}
+        role="img"
+        aria-label={alloc.ClientStatus}
+        title={alloc.ClientStatus}
+        style={{ left: part(moment(alloc.CreateTime) - from), width: part(endOf(alloc) - moment(alloc.CreateTime)) }}
+      />
       {eventsOf(alloc).map((event) => (
-        <i class={toneOf(event)} style={{ left: part(Math.min(event.at, until) - from) }}
-          title={`${timeText(event.at)} ${event.task}: ${event.DisplayMessage}`} />
+        <i
+          class={toneOf(event)}
+          style={{ left: part(Math.min(event.at, until) - from) }}
+          title={`${timeText(event.at)} ${event.task}: ${event.DisplayMessage}`}
+        />
       ))}
     </div>
   );
-  const axis = <div class="axis">{[0, 1, 2, 3, 4].map((at) => <span>{timeText(from + (at * (until - from)) / 4)}</span>)}</div>;
+  const axis = (
+    <div class="axis">
+      {[0, 1, 2, 3, 4].map((at) => (
+        <span>{timeText(from + (at * (until - from)) / 4)}</span>
+      ))}
+    </div>
+  );
   const columns = [
-    { name: 'Allocation', by: (alloc) => alloc.CreateIndex, width: '28%',
-      cell: (alloc) => <>{alloc.Name} <span class="mono dim">{short(alloc.ID)}</span></> },
+    {
+      name: 'Allocation',
+      by: (alloc) => alloc.CreateIndex,
+      width: '28%',
+      cell: (alloc) => (
+        <>
+          {alloc.Name} <span class="mono dim">{short(alloc.ID)}</span>
+        </>
+      ),
+    },
     { name: 'Version', by: (alloc) => alloc.JobVersion, width: '90px' },
     { name: axis, cell: lane },
   ];
   return (
     <>
-      <Table label="Allocations" columns={columns} rows={allocs} href={(alloc) => to.alloc(alloc.ID)} order="-Allocation" />
+      <Table
+        label="Allocations"
+        columns={columns}
+        rows={allocs}
+        href={(alloc) => to.alloc(alloc.ID)}
+        order="-Allocation"
+      />
       <Events allocs={allocs} />
     </>
   );

@@ -11,15 +11,22 @@ function Cores({ cores, owners, kept, colour }) {
     if (!alloc) return <span class={Disable || kept.includes(ID) ? 'thread kept' : 'thread'}>{ID}</span>;
     const label = `Core ${ID}: ${alloc.Name}`;
     return (
-      <a class="thread held" href={to.alloc(alloc.ID)} title={label} aria-label={label}
-        style={{ background: colour(jobKey(alloc)) }}>{ID}</a>
+      <a
+        class="thread held"
+        href={to.alloc(alloc.ID)}
+        title={label}
+        aria-label={label}
+        style={{ background: colour(jobKey(alloc)) }}
+      >
+        {ID}
+      </a>
     );
   };
   return (
     <div class="caches">
       {[...groupBy(cores, (core) => core.L3)].map(([cache, members]) => (
         <div class="cache">
-          <small>{cache === undefined ? 'cores' : 'L3'}</small>
+          <small>{cache === undefined ? 'Cores' : 'Cores on one L3 cache'}</small>
           {[...groupBy(members, (core) => core.Physical ?? core.ID).values()].map((threads) => (
             <span class="core">{threads.map(thread)}</span>
           ))}
@@ -35,7 +42,15 @@ function attached(node, topology) {
   const address = (device) => device.Locality?.PciBusID?.toLowerCase().slice(-12);
   const offered = nodeDevices(node).map((device) => {
     const { NumaNode, PciSwitch, LinkGroup } = { ...bus.get(address(device)), ...device.Locality };
-    return { id: device.ID, kind: device.group.Type, name: device.group.Name, sick: !device.Healthy, NumaNode, PciSwitch, LinkGroup };
+    return {
+      id: device.ID,
+      kind: device.group.Type,
+      name: device.group.Name,
+      sick: !device.Healthy,
+      NumaNode,
+      PciSwitch,
+      LinkGroup,
+    };
   });
   const told = new Set(nodeDevices(node).map(address));
   const others = [...bus.values()].filter((card) => !told.has(card.PciBusID) && card.Kind !== 'other');
@@ -46,28 +61,42 @@ function Device({ of, held = [], colour }) {
   const who = of.sick ? 'unhealthy' : held.map(({ alloc }) => alloc.Name).join(', ') || 'free';
   return (
     <div class={`device ${of.sick ? 'bad' : ''}`}>
-      <span><small>{of.kind}</small> <b>{of.id ?? of.name}</b></span>
+      <b title={of.id}>{of.id ?? of.name}</b>
+      <small>
+        {of.kind} {of.id && of.name}
+      </small>
       {of.id && (
         <>
           <Bar parts={held.map(({ share, alloc }) => [share, colour(jobKey(alloc))])} whole={1} label={who} />
           <small title={who}>{who}</small>
         </>
       )}
-      {of.LinkGroup && <small class="linked" title={of.LinkGroup}>NVLink {of.LinkGroup}</small>}
+      {of.LinkGroup && (
+        <small class="linked" title={of.LinkGroup}>
+          NVLink {of.LinkGroup}
+        </small>
+      )}
     </div>
   );
 }
 
-const Switches = ({ devices, held, colour }) => devices.length > 0 && (
-  <div class="switches">
-    {[...groupBy(devices, (device) => device.PciSwitch ?? '')].sort(([a], [b]) => compare(a, b)).map(([name, members]) => (
-      <div class="switch">
-        <small>{name ? `PCI switch ${name}` : 'Devices'}</small>
-        <div>{members.map((device) => <Device of={device} held={held.get(device.id)} colour={colour} />)}</div>
-      </div>
-    ))}
-  </div>
-);
+const Switches = ({ devices, held, colour }) =>
+  devices.length > 0 && (
+    <div class="switches">
+      {[...groupBy(devices, (device) => device.PciSwitch ?? '')]
+        .sort(([a], [b]) => compare(a, b))
+        .map(([name, members]) => (
+          <div class="switch">
+            <small>{name ? `PCI switch ${name}` : 'Devices'}</small>
+            <div>
+              {members.map((device) => (
+                <Device of={device} held={held.get(device.id)} colour={colour} />
+              ))}
+            </div>
+          </div>
+        ))}
+    </div>
+  );
 
 export function Topology({ node, colour }) {
   const topology = node.NodeResources?.Processors?.Topology ?? {};
@@ -78,21 +107,38 @@ export function Topology({ node, colour }) {
   const domainOf = (device) => (domains.length === 1 ? domains[0][0] : device.NumaNode);
   const held = holders(node.allocs);
   const painted = groupBy([...owners.values(), ...[...held.values()].flat().map(({ alloc }) => alloc)], jobKey);
-  const legend = [...painted].map(([key, [alloc]]) => <span class="dim"><Swatch colour={colour(key)} /> {alloc.JobID}</span>);
+  const legend = [...painted].map(([key, [alloc]]) => (
+    <span class="dim">
+      <Swatch colour={colour(key)} /> {alloc.JobID}
+    </span>
+  ));
   const domain = ([id, cores]) => {
     const at = topology.Nodes?.indexOf(id);
     const memory = topology.MemoryMB?.[at];
-    const bound = sum(tasks.filter((task) => task.Cpu?.MemoryNode === id), (task) => task.Memory.MemoryMB);
+    const bound = sum(
+      tasks.filter((task) => task.Cpu?.MemoryNode === id),
+      (task) => task.Memory.MemoryMB,
+    );
     return (
       <div class="numa">
-        <h3>NUMA node {id} <span class="dim">socket {cores[0].SocketID}, {count(cores.length, 'thread')}</span></h3>
+        <h3>
+          NUMA node {id}{' '}
+          <span class="dim">
+            socket {cores[0].SocketID}, {count(cores.length, 'thread')}
+          </span>
+        </h3>
         {memory > 0 && (
           <span class="counts">
             <Bar parts={[[bound, 'var(--accent)']]} whole={memory} label="Memory that is bound here" />
             {megabytes(bound)} of {megabytes(memory)} bound here
           </span>
         )}
-        <Cores cores={cores} owners={owners} kept={node.ReservedResources?.Cpu?.ReservedCpuCores ?? []} colour={colour} />
+        <Cores
+          cores={cores}
+          owners={owners}
+          kept={node.ReservedResources?.Cpu?.ReservedCpuCores ?? []}
+          colour={colour}
+        />
         <Switches devices={devices.filter((device) => domainOf(device) === id)} held={held} colour={colour} />
       </div>
     );
@@ -100,7 +146,11 @@ export function Topology({ node, colour }) {
   return (
     <Card title="Topology" tools={legend}>
       <div class="domains">{domains.map(domain)}</div>
-      <Switches devices={devices.filter((device) => !domains.some(([id]) => id === domainOf(device)))} held={held} colour={colour} />
+      <Switches
+        devices={devices.filter((device) => !domains.some(([id]) => id === domainOf(device)))}
+        held={held}
+        colour={colour}
+      />
     </Card>
   );
 }
