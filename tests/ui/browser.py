@@ -89,7 +89,7 @@ class Browser:
             except (DriverError, OSError) as error:
                 last = error
             if time.monotonic() > end:
-                page = f"{self.text('body')[:3000]}\n{self.complaints()}" if self.session else ""
+                page = f"{self.text('body')[:3000]}\n{self.console()}" if self.session else ""
                 raise AssertionError(f"{what}: not within {PATIENCE} s; last: {last!r}\n{page}")
             time.sleep(0.05)
 
@@ -124,10 +124,13 @@ class Browser:
                 return part in file.read()
         self.until(f"{part!r} in the download {name}", has)
 
+    def console(self) -> list[dict[str, str]]:
+        """What has been written there since the last call."""
+        return list(self.call("POST", "/se/log", {"type": "browser"}))
+
     def complaints(self) -> list[str]:
         """Exceptions and breaches of the content security policy since the last call. Not the API's refusals."""
-        entries = self.call("POST", "/se/log", {"type": "browser"})
-        return [entry["message"] for entry in entries if entry["level"] == "SEVERE" and entry["source"] != "network"]
+        return [each["message"] for each in self.console() if each["level"] == "SEVERE" and each["source"] != "network"]
 
     def picture(self) -> bytes:
         return base64.b64decode(self.call("GET", "/screenshot"))

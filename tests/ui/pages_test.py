@@ -125,7 +125,7 @@ class Pages(PageTest):
         page.see("Version 0", f"first → {HTML}")
         page.click("Timeline")
         page.see("Started", "Killed")
-        self.assertEqual(page.count(".lane"), 2)
+        page.until("both versions have a lane", lambda: page.count(".lane") == 2)
         self.visit("/ui/jobs/typed/deployments").see("Deployment of version 0", "Deployment of version 1")
         self.agent.delete("/v1/job/typed?purge=true")
         page.see("job not found")
@@ -141,7 +141,7 @@ class Pages(PageTest):
         page.see("said later", within=".log")
         page.fill("input[type=search]", "LINE 17")
         page.see("11 of ")
-        self.assertEqual(page.count("mark"), 11)
+        page.until("all of them are marked", lambda: page.count("mark") == 11)
         page.click("Download")
         page.downloaded(f"t-{self.web['ID'][:8]}.stdout.log", "line 1\nline 2\n")
         page.fill("input[type=search]", "u")
@@ -199,6 +199,7 @@ class Pages(PageTest):
 
     def test_every_page_by_the_keyboard_alone(self) -> None:
         page = self.visit("/ui/")
+        page.see(f"Rack {HTML}", "Rack r2")
         page.tab_to("alpha", ".tile")
         page.type(RIGHT + DOWN + ENTER)
         page.see("beta", within="main aside h2")
@@ -248,7 +249,7 @@ class Pages(PageTest):
         self.visit("/ui/")
         self.assertTrue(is_dark())
 
-    def test_the_agent_restarts_under_the_open_page(self) -> None:
+    def test_with_the_agent_restarted_under_the_open_page(self) -> None:
         page = self.visit(f"/ui/allocations/{self.web['ID']}/logs")
         self.say("before the restart")
         page.see("before the restart")

@@ -19,6 +19,8 @@ task: Any = drover.task
 
 # Would show as a picture, and change the title, if it were ever taken for HTML.
 HTML = "<img src=x onerror=document.title=1><b>bold</b>"
+# No node is taken for down: not on a busy machine, and not when a test has killed its agent.
+PATIENT = '\nserver {\n heartbeat_grace = "1h"\n}\n'
 
 
 def gpus(count: int) -> str:
@@ -33,7 +35,7 @@ def node(name: str, datacenter: str, rack: str, more: str = "") -> str:
 
 def start(stack: contextlib.ExitStack, extra: str, **more: Any) -> Any:
     """An agent that may not be ready yet, and goes with the stack."""
-    agent = Agent(extra, **more)
+    agent = Agent(extra + (PATIENT if more.get("server", True) else ""), **more)
     stack.callback(agent.destroy)
     if 'plugin "mock"' in extra:
         os.makedirs(f"{agent.data_dir}/plugins")

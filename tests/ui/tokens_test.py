@@ -30,7 +30,7 @@ class Tokens(PageTest):
         cls.root = wait_for("the first token", lambda: cls.agent.put("/v1/acl/bootstrap"))["SecretID"]
         cls.api("PUT", "/v1/namespace", {"Name": "shop"})
         for name, namespace in (("till", "shop"), ("payroll", "default")):
-            text = dict(job(name, [shell("echo ka-ching; exec sleep 3600")]), Namespace=namespace)
+            text = dict(job(name, [shell("echo ka-ching; exec sleep 3600")], Update={"MaxParallel": 0}), Namespace=namespace)
             cls.api("PUT", f"/v1/jobs?namespace={namespace}", {"Job": text})
         cls.alloc = wait_for("the till runs", lambda: [
             alloc["ID"] for alloc in cls.api("GET", "/v1/allocations?namespace=shop")

@@ -19,7 +19,7 @@ class Weight(PageTest):
     @classmethod
     def setUpClass(cls) -> None:
         super().setUpClass()
-        cls.agent = start(cls.stack, 'server {\n heartbeat_grace = "1h"\n}', client=False)
+        cls.agent = start(cls.stack, "", client=False)
         with contextlib.ExitStack() as clients:
             for number in range(4):
                 client_of(cls.agent, clients, node(f"n{number}", "dc1", f"r{number % 2}", ROOMY))
@@ -68,7 +68,7 @@ class Weight(PageTest):
                     urllib.request.urlopen(off.address + path)
             self.assertIn(f"{hints.address}/ui/servers", hints.cli("server", "members").stderr)
 
-    def test_ten_thousand_allocations(self) -> None:
+    def test_with_ten_thousand_allocations(self) -> None:
         for number in range(10):
             self.agent.run_job(job(f"herd-{number}", [task()], count=1000))
         for number in range(10):

@@ -73,7 +73,7 @@ async function keepReading({ path, abort, changed, also, got, failed }) {
   }
 }
 
-// {data, error, reload}. With `when`, it is read again after each event that this says yes to; else by blocking queries.
+// {data, error, reload}. With `when`, it is read again after each event that this accepts; else by blocking queries.
 export function useQuery(path, when, { also } = {}) {
   const [answer, show] = useAnswer(path);
   const [round, setRound] = useState(0);

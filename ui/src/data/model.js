@@ -160,5 +160,6 @@ export function jobColours(allocs) {
     .slice(0, 8)
     .map((job) => job.key)
     .sort(compare);
-  return { jobs, colour: (key) => (first.includes(key) ? `var(--job-${first.indexOf(key)})` : 'var(--job-other)') };
+  const colours = new Map(first.map((key, at) => [key, `var(--job-${at})`]));
+  return { jobs, colour: (key) => colours.get(key) ?? 'var(--job-other)' };
 }

@@ -17,13 +17,24 @@ export function onEvent(listener, abort) {
   abort.addEventListener('abort', () => listeners.delete(listener));
 }
 
+// Without an index the stream begins with the last hundred changes, which may be thousands of allocations. Any index
+// that has been reached will do instead, since all lists are read after the stream has begun.
+async function reachedIndex(abort) {
+  const indexOf = (response) => Number(response.headers.get('X-Nomad-Index'));
+  const ask = (list) => request(`/v1/${list}?namespace=*&prefix=00000000`, { abort }).then(indexOf, () => 0);
+  return Math.max(...(await Promise.all(['allocations', 'nodes'].map(ask))));
+}
+
 async function listen(abort) {
   const connection = new AbortController();
   const cut = () => connection.abort();
   let silence = setTimeout(cut, SILENCE_MS_MAX);
   abort.addEventListener('abort', cut);
   try {
-    const response = await request('/v1/event/stream?namespace=*', { abort: connection.signal });
+    const index = await reachedIndex(connection.signal);
+    const response = await request(`/v1/event/stream?namespace=*&index=${index && index + 1}`, {
+      abort: connection.signal,
+    });
     link.set({ state: 'live' });
     for await (const { Events } of records(response)) {
       clearTimeout(silence);

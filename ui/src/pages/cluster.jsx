@@ -23,6 +23,7 @@ import { to, useParam } from '../data/route.js';
 import { Bar, Card, Empty, Facts, Gauge, Head, Loaded, Problem, Search, Status, Swatch } from '../parts/basics.jsx';
 
 const JOBS_LISTED_MAX = 30;
+const ROOMY_NODES_MAX = 60; // more are drawn small
 const inOrder = (groups) => [...groups].sort(([a], [b]) => compare(a, b));
 const taken = (allocs, key) => sum(allocs, (alloc) => takes(alloc)[key]);
 const byColour = (allocs, colour) => inOrder(groupBy(allocs, (alloc) => colour(jobKey(alloc))));
@@ -52,10 +53,15 @@ function Tile({ node, colour, picked, faded, onPick }) {
   const state = nodeState(node);
   const coloured = byColour(node.allocs, colour);
   return (
-    <button class={`tile ${tone(state)} ${faded ? 'faded' : ''}`} aria-pressed={picked} onClick={onPick}>
+    <button
+      class={`tile ${tone(state)} ${faded ? 'faded' : ''}`}
+      title={node.Name}
+      aria-pressed={picked}
+      onClick={onPick}
+    >
       <span class="name">
         <b>{node.Name}</b>
-        {state === 'ready' ? number(node.allocs.length) : <Status of={state} />}
+        {state === 'ready' ? <span>{number(node.allocs.length)}</span> : <Status of={state} />}
       </span>
       {[
         ['cpu', 'cpu'],
@@ -237,7 +243,7 @@ function Picture({ nodes, running, search }) {
         <Gauges nodes={ready} allocs={running} colour={colour} />
       </div>
       <div class="split">
-        <div class="stack" onKeyDown={moveFocus}>
+        <div class={nodes.length > ROOMY_NODES_MAX ? 'stack dense' : 'stack'} onKeyDown={moveFocus}>
           {!nodes.length && <Empty>No node has joined yet.</Empty>}
           {inOrder(groupBy(nodes, (node) => node.Datacenter)).map(([name, members]) => (
             <Card key={name} title={name} tools={<span class="dim">{count(members.length, 'node')}</span>}>

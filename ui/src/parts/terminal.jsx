@@ -11,8 +11,9 @@ import { colourOf } from './theme.js';
 const HEARTBEAT_MS = 10_000;
 const PIECE_BYTES = 16 << 10;
 
-// xterm.js knows nothing of the content security policy. In this document its style elements get the nonce, and its
-// style attributes go through the object model, which the policy allows.
+// xterm.js knows nothing of the content security policy, and its scroll bar and its rows go past `documentOverride`. So
+// while it is open this is the document's createElement: style elements get the nonce, and style attributes go through
+// the object model, which the policy allows.
 function createElement(tag) {
   const element = Document.prototype.createElement.call(document, tag);
   if (tag === 'style') element.nonce = nonce;
@@ -21,22 +22,6 @@ function createElement(tag) {
       name === 'style' ? (element.style.cssText = value) : Element.prototype.setAttribute.call(element, name, value);
   }
   return element;
-}
-const documentOverride = new Proxy(document, {
-  get(real, name) {
-    if (name === 'createElement') return createElement;
-    return typeof real[name] === 'function' ? real[name].bind(real) : real[name];
-  },
-});
-
-// Its scroll bar is styled through the real document all the same, once, when it opens.
-function openIn(terminal, parent) {
-  document.createElement = createElement;
-  try {
-    terminal.open(parent);
-  } finally {
-    delete document.createElement;
-  }
 }
 
 // Returns what ends it.
@@ -78,20 +63,18 @@ function connect(terminal, path, onEnd) {
   };
 }
 
+let screens = 0; // the next may open before the last is gone
+
 function Screen({ path, onEnd, onLeave }) {
   const box = useRef();
   useLayoutEffect(() => {
     const theme = { background: colourOf('console'), foreground: colourOf('console-text') };
-    const terminal = new Terminal({
-      documentOverride,
-      theme,
-      fontFamily: colourOf('mono'),
-      fontSize: 13,
-      scrollback: 5000,
-    });
+    const terminal = new Terminal({ theme, fontFamily: colourOf('mono'), fontSize: 13, scrollback: 5000 });
     const fit = new FitAddon();
     terminal.loadAddon(fit);
-    openIn(terminal, box.current);
+    screens++;
+    document.createElement = createElement;
+    terminal.open(box.current);
     terminal.attachCustomKeyEventHandler((event) => {
       if (!event.ctrlKey || event.key !== ']') return true;
       onLeave();
@@ -105,6 +88,7 @@ function Screen({ path, onEnd, onLeave }) {
       disconnect();
       sizes.disconnect();
       terminal.dispose();
+      if (!--screens) delete document.createElement;
     };
   }, []);
   return (
@@ -149,7 +133,12 @@ export default function TaskTerminal({ id, task, state, children }) {
         </span>
       </form>
       {session ? (
-        <Screen {...session} onEnd={setEnding} onLeave={() => input.current.closest('main').focus()} />
+        <Screen
+          key={session.key}
+          path={session.path}
+          onEnd={setEnding}
+          onLeave={() => input.current.closest('main').focus()}
+        />
       ) : (
         <div class="console">
           <Empty>{running ? `Open runs the command in task ${task}.` : 'The task is not running.'}</Empty>

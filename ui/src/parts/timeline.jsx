@@ -21,7 +21,8 @@ function toneOf(event) {
 function timeText(ms) {
   const at = new Date(ms);
   const today = at.toDateString() === new Date().toDateString();
-  return `${today ? '' : `${at.toLocaleDateString([], { month: 'short', day: 'numeric' })} `}${at.toTimeString().slice(0, 8)}`;
+  const time = at.toTimeString().slice(0, 8);
+  return today ? time : `${at.toLocaleDateString([], { month: 'short', day: 'numeric' })} ${time}`;
 }
 
 const EVENT_COLUMNS = [

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A machine as it is built: NUMA nodes with their caches, cores and memory, the PCI switches below them, and the devices
-// on those. What an allocation holds has its job's colour. A node may tell any part of this, or none.
+// A machine as it is built: NUMA nodes with their caches, cores and memory, the PCI switches below them, and the
+// devices on those. What an allocation holds has its job's colour. A node may leave any of this out.
 import { compare, count, groupBy, holders, jobKey, megabytes, nodeDevices, sum, tasksOf } from '../data/model.js';
 import { to } from '../data/route.js';
 import { Bar, Card, Swatch } from './basics.jsx';
@@ -54,6 +54,8 @@ function attached(node, topology) {
   });
   const told = new Set(nodeDevices(node).map(address));
   const others = [...bus.values()].filter((card) => !told.has(card.PciBusID) && card.Kind !== 'other');
+  const links = [...new Set(offered.map((device) => device.LinkGroup).filter(Boolean))];
+  for (const device of offered) device.link = links.indexOf(device.LinkGroup) + 1;
   return [...offered, ...others.map((card) => ({ ...card, kind: card.Kind, name: card.Name || card.PciBusID }))];
 }
 
@@ -73,7 +75,7 @@ function Device({ of, held = [], colour }) {
       )}
       {of.LinkGroup && (
         <small class="linked" title={of.LinkGroup}>
-          NVLink {of.LinkGroup}
+          Link group {of.link}
         </small>
       )}
     </div>
@@ -84,7 +86,7 @@ const Switches = ({ devices, held, colour }) =>
   devices.length > 0 && (
     <div class="switches">
       {[...groupBy(devices, (device) => device.PciSwitch ?? '')]
-        .sort(([a], [b]) => compare(a, b))
+        .sort(([a], [b]) => !a - !b || compare(a, b))
         .map(([name, members]) => (
           <div class="switch">
             <small>{name ? `PCI switch ${name}` : 'Devices'}</small>
