@@ -30,8 +30,8 @@ class Tokens(PageTest):
         cls.root = wait_for("the first token", lambda: cls.agent.put("/v1/acl/bootstrap"))["SecretID"]
         cls.api("PUT", "/v1/namespace", {"Name": "shop"})
         for name, namespace in (("till", "shop"), ("payroll", "default")):
-            text = dict(job(name, [shell("echo ka-ching; exec sleep 3600")], Update={"MaxParallel": 0}), Namespace=namespace)
-            cls.api("PUT", f"/v1/jobs?namespace={namespace}", {"Job": text})
+            text = job(name, [shell("echo ka-ching; exec sleep 3600")], Update={"MaxParallel": 0})
+            cls.api("PUT", f"/v1/jobs?namespace={namespace}", {"Job": dict(text, Namespace=namespace)})
         cls.alloc = wait_for("the till runs", lambda: [
             alloc["ID"] for alloc in cls.api("GET", "/v1/allocations?namespace=shop")
             if alloc["ClientStatus"] == "running"])[0]
