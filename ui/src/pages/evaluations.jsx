@@ -24,6 +24,9 @@ function why(evaluation) {
   return FailedTGAllocs ? `Not all found a place${what}` : (evaluation.StatusDescription ?? '');
 }
 
+// What waits comes before all else, then the newest.
+const urgency = (each) => each.CreateIndex + (['blocked', 'pending'].includes(each.Status) ? 2 ** 50 : 0);
+
 const COLUMNS = [
   {
     name: 'Evaluation',
@@ -32,7 +35,7 @@ const COLUMNS = [
     width: '120px',
   },
   { name: 'Job', by: (each) => each.JobID },
-  { name: 'Status', by: (each) => each.Status, cell: (each) => <Status of={each.Status} />, width: '120px' },
+  { name: 'Status', by: urgency, cell: (each) => <Status of={each.Status} />, width: '120px' },
   { name: 'Because of', by: (each) => each.TriggeredBy },
   { name: 'Outcome', by: why, width: '30%' },
   { name: 'Created', by: (each) => each.CreateIndex, cell: (each) => <Ago time={each.CreateTime} />, width: '120px' },
@@ -44,7 +47,7 @@ export const EvalTable = ({ evals, empty }) => (
     columns={COLUMNS}
     rows={evals}
     href={(each) => to.eval(each.ID)}
-    order="-Created"
+    order="-Status"
     tall
     empty={empty}
   />

@@ -22,7 +22,7 @@ import {
 } from '../data/model.js';
 import { load, useLoadedNodes } from '../data/nodes.js';
 import { to, useParam } from '../data/route.js';
-import { Action, Check, Field } from '../parts/action.jsx';
+import { Action, Check, Field, Long } from '../parts/action.jsx';
 import { AllocTable } from '../parts/allocs.jsx';
 import { Ago, Bar, Card, Facts, Gauge, Head, Loaded, Search, Status } from '../parts/basics.jsx';
 import { Table } from '../parts/table.jsx';
@@ -181,11 +181,11 @@ const EVENT_COLUMNS = [
     cell: (event) => <Ago time={event.Timestamp} />,
     width: '120px',
   },
-  { name: 'What', cell: (event) => event.Message },
+  { name: 'What', cell: (event) => <Long text={event.Message} /> },
 ];
 const PAIR_COLUMNS = [
   { name: 'Name', by: ([name]) => name },
-  { name: 'Value', cell: ([, text]) => <span title={text}>{text}</span> },
+  { name: 'Value', cell: ([, text]) => <Long text={text} /> },
 ];
 
 function Details({ node: plain, allocs }) {

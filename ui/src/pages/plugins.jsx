@@ -4,7 +4,7 @@ import { put, v1 } from '../data/api.js';
 import { topics, useQuery } from '../data/live.js';
 import { compare, entries, groupBy } from '../data/model.js';
 import { useParam } from '../data/route.js';
-import { Action } from '../parts/action.jsx';
+import { Action, Long } from '../parts/action.jsx';
 import { Ago, Card, Counts, Head, Loaded, Status } from '../parts/basics.jsx';
 import { Table } from '../parts/table.jsx';
 
@@ -19,7 +19,7 @@ export function PluginTable({ node = '' }) {
     { name: 'Plugin', by: (plugin) => plugin.Name || plugin.File },
     { name: 'Type', by: (plugin) => plugin.Type, width: '90px' },
     { name: 'State', by: (plugin) => plugin.State, cell: (plugin) => <Status of={plugin.State} />, width: '130px' },
-    { name: 'Reason', cell: (plugin) => <span title={plugin.Reason}>{plugin.Reason}</span>, width: '36%' },
+    { name: 'Reason', cell: (plugin) => <Long text={plugin.Reason} />, width: '36%' },
     { name: 'Launches', by: (plugin) => plugin.Launches, width: '100px' },
     { name: 'Since', cell: (plugin) => <Ago time={plugin.Since} />, width: '110px' },
     {

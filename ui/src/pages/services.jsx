@@ -4,6 +4,7 @@ import { v1 } from '../data/api.js';
 import { topics, useQuery } from '../data/live.js';
 import { matcher } from '../data/model.js';
 import { to, useParam } from '../data/route.js';
+import { Long } from '../parts/action.jsx';
 import { AllocLink, Head, JobLink, Loaded, Search, Status, Tags } from '../parts/basics.jsx';
 import { Table } from '../parts/table.jsx';
 
@@ -51,7 +52,7 @@ const INSTANCE_COLUMNS = [
     width: '18%',
   },
   { name: 'State', cell: (instance) => <Status of={instance.Checks?.length ? instance.Status : 'no checks'} /> },
-  { name: 'Checks', cell: (instance) => <span title={said(instance)}>{said(instance)}</span>, width: '32%' },
+  { name: 'Checks', cell: (instance) => <Long text={said(instance)} />, width: '32%' },
   { name: 'Job', by: (instance) => instance.JobID, cell: (instance) => <JobLink of={instance} /> },
   { name: 'Allocation', cell: (instance) => <AllocLink id={instance.AllocID} /> },
   { name: 'Datacenter', by: (instance) => instance.Datacenter },

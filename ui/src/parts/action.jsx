@@ -36,6 +36,29 @@ export function Dialog({ title, onClose, children }) {
   );
 }
 
+const CELL_CHARS_MAX = 40;
+
+// Text in a cell that may be too narrow for it: a long one opens.
+export function Long({ text }) {
+  const [open, setOpen] = useState(false);
+  if (!(text?.length > CELL_CHARS_MAX)) return text;
+  return (
+    <>
+      <button class="long" title={text} onClick={() => setOpen(true)}>
+        {text}
+      </button>
+      {open && (
+        <Dialog title="In full" onClose={() => setOpen(false)}>
+          <pre>{text}</pre>
+          <div class="row end">
+            <button onClick={(event) => event.target.closest('dialog').close()}>Close</button>
+          </div>
+        </Dialog>
+      )}
+    </>
+  );
+}
+
 // `run` gets the values of `fields`, which are inputs shown with the question `ask`.
 export function Action({ run, ask, fields, done, disabled, kind = '', children }) {
   const [asking, setAsking] = useState(false);

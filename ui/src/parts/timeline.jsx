@@ -3,6 +3,7 @@
 import { useMemo } from 'preact/hooks';
 import { ended, entries, moment, short, tone } from '../data/model.js';
 import { to } from '../data/route.js';
+import { Long } from './action.jsx';
 import { AllocLink, Card, clock } from './basics.jsx';
 import { Table } from './table.jsx';
 
@@ -45,7 +46,7 @@ const EVENT_COLUMNS = [
     width: '190px',
     cell: (event) => <span class={`status ${toneOf(event)}`}>{event.Type}</span>,
   },
-  { name: 'Message', cell: (event) => <span title={event.DisplayMessage}>{event.DisplayMessage}</span> },
+  { name: 'Message', cell: (event) => <Long text={event.DisplayMessage} /> },
 ];
 
 export function Events({ allocs }) {
