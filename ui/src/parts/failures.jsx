@@ -21,6 +21,7 @@ function Shortage({ of }) {
           <Bar parts={parts} whole={of.Asked} label={`${amount(of.Free)} of ${amount(of.Asked)}`} />
         </>
       )}
+      {!of.Asked && of.Nodes > 0 && ` rules out ${count(of.Nodes, 'node')}`}
       {of.Found?.map((found) => (
         <div class="dim">
           {of.What.startsWith('${') && 'found '}
@@ -36,7 +37,9 @@ function reasons(metrics) {
   return [
     !metrics.NodesEvaluated && !metrics.Shortages?.length && 'No node is ready and eligible for it.',
     ...entries(metrics.NodesAvailable).map(([name, nodes]) => !nodes && `Datacenter ${name} has no node for it.`),
-    ...entries(metrics.ConstraintFiltered).map(([rule, nodes]) => `${count(nodes, 'node')} ruled out by ${rule}`),
+    ...entries(metrics.ConstraintFiltered).map(
+      ([rule, nodes]) => !told(rule) && `${count(nodes, 'node')} ruled out by ${rule}`,
+    ),
     ...entries(metrics.DimensionExhausted).map(([what, nodes]) => !told(what) && `${count(nodes, 'node')}: ${what}`),
     ...(metrics.QuotaExhausted ?? []).map((limit) => `The quota is used up: ${limit}`),
   ].filter(Boolean);
