@@ -8,7 +8,8 @@
 
 #include "agent/devices/device_manager.h"
 #include "agent/logs/follow.h"
-#include "agent/metrics/node_metrics.h" "agent/network/alloc_network.h"
+#include "agent/metrics/node_metrics.h"
+#include "agent/network/alloc_network.h"
 #include "agent/reach/port_relay.h"
 #include "agent/reach/upload.h"
 #include "agent/services/check_results.h"
