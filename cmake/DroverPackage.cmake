@@ -7,6 +7,8 @@ install(FILES ${CMAKE_SOURCE_DIR}/packaging/agent.hcl DESTINATION /etc/drover.d 
 install(FILES ${CMAKE_SOURCE_DIR}/packaging/doc/copyright DESTINATION share/doc/drover COMPONENT debian EXCLUDE_FROM_ALL)
 install(FILES ${CMAKE_SOURCE_DIR}/packaging/doc/lintian-overrides DESTINATION share/lintian/overrides RENAME drover
   COMPONENT debian EXCLUDE_FROM_ALL)
+install(FILES ${CMAKE_SOURCE_DIR}/packaging/prometheus-rules.yml ${CMAKE_SOURCE_DIR}/packaging/grafana-dashboard.json
+  DESTINATION share/drover COMPONENT debian EXCLUDE_FROM_ALL)
 install(CODE "set(DROVER_PROGRAM \"${CMAKE_BINARY_DIR}/bin/drover\")
   set(DROVER_SOURCE \"${CMAKE_SOURCE_DIR}\")
   string(TIMESTAMP DROVER_DATE %Y-%m-%d UTC)

@@ -78,6 +78,7 @@ void write_devices(const std::string& name, const std::vector<model::DeviceGroup
         for (const auto& [id, instance] : group.instance_stats()) {
             const auto device = fmt::format("{}/{}/{}", group.vendor(), group.type(), group.name());
             auto stats = instance.stats();
+            stats.mutable_nested()->erase(sdk::kProcessStats);  // a series for each pid would never end
             (*stats.mutable_attributes())["summary"] = instance.summary();
             write_device_values(name, stats, "",
                                 with_label(with_label(owner, "device", device), "device_id", id), out);
@@ -236,7 +237,8 @@ void NodeMetrics::write_allocs(const ports::MetricsSight& sight, const LogStream
             std::vector<const model::AllocatedDeviceResource*> devices;
             for (const auto& device : given.devices()) devices.push_back(&device);
             if (!devices.empty())
-                write_devices("client.allocs.device", sources_.devices.stats(devices), labels, out);
+                write_devices("client.allocs.device", sources_.devices.stats(devices, alloc->id(), task),
+                              labels, out);
         }
 }
 
