@@ -7,6 +7,7 @@
 #include "agent/alloc/alloc_registry.h"
 #include "agent/alloc/network_hook.h"
 #include "agent/artifacts/artifacts.h"
+#include "agent/client_options.h"
 #include "agent/devices/device_manager.h"
 #include "agent/host/plugin_host.h"
 #include "agent/host/record.h"
@@ -45,14 +46,6 @@ constexpr int64_t kDevStopNs = 60 * kSecond;
 constexpr int64_t kEndSlackNs = 10 * kSecond;  // for what comes after the tasks' kill timeouts
 constexpr int64_t kCgroupRemoveNs = 5 * kSecond;
 constexpr int64_t kFlushNs = 5 * kSecond;
-
-std::vector<std::string> list_option(const agentconfig::Client& client, const std::string& key) {
-    const auto found = client.options().find(key);
-    std::vector<std::string> names;
-    if (found != client.options().end() && !found->second.empty())
-        for (const auto& name : split(found->second, ',')) names.emplace_back(trim(name));
-    return names;
-}
 
 }  // namespace
 
