@@ -7,6 +7,7 @@
 #include "agent/alloc/alloc_registry.h"
 #include "agent/alloc/network_hook.h"
 #include "agent/artifacts/artifacts.h"
+#include "agent/client_options.h"
 #include "agent/devices/device_manager.h"
 #include "agent/host/plugin_host.h"
 #include "agent/host/record.h"
@@ -14,6 +15,7 @@
 #include "agent/link/remote_cluster.h"
 #include "agent/link/server_link.h"
 #include "agent/logs/logd_client.h"
+#include "agent/metrics/node_metrics.h"
 #include "agent/neighbours.h"
 #include "agent/network/alloc_network.h"
 #include "agent/node_service.h"
@@ -21,6 +23,7 @@
 #include "agent/stats/host_stats.h"
 #include "agent/store/store.h"
 #include "agent/strand.h"
+#include "agent/task/shared_cores.h"
 #include "agent/task/user_pool.h"
 #include "agent/volumes/host_volumes.h"
 #include "base/clock.h"
@@ -28,6 +31,7 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "cgroup/services.h"
+#include "fingerprint/fingerprint.h"
 #include "proto/agent/config.pb.h"
 
 namespace drover::agent {
@@ -42,14 +46,6 @@ constexpr int64_t kDevStopNs = 60 * kSecond;
 constexpr int64_t kEndSlackNs = 10 * kSecond;  // for what comes after the tasks' kill timeouts
 constexpr int64_t kCgroupRemoveNs = 5 * kSecond;
 constexpr int64_t kFlushNs = 5 * kSecond;
-
-std::vector<std::string> list_option(const agentconfig::Client& client, const std::string& key) {
-    const auto found = client.options().find(key);
-    std::vector<std::string> names;
-    if (found != client.options().end() && !found->second.empty())
-        for (const auto& name : split(found->second, ',')) names.emplace_back(trim(name));
-    return names;
-}
 
 }  // namespace
 
@@ -82,7 +78,7 @@ class ClientAgent::Impl {
     void make_link();
     void make_service();
     void change_node(const std::function<void(model::Node&)>& change);
-    void collect_later();
+    void look_around_later();
     std::shared_ptr<const model::Node> node() const {
         std::lock_guard lock(node_mutex_);
         return node_;
@@ -124,6 +120,7 @@ class ClientAgent::Impl {
     std::unique_ptr<AllocRegistry> registry_;
     std::shared_ptr<HostVolumes> volumes_;
     std::unique_ptr<ServerLink> link_;
+    std::unique_ptr<NodeMetrics> metrics_;
     std::unique_ptr<NodeService> service_;
     boost::asio::steady_timer gc_timer_;
     bool stopped_ = false;
@@ -186,6 +183,7 @@ Status ClientAgent::Impl::start() {
                       .artifacts = artifacts_.get(),
                       .cluster = &cluster_,
                       .sockets = options_.sockets.get(),
+                      .cores = std::make_shared<SharedCores>(*node_),
                       .services = services_.get(),
                       .consul = options_.consul,
                       .vaults = options_.vaults,
@@ -194,6 +192,7 @@ Status ClientAgent::Impl::start() {
                       .driver = [this](const std::string& name) { return host_->driver(name); },
                       .node = [this] { return this->node(); },
                       .reserve = [this](const auto& given) { return devices_->reserve(given); },
+                      .device_trouble = [this](const auto& given) { return devices_->trouble(given); },
                       .alloc_root = client_.alloc_dir(),
                       .mounts_root = client_.alloc_mounts_dir(),
                       .fifo_root = client_.state_dir() + "/fifos",
@@ -206,7 +205,13 @@ Status ClientAgent::Impl::start() {
         *context_,
         CollectRules{static_cast<int32_t>(client_.gc_max_allocs()), client_.gc_disk_usage_threshold(),
                      client_.gc_inode_usage_threshold()},
-        [this](std::unique_ptr<model::Allocation> update) { link_->update(std::move(update)); });
+        [this](std::unique_ptr<model::Allocation> update) {
+            metrics_->reported(*update);
+            link_->update(std::move(update));
+        });
+    metrics_ =
+        std::make_unique<NodeMetrics>(NodeMetrics::Sources{*registry_, *host_, *devices_, logd_.get()},
+                                      options_.config->telemetry(), *this->node(), client_.alloc_dir());
     make_link();
     make_service();
     task_events_ = host_->on_task_event([this](const sdk::TaskEvent& event) {
@@ -217,7 +222,7 @@ Status ClientAgent::Impl::start() {
     logd_->on_event([this](const LogEvent& event) { registry_->log_event(event); });
     registry_->load(std::move(contents_.allocs));
     host_->when_settled(kSettleNs, [this] { link_->start(); });
-    collect_later();
+    look_around_later();
     return {};
 }
 
@@ -355,6 +360,7 @@ void ClientAgent::Impl::make_service() {
     sources.core_mhz = core_mhz(*options_.node);
     sources.stats = [this] { return stats(); };
     sources.devices = devices_.get();
+    sources.metrics = metrics_.get();
     sources.checks = &services_->results;
     sources.plugin_status_json = [this] { return host_->plugin_status_json(); };
     sources.restart_plugin = [this](const std::string& name, std::function<void(Status)> done) {
@@ -389,12 +395,14 @@ void ClientAgent::Impl::reload(std::shared_ptr<const model::Node> fresh, std::st
 
 // ---- while it runs
 
-void ClientAgent::Impl::collect_later() {
+void ClientAgent::Impl::look_around_later() {
     gc_timer_.expires_after(std::chrono::nanoseconds(client_.gc_interval()));
     gc_timer_.async_wait([this](const boost::system::error_code& ec) {
         if (ec) return;
         run_on(*pool_, [this] { registry_->collect_by_rules(); });
-        collect_later();
+        if (auto seen = *node(); fingerprint::refresh(*options_.config, seen))
+            change_node([this](model::Node& node) { fingerprint::refresh(*options_.config, node); });
+        look_around_later();
     });
 }
 
@@ -448,6 +456,7 @@ void ClientAgent::Impl::stop(StopKind kind) {
     if (kind != StopKind::Orderly && logd_) {
         if (auto status = logd_->shutdown(); !status) log::warn(kComponent, status.error().message());
     }
+    if (metrics_) metrics_->forget_logd();
     logd_.reset();  // its thread asks the registry, so it goes first
     if (kind == StopKind::Orderly) return;
     store_.reset();

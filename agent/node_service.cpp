@@ -8,6 +8,10 @@
 
 #include "agent/devices/device_manager.h"
 #include "agent/logs/follow.h"
+#include "agent/metrics/node_metrics.h"
+#include "agent/network/alloc_network.h"
+#include "agent/reach/port_relay.h"
+#include "agent/reach/upload.h"
 #include "agent/services/check_results.h"
 #include "agent/strand.h"
 #include "agent/volumes/disk.h"
@@ -183,13 +187,18 @@ void NodeService::add_device_stats(const model::Allocation& alloc, const std::st
     if (resources == tasks.end()) return;
     std::vector<const model::AllocatedDeviceResource*> given;
     for (const auto& device : resources->second.devices()) given.push_back(&device);
-    for (auto& group : sources_.devices->stats(given)) *usage.add_device_stats() = std::move(group);
+    for (auto& group : sources_.devices->stats(given, alloc.id(), task))
+        *usage.add_device_stats() = std::move(group);
 }
 
 Result<model::HostStats> NodeService::host_stats() {
     DROVER_TRY(auto stats, probe_.read());
     for (auto& group : sources_.devices->stats()) *stats.add_device_stats() = std::move(group);
     return stats;
+}
+
+void NodeService::add_metrics(const ports::MetricsSight& sight, cluster::MetricsResponse& out) {
+    if (sources_.metrics) sources_.metrics->write(sight, out);
 }
 
 std::map<std::string, std::map<std::string, std::string>> NodeService::stats() const {
@@ -240,6 +249,34 @@ Result<std::unique_ptr<ports::ExecSession>> NodeService::exec(const ports::ExecR
         return ask_runner<std::unique_ptr<ports::ExecSession>>(
             found, [task = request.task, exec](AllocRunner& alloc, auto answer) { answer(alloc.exec(task, exec)); });
     });
+}
+
+Result<NodeService::Reached> NodeService::reach(const std::string& alloc_id) const {
+    if (sources_.disable_remote_exec)
+        return make_error(Code::PermissionDenied, "exec is disabled on this node (disable_remote_exec)");
+    DROVER_TRY(const auto found, runner(alloc_id));
+    return ask_runner<Reached>(found, [found](AllocRunner& alloc, auto answer) {
+        // Its ports may be another's by now.
+        if (alloc.terminal()) return answer(Error(Code::FailedPrecondition, "the allocation has ended"));
+        answer(Reached(found, alloc.alloc()));
+    });
+}
+
+Result<std::unique_ptr<ports::ExecSession>> NodeService::forward_port(const ports::PortRequest& request) {
+    DROVER_TRY(const auto reached, reach(request.alloc_id));
+    const auto& context = reached.first->agent();
+    const auto network = context.networks ? context.networks->find(request.alloc_id) : std::nullopt;
+    DROVER_TRY(const auto target,
+               find_port_target(*reached.second, network ? network->isolation.path : "", request.port));
+    if (request.check_only) return relay_nothing(context.io);
+    return relay_port(target, context.io);
+}
+
+Result<std::unique_ptr<ports::ExecSession>> NodeService::upload(const ports::UploadRequest& request) {
+    DROVER_TRY(const auto reached, reach(request.alloc_id));
+    std::vector<std::string> tasks;
+    for (const auto& task : reached.second->allocated_resources().tasks()) tasks.push_back(task.first);
+    return receive_upload(reached.first->dir().path(), tasks, request, reached.first->agent().pool);
 }
 
 Status NodeService::collect_alloc(const std::string& alloc_id) {

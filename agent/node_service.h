@@ -16,6 +16,7 @@ namespace drover::agent {
 
 class CheckResults;
 class DeviceManager;
+class NodeMetrics;
 
 class NodeService : public ports::NodePort {
  public:
@@ -28,6 +29,7 @@ class NodeService : public ports::NodePort {
         std::function<std::map<std::string, std::map<std::string, std::string>>()> stats;
         const DeviceManager* devices = nullptr;
         const CheckResults* checks = nullptr;
+        NodeMetrics* metrics = nullptr;
         std::function<std::string()> plugin_status_json;
         std::function<void(const std::string& name, std::function<void(Status)> done)> restart_plugin;
     };
@@ -50,10 +52,13 @@ class NodeService : public ports::NodePort {
                                                   const std::string& task) override;
     Result<model::AllocChecks> alloc_checks(const std::string& alloc_id) override;
     Result<model::HostStats> host_stats() override;
+    void add_metrics(const ports::MetricsSight& sight, cluster::MetricsResponse& out) override;
     Status restart_alloc(const std::string& alloc_id, const std::string& task, bool all_tasks) override;
     Status signal_alloc(const std::string& alloc_id, const std::string& task,
                         const std::string& signal) override;
     Result<std::unique_ptr<ports::ExecSession>> exec(const ports::ExecRequest& request) override;
+    Result<std::unique_ptr<ports::ExecSession>> forward_port(const ports::PortRequest& request) override;
+    Result<std::unique_ptr<ports::ExecSession>> upload(const ports::UploadRequest& request) override;
     Status collect_alloc(const std::string& alloc_id) override;
     Status collect_all() override;
     std::map<std::string, std::map<std::string, std::string>> stats() const override;
@@ -62,6 +67,9 @@ class NodeService : public ports::NodePort {
 
  private:
     Result<std::shared_ptr<AllocRunner>> runner(const std::string& alloc_id) const;
+    using Reached = std::pair<std::shared_ptr<AllocRunner>, std::shared_ptr<const model::Allocation>>;
+    Result<Reached> reach(
+        const std::string& alloc_id) const;  // one that has not ended, where exec is allowed
     void add_device_stats(const model::Allocation& alloc, const std::string& task,
                           model::ResourceUsage& usage) const;
 

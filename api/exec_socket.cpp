@@ -100,6 +100,10 @@ void ExecSocket::start(Stream stream, std::string read_ahead, std::function<void
                              "sec-websocket-protocol"})
         if (auto value = exchange_->request.header(name); !value.empty())
             request_.set(name, std::string(value));
+    if (exchange_->request.header("sec-websocket-protocol").find(kExecProtocol) != std::string::npos)
+        ws_->set_option(websocket::stream_base::decorator([](websocket::response_type& response) {
+            response.set(http::field::sec_websocket_protocol, std::string(kExecProtocol));
+        }));
     ws_->async_accept(request_, [self = shared_from_this()](error_code error) {
         if (error || !self->ended_) return self->end();
         self->accepted();

@@ -8,10 +8,12 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <span>
 #include <string>
 #include <vector>
 
 #include "api/limits.h"
+#include "api/routes/page.h"
 #include "base/result.h"
 #include "http/tls_server.h"
 
@@ -72,6 +74,8 @@ struct HttpOptions {
     std::shared_ptr<ports::TaskSockets> tasks;
     // Whether callers need a token while no server has said so yet.
     bool access_control = true;
+    // What is served at /ui; empty: nothing. Must outlive the server.
+    std::span<const PageFile> page;
     AgentHooks agent;
     // Answers every request, in place of /v1; thread-safe, and does not throw.
     std::function<void(const std::shared_ptr<Exchange>&)> handler;

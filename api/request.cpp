@@ -196,6 +196,11 @@ std::optional<std::string> gzip(std::string_view body) {
 std::string token_of(const Request& request) {
     auto token = request.header("x-nomad-token");
     if (!token.empty()) return token;
+    constexpr std::string_view kOffered = "bearer.";
+    if (request.wants_websocket())
+        for (const auto& protocol : split(request.header("sec-websocket-protocol"), ','))
+            if (trim(protocol).starts_with(kOffered))
+                return std::string(trim(protocol).substr(kOffered.size()));
     auto authorization = request.header("authorization");
     constexpr std::string_view kBearer = "bearer ";
     if (!to_lower(authorization.substr(0, kBearer.size())).starts_with(kBearer)) return "";

@@ -56,6 +56,10 @@ Status parse_target(std::string_view target, Request& request);
 // Decodes %XX (and '+' as a space when `plus_is_space`); nullopt for a bad escape.
 std::optional<std::string> unescape(std::string_view text, bool plus_is_space);
 
+// A browser cannot give a WebSocket headers of its own, only the protocols that it offers. So it offers this
+// one, which the server agrees to, and "bearer.SECRET" beside it.
+inline constexpr std::string_view kExecProtocol = "drover.exec";
+
 // The secret that the caller has sent; empty: none.
 std::string token_of(const Request& request);
 

@@ -61,6 +61,18 @@ TEST(IndentJson, LaysOutAsMarshalIndent) {
               "[]\n}");
 }
 
+TEST(TokenOf, AWebSocketMayOfferItAsAProtocol) {
+    Request request;
+    request.method = "GET";
+    request.headers["sec-websocket-protocol"] = "drover.exec, bearer.s3cret";
+    EXPECT_EQ(token_of(request), "");
+    request.headers["connection"] = "Upgrade";
+    request.headers["upgrade"] = "websocket";
+    EXPECT_EQ(token_of(request), "s3cret");
+    request.headers["x-nomad-token"] = "first";
+    EXPECT_EQ(token_of(request), "first");
+}
+
 TEST(Gzip, RoundTrips) {
     std::string body(100'000, 'x');
     auto small = gzip(body);

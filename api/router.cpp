@@ -2,6 +2,7 @@
 #include "api/router.h"
 
 #include "api/context.h"
+#include "api/routes/page.h"
 #include "api/services.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -20,10 +21,10 @@ struct Pattern {
 const std::vector<Pattern>& patterns() {
     static const auto* table = [] {
         auto* list = new std::vector<Pattern>;
-        for (auto family :
-             {login_routes(), access_routes(), event_routes(), service_routes(), job_routes(),
-              namespace_routes(), node_routes(), alloc_routes(), eval_routes(), client_routes(),
-              agent_routes(), variable_routes(), volume_routes(), operator_routes(), cluster_routes()})
+        for (auto family : {login_routes(), access_routes(), event_routes(), service_routes(), job_routes(),
+                            namespace_routes(), node_routes(), alloc_routes(), eval_routes(), client_routes(),
+                            agent_routes(), variable_routes(), volume_routes(), operator_routes(),
+                            cluster_routes(), usage_routes()})
             for (const auto& route : family) list->push_back({&route, split(route.pattern.substr(1), '/')});
         return list;
     }();
@@ -174,6 +175,7 @@ bool tells_everybody(const Route& route) {
 
 void answer(const ExchangePtr& exchange) {
     const auto& request = exchange->request;
+    if (serve_page(exchange)) return;
     if (request.segments.empty() || (request.segments.size() == 1 && request.segments[0].empty()))
         return exchange->fail(404, "");
     auto match = find_route(request.method, request.segments);

@@ -27,6 +27,7 @@
 #include "ports/cluster_tls.h"
 #include "ports/task_sockets.h"
 #include "server-lite/server.h"
+#include "ui/page.h"
 
 namespace drover::cli {
 namespace {
@@ -178,7 +179,8 @@ Status AgentProcess::start_server() {
 }
 
 Result<std::shared_ptr<const model::Node>> AgentProcess::make_node() const {
-    return fingerprint::node_from(settings_.config, settings_.data_dir);
+    return fingerprint::node_from(settings_.config, settings_.data_dir,
+                                  settings_.dev ? fingerprint::Clouds::Skip : fingerprint::Clouds::Ask);
 }
 
 Status AgentProcess::start_client() {
@@ -218,6 +220,7 @@ void AgentProcess::serve_http() {
     if (!settings_.dev) o.upload_dir = settings_.data_dir;
     o.prometheus_metrics = c.telemetry().prometheus_metrics();
     o.response_headers.insert(c.http_api_response_headers().begin(), c.http_api_response_headers().end());
+    if (c.ui().enabled()) o.page = ui::page_files();
     o.tls = https_;
     o.audit = audit_.get();
     o.tasks = sockets_;

@@ -9,6 +9,7 @@
 #include "base/files.h"
 #include "base/strings.h"
 #include "base/version.h"
+#include "ui/page.h"
 
 namespace drover::cli {
 namespace {
@@ -54,6 +55,7 @@ std::string self_config_json(const AgentSettings& settings) {
     Json plugins = Json::array();
     for (const auto& plugin : c.plugin())
         plugins.push_back({{"Name", plugin.name()}, {"Args", list_of(plugin.args())}});
+    const bool page = c.ui().enabled() && !ui::page_files().empty();
     Json files = settings.config_files;
     Json config = {
         {"Region", c.region()},
@@ -79,8 +81,7 @@ std::string self_config_json(const AgentSettings& settings) {
         {"Server", {{"Enabled", c.server().enabled()}, {"BootstrapExpect", c.server().bootstrap_expect()}}},
         {"ACL", {{"Enabled", c.acl().enabled()}}},
         {"TLSConfig", {{"EnableHTTP", c.tls().http()}, {"EnableRPC", c.tls().rpc()}}},
-        // No web UI is served yet, whatever the configuration says: hints would lead nowhere.
-        {"UI", {{"Enabled", false}, {"ShowCLIHints", false}}},
+        {"UI", {{"Enabled", page}, {"ShowCLIHints", page && c.ui().show_cli_hints()}}},
         {"Plugins", plugins},
         {"ConfigPaths", files},
         {"Files", files},

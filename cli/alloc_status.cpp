@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // alloc status: one allocation with its tasks, their resources and their recent events.
 #include "base/clock.h"
+#include "cli/hardware_text.h"
 #include "cli/show.h"
 #include "cli/support.h"
 #include "cli/verbs.h"
@@ -234,6 +235,8 @@ void AllocView::show_resources(const std::string& name) {
     for (size_t i = 1; i < addresses.size(); ++i) rows.push_back({"", "", "", addresses[i]});
     in_.io.line("Task Resources:");
     in_.io.line(table(rows, Empty::Keep));
+    if (const auto hardware = given_hardware_text(given); !hardware.empty())
+        in_.io.line("\nGiven Hardware\n" + hardware);
     if (used && used->device_stats_size() > 0)
         in_.io.line(fmt::format("\nDevice Stats\n{}", devices_table(used->device_stats(), {})));
     if (used && in_.on("stats")) show_detailed_stats(*used);

@@ -61,7 +61,8 @@ std::string main_help() {
     std::vector<const Command*> common;
     std::vector<const Command*> other;
     for (const auto& command : commands()) {
-        if (!command.alias_of.empty() || command.name.find(' ') != std::string_view::npos) continue;
+        if (command.hidden || !command.alias_of.empty() || command.name.find(' ') != std::string_view::npos)
+            continue;
         (command.common ? common : other).push_back(&command);
     }
     // The two verbs everybody starts with are listed under their short names.
@@ -90,7 +91,7 @@ std::string group_help(const Command& group) {
 std::string unknown_word(std::string_view word, std::string_view prefix) {
     std::vector<std::string> known;
     for (const auto& command : commands())
-        if (starts_with(command.name, prefix) &&
+        if (!command.hidden && starts_with(command.name, prefix) &&
             command.name.substr(prefix.size()).find(' ') == std::string_view::npos)
             known.emplace_back(command.name.substr(prefix.size()));
     auto close = closest(word, known);
@@ -190,11 +191,25 @@ Streams process_streams() {
     return streams;
 }
 
+const Command* find_verb(const std::vector<std::string>& argv, size_t& used) {
+    return resolve_alias(find_command(argv, used));
+}
+
+std::string help_of(std::string_view name) {
+    std::string text;
+    Streams streams;
+    streams.out = streams.err = [&](std::string_view piece) { text += piece; };
+    auto argv = name.empty() ? std::vector<std::string>() : split(name, ' ');
+    argv.emplace_back("-help");
+    run_command_line(argv, streams);
+    return text;
+}
+
 int run_command_line(const std::vector<std::string>& argv, Streams& streams) {
     if (argv.size() == 1 && (argv[0] == "-v" || argv[0] == "-version" || argv[0] == "--version"))
         return run_command_line({"version"}, streams);
     size_t used = 0;
-    const auto* command = resolve_alias(find_command(argv, used));
+    const auto* command = find_verb(argv, used);
     if (!command) {
         constexpr int kUnknownCommand = 127;
         bool asked = argv.size() == 1 && is_help(argv[0]);

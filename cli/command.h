@@ -82,6 +82,7 @@ struct Command {
     std::string_view alias_of = "";      // an old spelling, not listed
     bool common = false;                 // listed under "Common commands"
     int client_error_exit = kExitError;  // exit code for errors before anything was sent
+    bool hidden = false;                 // for scripts of our own: in no list
 };
 
 // One call of a verb: its flags and arguments, parsed. Asking for a flag the command does not declare is our
@@ -110,6 +111,12 @@ class Invocation {
 
 // All rows, aliases included. The first words of argv select the longest matching name.
 const std::vector<Command>& commands();
+
+// The row that the first words name, an alias resolved; null when there is none. `used`: how many words that
+// took.
+const Command* find_verb(const std::vector<std::string>& argv, size_t& used);
+// What `drover <name> -help` prints; for an empty name, `drover -help`.
+std::string help_of(std::string_view name);
 
 // What main() does: find the verb, parse, help, run. argv without the program's name.
 int run_command_line(const std::vector<std::string>& argv, Streams& streams);

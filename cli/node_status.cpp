@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "cli/format.h"
+#include "cli/hardware_text.h"
 #include "cli/node_self.h"
 #include "cli/plugin_verbs.h"
 #include "cli/show.h"
@@ -297,17 +298,15 @@ int NodeView::show(const std::string& id) {
     if (wants_data(in_)) return print_data(in_, reply->body);
     if (auto decoded = model::json::decode(reply->body, node_); !decoded)
         return fail(in_, "Error querying node info: {}", decoded.error().message());
-    if (in_.on("short")) {
-        show_basics();
-        auto allocs = get_list<model::Allocation>(client_, fmt::format("/v1/node/{}/allocations", id));
-        if (!allocs) return fail(in_, "Error querying node allocations: {}", allocs.error().message());
-        allocs_ = std::move(*allocs);
-        show_allocs();
-        return kExitOk;
-    }
     auto allocs = get_list<model::Allocation>(client_, fmt::format("/v1/node/{}/allocations", id));
     if (!allocs) return fail(in_, "Error querying node allocations: {}", allocs.error().message());
     allocs_ = std::move(*allocs);
+    if (in_.on("topology")) return in_.io.line(topology_text(node_, allocs_)), kExitOk;
+    if (in_.on("short")) {
+        show_basics();
+        show_allocs();
+        return kExitOk;
+    }
     // Of a node that is down there are no live figures; everything else is shown all the same.
     have_host_ = extras_.get_message("/v1/client/stats", host_, {{"node_id", id}}).has_value();
     show_basics();
@@ -317,6 +316,10 @@ int NodeView::show(const std::string& id) {
     show_events();
     show_resources();
     show_host();
+    if (const auto holders = device_holders_table(node_, allocs_); !holders.empty()) {
+        title("Devices");
+        in_.io.line(holders);
+    }
     show_allocs();
     if (verbose_) {
         show_map("Attributes", node_.attributes());
@@ -336,7 +339,8 @@ int node_status(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     NodeView view(in, *client);
-    if (in.args.empty() && !in.on("self")) return view.list();
+    if (in.args.empty() && !in.on("self"))
+        return in.on("topology") ? usage_error(in, "-topology takes a node, or -self") : view.list();
     auto id = in.on("self") ? own_node_id(in, *client) : resolve_node(in, *client, in.args[0]);
     return id ? view.show(*id) : kExitError;
 }

@@ -162,6 +162,7 @@ std::string shortage_text(const model::Shortage& shortage) {
                     shortage.nodes() == 1 ? "1 node" : fmt::format("the best of {} nodes", shortage.nodes()));
     if (shortage.preemptible() > 0)
         text += fmt::format("; preemption would free {}{} more there", shortage.preemptible(), unit);
+    if (!shortage.found().empty()) text += fmt::format(" ({})", fmt::join(shortage.found(), "; "));
     return text;
 }
 

@@ -50,6 +50,8 @@ void add_job_life_verbs(std::vector<Command>& all);
 void add_sim_verb(std::vector<Command>& all);
 void add_volume_verbs(std::vector<Command>& all);
 void add_catalogue_verbs(std::vector<Command>& all);
+void add_debug_verb(std::vector<Command>& all);
+void add_comfort_verbs(std::vector<Command>& all);
 void add_deployment_verbs(std::vector<Command>& all);
 void add_namespace_verbs(std::vector<Command>& all);
 void add_server_verbs(std::vector<Command>& all);

@@ -369,6 +369,7 @@ void add_node_verbs(std::vector<Command>& all) {
                              {"os", kBool, "Also the operating system."},
                              {"quiet", kBool, "Only the ids, in full."},
                              {"stats", kBool, "Detailed use of the host's resources."},
+                             {"topology", kBool, "Draw its cores and devices, and who has them."},
                              {"allocs", kBool, "Also the number of running allocations."},
                              kVerbose,
                              kJson,
@@ -461,6 +462,7 @@ const std::vector<Command>& commands() {
         add_node_verbs(*all);
         add_cluster_verbs(*all);
         add_catalogue_verbs(*all);
+        add_comfort_verbs(*all);
         add_tls_verbs(*all);
         add_variable_verbs(*all);
         add_acl_verbs(*all);

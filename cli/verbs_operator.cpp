@@ -84,6 +84,7 @@ void add_autopilot(std::vector<Command>& all) {
 void add_operator_verbs(std::vector<Command>& all) {
     add_raft(all);
     add_autopilot(all);
+    add_debug_verb(all);
     all.push_back(
         {.name = "operator snapshot save",
          .synopsis = "Saves the state of the servers to a file",

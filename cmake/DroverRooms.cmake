@@ -33,12 +33,13 @@ set(DROVER_ALLOWED_logd base)
 set(DROVER_ALLOWED_plugin-sdk base cgroup proto)
 set(DROVER_ALLOWED_drivers base cgroup http plugin-sdk)
 set(DROVER_ALLOWED_devices base plugin-sdk)
-set(DROVER_ALLOWED_fingerprint base proto model cgroup)
+set(DROVER_ALLOWED_fingerprint base proto model cgroup http)
 set(DROVER_ALLOWED_agent base proto template model hcl cgroup http fingerprint plugin-sdk ports sqlite)
 set(DROVER_ALLOWED_server-lite base proto model acl http jwt ports sqlite)
 set(DROVER_ALLOWED_api base proto model jobspec ports http)
+set(DROVER_ALLOWED_ui api)
 set(DROVER_ALLOWED_discovery base proto model ports api)
-set(DROVER_ALLOWED_cli base tls http proto template model hcl jobspec ports fingerprint plugin-sdk agent server-lite api discovery)
+set(DROVER_ALLOWED_cli base tls http proto template model hcl jobspec ports fingerprint plugin-sdk agent server-lite api discovery ui)
 
 # The precompiled headers. STD for pure rooms; FULL adds Asio, protobuf and the model's messages. The generated code has
 # its own: FULL contains what is made there.
@@ -131,6 +132,10 @@ function(drover_test)
   endif()
 endfunction()
 
+# Agents of tests that run in a cloud must not ask its metadata service.
+set(DROVER_NO_CLOUD AWS GCE AZURE DO)
+list(TRANSFORM DROVER_NO_CLOUD APPEND "_ENV_URL=http://127.0.0.1:1")
+
 # drover_python_test(NAME survival LABEL restart SCRIPT survival_test.py TIMEOUT 300 [SERIAL]): drives the built
 # binaries from outside. Not under sanitizers: what they cover there, the unit tests do.
 function(drover_python_test)
@@ -143,7 +148,7 @@ function(drover_python_test)
   endif()
   add_test(NAME ${A_NAME} COMMAND python3 ${CMAKE_CURRENT_SOURCE_DIR}/${A_SCRIPT})
   set_tests_properties(${A_NAME} PROPERTIES LABELS ${A_LABEL} TIMEOUT ${A_TIMEOUT} SKIP_RETURN_CODE 77
-    ENVIRONMENT "DROVER_BUILD_DIR=${PROJECT_BINARY_DIR};DROVER_SOURCE_DIR=${PROJECT_SOURCE_DIR};PYTHONDONTWRITEBYTECODE=1;PYTHONUNBUFFERED=1")
+    ENVIRONMENT "DROVER_BUILD_DIR=${PROJECT_BINARY_DIR};DROVER_SOURCE_DIR=${PROJECT_SOURCE_DIR};PYTHONDONTWRITEBYTECODE=1;PYTHONUNBUFFERED=1;${DROVER_NO_CLOUD}")
   if(A_SERIAL)
     set_tests_properties(${A_NAME} PROPERTIES RUN_SERIAL ON)
   endif()

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Cores, sockets, NUMA nodes and their distances by hwloc; speeds by sysfs and /proc/cpuinfo; what of it may
-// be given away by the configuration and the machine's cpuset.
-#include <hwloc.h>
+// The machine's topology (machine.h) in the node; speeds by sysfs and /proc/cpuinfo; what of it may be given
+// away by the configuration and the machine's cpuset.
 #include <sys/utsname.h>
 
 #include <cmath>
@@ -9,117 +8,10 @@
 
 #include "base/strings.h"
 #include "fingerprint/detector.h"
+#include "fingerprint/machine.h"
 
 namespace drover::fingerprint {
 namespace {
-
-struct Core {
-    uint32_t id = 0;
-    uint32_t socket = 0;
-    uint32_t numa = 0;
-    bool efficient = false;  // an efficiency core of a hybrid processor
-    bool allowed = true;     // by the cpuset this machine (or container) has
-    uint64_t base_mhz = 0;
-    uint64_t max_mhz = 0;
-    uint64_t mhz() const { return max_mhz > base_mhz && base_mhz == 0 ? max_mhz : base_mhz; }
-};
-
-struct Machine {
-    std::vector<Core> cores;  // by id
-    std::vector<uint32_t> numa_nodes;
-    std::vector<std::vector<uint32_t>> distances;  // empty: the firmware does not tell
-};
-
-class Topology {
- public:
-    // IO devices are not wanted here, and the components that look for GPUs load half a desktop: they stay
-    // out.
-    static Result<std::unique_ptr<Topology>> load() {
-        std::unique_ptr<Topology> out(new Topology);
-        if (hwloc_topology_init(&out->topology_) != 0)
-            return make_error(Code::Internal, "hwloc_topology_init failed");
-        for (const char* component : {"gl", "opencl", "cuda", "nvml", "rsmi", "levelzero", "pci"}) {
-            hwloc_topology_set_components(out->topology_, HWLOC_TOPOLOGY_COMPONENTS_FLAG_BLACKLIST,
-                                          component);
-        }
-        hwloc_topology_set_flags(out->topology_, HWLOC_TOPOLOGY_FLAG_INCLUDE_DISALLOWED);
-        if (hwloc_topology_load(out->topology_) != 0) return Error::from_errno("hwloc_topology_load");
-        return out;
-    }
-    ~Topology() {
-        if (topology_) hwloc_topology_destroy(topology_);
-    }
-    Topology(const Topology&) = delete;
-    Topology& operator=(const Topology&) = delete;
-
-    Machine read() const {
-        Machine out;
-        const auto allowed = hwloc_topology_get_allowed_cpuset(topology_);
-        for (hwloc_obj_t pu = nullptr; (pu = hwloc_get_next_obj_by_type(topology_, HWLOC_OBJ_PU, pu));) {
-            Core core;
-            core.id = pu->os_index;
-            core.allowed = hwloc_bitmap_isset(allowed, pu->os_index) != 0;
-            if (const auto package = hwloc_get_ancestor_obj_by_type(topology_, HWLOC_OBJ_PACKAGE, pu)) {
-                core.socket =
-                    package->os_index == HWLOC_UNKNOWN_INDEX ? package->logical_index : package->os_index;
-            }
-            const int numa = pu->nodeset ? hwloc_bitmap_first(pu->nodeset) : -1;
-            core.numa = numa < 0 ? 0 : static_cast<uint32_t>(numa);
-            out.cores.push_back(core);
-        }
-        std::sort(out.cores.begin(), out.cores.end(),
-                  [](const Core& a, const Core& b) { return a.id < b.id; });
-        for (hwloc_obj_t node = nullptr;
-             (node = hwloc_get_next_obj_by_type(topology_, HWLOC_OBJ_NUMANODE, node));) {
-            out.numa_nodes.push_back(node->os_index);
-        }
-        std::sort(out.numa_nodes.begin(), out.numa_nodes.end());
-        mark_efficient(&out);
-        read_distances(&out);
-        return out;
-    }
-
- private:
-    Topology() = default;
-
-    // Hybrid processors: hwloc ranks the kinds of cores, the last one is the strongest.
-    void mark_efficient(Machine* out) const {
-        const int kinds = hwloc_cpukinds_get_nr(topology_, 0);
-        for (int kind = 0; kind + 1 < kinds; ++kind) {
-            int efficiency = -1;
-            const auto set = hwloc_bitmap_alloc();
-            if (hwloc_cpukinds_get_info(topology_, static_cast<unsigned>(kind), set, &efficiency, nullptr,
-                                        nullptr, 0) == 0 &&
-                efficiency >= 0) {
-                for (auto& core : out->cores) {
-                    if (hwloc_bitmap_isset(set, core.id)) core.efficient = true;
-                }
-            }
-            hwloc_bitmap_free(set);
-        }
-    }
-
-    void read_distances(Machine* out) const {
-        unsigned count = 1;
-        hwloc_distances_s* latency = nullptr;
-        if (hwloc_distances_get_by_type(topology_, HWLOC_OBJ_NUMANODE, &count, &latency,
-                                        HWLOC_DISTANCES_KIND_MEANS_LATENCY, 0) != 0 ||
-            count == 0) {
-            return;
-        }
-        if (latency->nbobjs == out->numa_nodes.size()) {
-            for (unsigned row = 0; row < latency->nbobjs; ++row) {
-                auto& values = out->distances.emplace_back();
-                for (unsigned column = 0; column < latency->nbobjs; ++column) {
-                    values.push_back(static_cast<uint32_t>(latency->values[row * latency->nbobjs + column]));
-                }
-            }
-        }
-        hwloc_distances_release(topology_, latency);
-    }
-
-    hwloc_topology_t topology_ = nullptr;
-};
 
 struct CpuInfo {
     std::string model;
@@ -185,6 +77,9 @@ Status disable_cores(const Input& input, model::NodeTopology* topology) {
 model::NodeTopology to_model(const Machine& machine) {
     model::NodeTopology out;
     for (uint32_t id : machine.numa_nodes) out.add_node_ids(id);
+    if (machine.numa_nodes.size() > 1)
+        out.mutable_memory_mb()->Assign(machine.memory_mb.begin(), machine.memory_mb.end());
+    out.mutable_pci()->Assign(machine.pci.begin(), machine.pci.end());
     for (const auto& row : machine.distances) {
         auto* values = out.add_distances();
         for (uint32_t value : row) values->add_values(value);
@@ -194,6 +89,8 @@ model::NodeTopology to_model(const Machine& machine) {
         to->set_id(core.id);
         to->set_socket_id(core.socket);
         to->set_node_id(core.numa);
+        to->set_physical(core.physical);
+        if (core.l3) to->set_l3(*core.l3);
         to->set_grade(!core.efficient);
         to->set_disable(!core.allowed);
         to->set_base_speed(core.base_mhz);
@@ -236,8 +133,7 @@ Status detect_cpu(const Input& input, model::Node& node) {
     const CpuInfo info = read_cpuinfo(input);
     if (!info.model.empty()) set_attribute(node, "cpu.modelname", info.model);
 
-    DROVER_TRY(const auto hwloc, Topology::load());
-    Machine machine = hwloc->read();
+    DROVER_TRY(Machine machine, read_machine());
     read_speeds(input, info.mhz, &machine);
     describe_numa(machine, node);
     describe_speeds(machine, node);

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/result.h"
+#include "fingerprint/fingerprint.h"
 #include "proto/agent/config.pb.h"
 #include "proto/model/node.pb.h"
 
@@ -16,6 +17,7 @@ struct Input {
     const agentconfig::AgentConfig& config;
     std::string data_dir;
     std::string root;  // before /proc, /sys and /etc: empty, or a test's tree
+    Clouds clouds = Clouds::Skip;
 };
 
 // Adds what it finds to the node. InvalidArgument: the configuration is wrong, the agent must not start. Any
@@ -51,5 +53,10 @@ Status detect_nomad(const Input&, model::Node&);
 Status detect_bridge(const Input&, model::Node&);
 Status detect_cni(const Input&, model::Node&);
 Status detect_cni_plugins(const Input&, model::Node&);
+Status detect_hugepages(const Input&, model::Node&);
+Status detect_aws(const Input&, model::Node&);
+Status detect_gce(const Input&, model::Node&);
+Status detect_azure(const Input&, model::Node&);
+Status detect_digitalocean(const Input&, model::Node&);
 
 }  // namespace drover::fingerprint

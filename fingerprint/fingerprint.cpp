@@ -24,12 +24,16 @@ std::set<std::string> option_list(const Input& input, const std::string& key) {
     return out;
 }
 
-Status run_detectors(const Input& input, model::Node& node) {
+bool is_wanted(const Input& input, const std::string& detector) {
     const auto allowed = option_list(input, "fingerprint.allowlist");
-    const auto denied = option_list(input, "fingerprint.denylist");
+    return !option_list(input, "fingerprint.denylist").contains(detector) &&
+           (allowed.empty() || allowed.contains(detector));
+}
+
+Status run_detectors(const Input& input, model::Node& node) {
     for (const auto& detector : detectors()) {
         const std::string name(detector.name);
-        if (denied.count(name) != 0 || (!allowed.empty() && allowed.count(name) == 0)) continue;
+        if (!is_wanted(input, name)) continue;
         auto found = detector.run(input, node);
         if (found) continue;
         if (found.error().code() == Code::InvalidArgument) return std::move(found).error();
@@ -128,9 +132,9 @@ std::string computed_class(const model::Node& node) {
 }
 
 Result<std::shared_ptr<const model::Node>> node_from(const agentconfig::AgentConfig& config,
-                                                     const std::string& data_dir) {
+                                                     const std::string& data_dir, Clouds clouds) {
     DROVER_CHECK(check_config(config));
-    const Input input{config, data_dir, ""};
+    const Input input{config, data_dir, "", clouds};
     auto node = std::make_shared<model::Node>();
     apply_reserved(input, *node);
     DROVER_CHECK(run_detectors(input, *node));
@@ -138,6 +142,16 @@ Result<std::shared_ptr<const model::Node>> node_from(const agentconfig::AgentCon
     DROVER_CHECK(apply_volumes(input, *node));
     node->set_computed_class(computed_class(*node));
     return std::shared_ptr<const model::Node>(std::move(node));
+}
+
+bool refresh(const agentconfig::AgentConfig& config, model::Node& node) {
+    const Input input{config, "", ""};
+    model::Node now;
+    if (!is_wanted(input, "hugepages") || !detect_hugepages(input, now)) return false;
+    bool changed = false;
+    for (const auto& [key, value] : now.attributes())
+        changed |= std::exchange((*node.mutable_attributes())[key], value) != value;
+    return changed;
 }
 
 }  // namespace drover::fingerprint

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What this machine is, as a model::Node: attributes, resources, topology, networks, with the agent's
 // configuration applied. Called by the agent's main at start and on SIGHUP. Reads /proc, /sys, /etc and
-// netlink; never runs anything, never writes, takes a few tens of milliseconds.
+// netlink, and in a cloud asks its metadata service; never writes, takes a few tens of milliseconds.
 #pragma once
 #include <memory>
 #include <string>
@@ -21,11 +21,17 @@ namespace drover::fingerprint {
 // asks this too.
 Status check_config(const agentconfig::AgentConfig& config);
 
+enum class Clouds { Skip, Ask };  // where the firmware names one
+
 // `config` with its defaults filled in. Left to the agent: ID, SecretID, Drivers and drivers' attributes,
 // Status. Errors: only what the configuration says wrongly (an interface that does not exist, a bad list of
 // cores); what cannot be detected is a warning in the log and stays out of the node.
 Result<std::shared_ptr<const model::Node>> node_from(const agentconfig::AgentConfig& config,
-                                                     const std::string& data_dir);
+                                                     const std::string& data_dir,
+                                                     Clouds clouds = Clouds::Skip);
+
+// Looks again at what an operator changes on a running machine: huge pages. True when the node has changed.
+bool refresh(const agentconfig::AgentConfig& config, model::Node& node);
 
 // "v1:<number>" over all that is not unique to the node: to be computed again when attributes have changed.
 std::string computed_class(const model::Node& node);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Total memory: /proc/meminfo, or what the configuration says.
+// Total memory: /proc/meminfo, or what the configuration says. Huge pages: how many there are of each size.
+#include "base/files.h"
 #include "base/strings.h"
 #include "fingerprint/detector.h"
 
@@ -19,6 +20,20 @@ Status detect_memory(const Input& input, model::Node& node) {
     if (bytes <= 0) return make_error(Code::NotFound, "/proc/meminfo has no MemTotal");
     set_attribute(node, "memory.totalbytes", std::to_string(bytes));
     node.mutable_node_resources()->mutable_memory()->set_memory_mb(bytes >> 20);
+    return {};
+}
+
+Status detect_hugepages(const Input& input, model::Node& node) {
+    const std::string dir = "/sys/kernel/mm/hugepages/";
+    for (const auto& name : list_dir(input.root + dir).value_or(std::vector<std::string>())) {
+        const auto kib = parse_int(replace_all(replace_all(name, "hugepages-", ""), "kB", ""));
+        const auto pages = parse_int(read_line(input, dir + name + "/nr_hugepages"));
+        if (!kib || !pages) continue;
+        const auto size = *kib % (1 << 20) == 0 ? fmt::format("{}GiB", *kib >> 20)
+                          : *kib % 1024 == 0    ? fmt::format("{}MiB", *kib >> 10)
+                                                : fmt::format("{}KiB", *kib);
+        set_attribute(node, "memory.hugepages." + size, std::to_string(*pages));
+    }
     return {};
 }
 

@@ -6,10 +6,23 @@ namespace drover::fingerprint {
 
 std::span<const Detector> detectors() {
     static constexpr Detector kDetectors[] = {
-        {"cpu", detect_cpu},        {"memory", detect_memory},   {"storage", detect_storage},
-        {"host", detect_host},      {"kernel", detect_kernel},   {"cgroup", detect_cgroup},
-        {"signal", detect_signals}, {"network", detect_network}, {"nomad", detect_nomad},
-        {"bridge", detect_bridge},  {"cni", detect_cni},         {"plugins_cni", detect_cni_plugins},
+        {"cpu", detect_cpu},
+        {"memory", detect_memory},
+        {"storage", detect_storage},
+        {"host", detect_host},
+        {"kernel", detect_kernel},
+        {"cgroup", detect_cgroup},
+        {"signal", detect_signals},
+        {"network", detect_network},
+        {"nomad", detect_nomad},
+        {"bridge", detect_bridge},
+        {"cni", detect_cni},
+        {"plugins_cni", detect_cni_plugins},
+        {"hugepages", detect_hugepages},
+        {"env_aws", detect_aws},
+        {"env_gce", detect_gce},
+        {"env_azure", detect_azure},
+        {"env_digitalocean", detect_digitalocean},
     };
     return kDetectors;
 }

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # /etc/drover.d/agent.hcl: a server and client in one, for a first machine. See docs/operating/agent.md for the keys.
-data_dir  = "/var/lib/drover"
+data_dir = "/var/lib/drover"
 
 # Whoever reaches port 4646 or 4647 of this address runs programs on the machine, as root, until the cluster has
 # certificates and tokens: ten commands, in docs/operating/security.md. Before that, let only machines that you trust

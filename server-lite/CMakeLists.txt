@@ -26,13 +26,15 @@ drover_room(NAME server-lite PCH FULL SUBS etcd gossip
     rpc/variable_admission.cpp rpc/variable_endpoint.cpp
     rpc/driver_configs.cpp rpc/job_plan_endpoint.cpp rpc/job_version_endpoint.cpp rpc/volume_endpoint.cpp
     runtime/awake.cpp runtime/parallel.cpp runtime/system_runtime.cpp
-    scheduler/alloc_names.cpp scheduler/assign.cpp scheduler/device_match.cpp scheduler/device_offer.cpp scheduler/feasible.cpp scheduler/fit.cpp scheduler/generic.cpp scheduler/place.cpp scheduler/place_explain.cpp scheduler/place_plan.cpp scheduler/quota_room.cpp scheduler/reconcile.cpp
+    scheduler/alloc_names.cpp scheduler/assign.cpp scheduler/device_match.cpp scheduler/hardware_offer.cpp scheduler/feasible.cpp scheduler/fit.cpp scheduler/generic.cpp scheduler/place.cpp scheduler/place_explain.cpp scheduler/place_plan.cpp scheduler/quota_room.cpp scheduler/reconcile.cpp
     scheduler/reschedule.cpp scheduler/rollout.cpp scheduler/scheduler.cpp scheduler/shortage.cpp scheduler/system.cpp scheduler/unmet.cpp scheduler/version.cpp
     scheduler/disconnect.cpp scheduler/multiregion.cpp scheduler/place_rank.cpp scheduler/place_select.cpp scheduler/preempt.cpp
     scheduler/schedulers.cpp scheduler/spread.cpp scheduler/standings.cpp scheduler/volume_match.cpp scheduler/roster.cpp
     state/canaries.cpp state/history.cpp state/namespaces.cpp state/state.cpp state/state_store.cpp
     gossip_io/frame.cpp gossip_io/gossip.cpp gossip_io/joining.cpp gossip_io/keys.cpp gossip_io/stream.cpp
     etcd/open.cpp members.cpp open_log.cpp peers_file.cpp voters.cpp keyring/key_exchange.cpp
+    scheduler/gang_ranks.cpp scheduler/hardware.cpp scheduler/locality.cpp
+    leader/journeys.cpp telemetry/journey.cpp telemetry/measures.cpp telemetry/trace_sender.cpp
   DEPS base proto model acl http jwt ports sqlite
   LIBS drover_proto_peer drover_proto_raft PkgConfig::SQLITE3 PkgConfig::OPENSSL PkgConfig::ARCHIVE ZLIB::ZLIB re2)
 drover_room(NAME simulation ROOM server-lite PCH FULL
@@ -43,7 +45,7 @@ drover_test(NAME server SRCS core_test.cpp server_canaries_test.cpp server_deplo
 drover_test(NAME server_parts PCH FULL DEPS server-lite
   SRCS autopilot_test.cpp backup/archive_test.cpp broker/eval_broker_test.cpp fsm/fsm_test.cpp fsm/state_writer_test.cpp keyring/keyring_test.cpp login/claims_test.cpp peers_file_test.cpp raft_io/conformance_test.cpp raft_io/log_files_test.cpp raft_io/raft_log_test.cpp raft_io/raft_store_test.cpp rpc/connection_counts_test.cpp rpc/page_test.cpp
        scheduler/device_match_test.cpp scheduler/feasible_test.cpp scheduler/fit_test.cpp scheduler/multiregion_test.cpp scheduler/roster_test.cpp scheduler/standings_test.cpp scheduler/unmet_test.cpp state/table_test.cpp state/tables_test.cpp
-       gossip_io/gossip_test.cpp)
+       gossip_io/gossip_test.cpp scheduler/hardware_offer_test.cpp)
 drover_test(NAME server_access PCH FULL DEPS server-lite SRCS access/callers_test.cpp)
 drover_test(NAME server_etcd PCH FULL DEPS server-lite http_testing SRCS etcd/etcd_faults_test.cpp etcd/etcd_log_test.cpp)
 drover_test(NAME server_replicas PCH FULL DEPS server-lite jobspec SRCS leader/replicas_test.cpp voters_test.cpp)
@@ -58,3 +60,6 @@ drover_use_pch(server_bench FULL PRIVATE)
 add_executable(drover-bench-scheduler EXCLUDE_FROM_ALL scheduler_bench.cpp)
 target_link_libraries(drover-bench-scheduler PRIVATE drover_simulation drover_jobspec PkgConfig::JEMALLOC)
 drover_use_pch(drover-bench-scheduler FULL PRIVATE)
+add_executable(drover-bench-gpu-month EXCLUDE_FROM_ALL gpu_month_bench.cpp)
+target_link_libraries(drover-bench-gpu-month PRIVATE drover_simulation drover_jobspec PkgConfig::JEMALLOC)
+drover_use_pch(drover-bench-gpu-month FULL PRIVATE)

@@ -15,6 +15,7 @@
 #include "server-lite/login/providers.h"
 #include "server-lite/open_log.h"
 #include "server-lite/scheduler/feasible.h"
+#include "server-lite/telemetry/trace_sender.h"
 
 namespace drover::server {
 
@@ -37,7 +38,10 @@ Core::Core(ServerOptions o)
       reads(*reads_),
       workers(*workers_),
       client_updates(std::make_unique<ClientUpdates>(*this)),
-      providers(std::make_unique<Providers>(runtime)) {}
+      providers(std::make_unique<Providers>(runtime)),
+      traces(options.config->telemetry().otlp_endpoint().empty()
+                 ? nullptr
+                 : std::make_unique<TraceSender>(runtime, measures, *options.config)) {}
 
 Core::~Core() {
     stop();
@@ -69,6 +73,7 @@ Status Core::start(std::unique_ptr<raft::Consensus> opened) {
 void Core::begin(uint64_t number) {
     auto next = std::make_shared<Term>(*this, number);
     next->begin();
+    measures.add(Measures::Count::Terms);
     std::lock_guard lock(mutex_);
     term_ = std::move(next);
 }
@@ -97,7 +102,9 @@ void Core::propose(cmd::Command command, raft::Consensus::Done done, uint64_t te
     // this process hands messages over that no parser has checked.
     auto bytes = model::readable_bytes(command);
     if (!bytes) return done(std::move(bytes).error());
-    log->propose(std::move(*bytes), term, [this, done = std::move(done)](Result<uint64_t> index) {
+    const int64_t began = runtime.mono_now();
+    log->propose(std::move(*bytes), term, [this, began, done = std::move(done)](Result<uint64_t> index) {
+        if (index) measures.since(Measures::Timer::Commit, began);
         if (index) *index += store.snapshot()->ahead;
         done(std::move(index));
     });
@@ -169,6 +176,7 @@ void Core::stop() {
     }
     if (log) log->stop();  // and with it the term
     providers->stop();
+    if (traces) traces->stop();
     workers.stop();
     timers.stop();
     reads.stop();

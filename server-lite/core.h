@@ -15,6 +15,7 @@
 #include "server-lite/runtime/runtime.h"
 #include "server-lite/server.h"
 #include "server-lite/state/state_store.h"
+#include "server-lite/telemetry/measures.h"
 
 namespace drover::agentconfig {
 class Server;
@@ -27,6 +28,7 @@ class KeyExchange;
 class Keyring;
 class Providers;
 class Term;
+class TraceSender;
 namespace gossip {
 class Gossip;
 }
@@ -71,6 +73,7 @@ struct Core final : private raft::Leadership {
     mutable Callers callers;  // who may do what; remembers them
     DriverConfigs driver_configs{options};
     Awake awake{runtime};
+    Measures measures{runtime};
 
  private:
     const std::unique_ptr<TimerQueue> timers_;
@@ -86,6 +89,7 @@ struct Core final : private raft::Leadership {
     std::unique_ptr<Keyring> keyring;
     std::unique_ptr<KeyExchange> key_exchange;   // null: there are no other servers to share keys with
     const std::unique_ptr<Providers> providers;  // of logins
+    const std::unique_ptr<TraceSender> traces;   // null: none are wanted
     std::atomic<ports::ClusterPort*> cluster =
         nullptr;  // all servers of all regions; null before the door opens
     std::atomic<const gossip::Gossip*> gossip = nullptr;  // null before it begins, and where there is none

@@ -2,10 +2,10 @@
 // The scheduler alone, on one core: one evaluation of a service job on empty nodes, from the snapshot to the
 // plan. docs/numbers.md has the workload and the figures.
 //
-//     drover-bench-scheduler [--nodes N] [--count N] [--groups N] [--algorithm binpack|spread] [--spread
-//     rack]
+//     drover-bench-scheduler [--nodes N] [--count N] [--groups N] [--gpus N] [--algorithm binpack|spread]
+//                            [--spread rack]
 //
-// --count is shared among the groups.
+// --count is shared among the groups. With --gpus each task asks for so many, and each node has eight.
 #include <cmath>
 #include <random>
 
@@ -26,14 +26,14 @@ constexpr int kRounds = 7;
 constexpr model::Comparable kAsk{.cpu = 500, .memory_mb = 256, .disk_mb = 150};
 
 struct Workload {
-    int64_t nodes = 1000, count = 1000, groups = 1;
+    int64_t nodes = 1000, count = 1000, groups = 1, gpus = 0;
     std::string algorithm = "binpack", spread;
 };
 
 std::optional<Workload> workload_of(std::span<char*> words) {
     Workload out;
     const std::map<std::string_view, int64_t*> numbers = {
-        {"--nodes", &out.nodes}, {"--count", &out.count}, {"--groups", &out.groups}};
+        {"--nodes", &out.nodes}, {"--count", &out.count}, {"--groups", &out.groups}, {"--gpus", &out.gpus}};
     if (words.size() % 2 != 0) return std::nullopt;
     for (size_t i = 0; i < words.size(); i += 2) {
         const std::string_view flag = words[i], value = words[i + 1];
@@ -49,9 +49,10 @@ std::optional<Workload> workload_of(std::span<char*> words) {
     return out;
 }
 
-model::Node node_of(int64_t number) {
+model::Node node_of(int64_t number, int64_t gpus = 0) {
     auto node = sim::simulated_node(system_runtime(), fmt::format("node-{}", number), 4, 3500, 32000);
     sim::add_simulated_driver(node, "mock");
+    sim::add_simulated_gpus(node, gpus);
     node.set_datacenter(fmt::format("dc-{}", number % 2 + 1));
     (*node.mutable_meta())["rack"] = fmt::format("r{}", number % 50);
     node.mutable_node_resources()->mutable_disk()->set_disk_mb(102'400);
@@ -75,6 +76,11 @@ model::Job job_of(const Workload& load) {
     group.mutable_ephemeral_disk()->set_size_mb(kAsk.disk_mb);
     group.mutable_tasks(0)->mutable_resources()->set_cpu(kAsk.cpu);
     group.mutable_tasks(0)->mutable_resources()->set_memory_mb(kAsk.memory_mb);
+    if (load.gpus > 0) {
+        auto& gpus = *group.mutable_tasks(0)->mutable_resources()->add_devices();
+        gpus.set_name("nvidia/gpu");
+        gpus.set_count(static_cast<uint64_t>(load.gpus));
+    }
     if (!load.spread.empty()) {
         group.add_spreads()->set_attribute(load.spread);
         group.mutable_spreads(0)->set_weight(50);
@@ -99,7 +105,9 @@ StatePtr state_of(const Workload& load) {
         c.mutable_scheduler_config()->mutable_config()->set_scheduler_algorithm(load.algorithm);
     });
     for (int64_t i = 0; i < load.nodes; ++i)
-        put([&](cmd::Command& c) { *c.mutable_node_upsert()->mutable_node() = node_of(i); });
+        put([&](cmd::Command& c) {
+            *c.mutable_node_upsert()->mutable_node() = node_of(i, load.gpus > 0 ? 8 : 0);
+        });
     put([&](cmd::Command& c) { *c.mutable_job_upsert()->mutable_job() = job_of(load); });
     return std::make_shared<const State>(std::move(state));
 }
@@ -135,7 +143,7 @@ int main(int argc, char** argv) {
     const auto load = workload_of(std::span(argv, static_cast<size_t>(argc)).subspan(1));
     if (!load) {
         fmt::print(stderr,
-                   "usage: drover-bench-scheduler [--nodes N] [--count N] [--groups N] "
+                   "usage: drover-bench-scheduler [--nodes N] [--count N] [--groups N] [--gpus N] "
                    "[--algorithm binpack|spread] [--spread rack]\n");
         return 2;
     }
@@ -160,7 +168,7 @@ int main(int argc, char** argv) {
     std::ranges::sort(seconds);
     fmt::print("{} placements in {:.1f} ms (median of {}): {:.0f}/s, on {} of {} nodes", placed,
                seconds[kRounds / 2] * 1e3, kRounds, placed / seconds[kRounds / 2], used.size(), load->nodes);
-    if (load->groups == 1 && load->spread.empty())
+    if (load->groups == 1 && load->gpus == 0 && load->spread.empty())
         fmt::print("; by sampling on {}", nodes_used_by_sampling(*load));
     fmt::print("\n");
     return 0;

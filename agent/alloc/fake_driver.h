@@ -237,6 +237,9 @@ class FakeDriver : public Driver {
         changed.notify_all();
         later([done] { done({}); });
     }
+    void confine_task(const std::string&, const std::string&, Done<void> done) override {
+        later([done] { done({}); });
+    }
     void inspect_task(const std::string&, Done<sdk::TaskStatus> done) override {
         later([done] { done(make_error(Code::Unimplemented, "")); });
     }

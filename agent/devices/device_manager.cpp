@@ -8,7 +8,10 @@
 #include <tuple>
 
 #include "base/clock.h"
+#include "base/files.h"
 #include "base/log.h"
+#include "base/pci_address.h"
+#include "base/strings.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::agent {
@@ -28,7 +31,44 @@ model::Attribute to_model(const sdk::Attribute& in) {
     return out;
 }
 
-model::NodeDeviceResource to_model(const sdk::DeviceGroup& in) {
+void locate(const sdk::Device& device, const model::NodeTopology& topology, model::NodeDevice& out) {
+    if (!device.link_group.empty()) out.mutable_locality()->set_link_group(device.link_group);
+    if (device.pci_bus_id.empty()) return;
+    auto& locality = *out.mutable_locality();
+    locality.set_pci_bus_id(device.pci_bus_id);
+    const auto address = pci_address(device.pci_bus_id);
+    for (const auto& known : topology.pci()) {
+        if (known.bus_id() != address) continue;
+        if (known.has_numa_node()) locality.set_numa_node(known.numa_node());
+        locality.set_pci_switch(known.pci_switch());
+    }
+}
+
+// Whichever driver runs a task, its processes inherit these two variables.
+bool is_process_of(const std::string& pid, const std::string& alloc_id, const std::string& task) {
+    if (!parse_uint(pid)) return false;
+    const auto variables = split(read_file(fmt::format("/proc/{}/environ", pid), 4 << 20).value_or(""), '\0');
+    return std::ranges::count(variables, "NOMAD_ALLOC_ID=" + alloc_id) > 0 &&
+           std::ranges::count(variables, "NOMAD_TASK_NAME=" + task) > 0;
+}
+
+void keep_own_use(model::DeviceStats& stats, const model::AllocatedDeviceResource& given,
+                  const std::string& alloc_id, const std::string& task) {
+    auto& nested = *stats.mutable_stats()->mutable_nested();
+    const auto processes = nested.find(sdk::kProcessStats);
+    if (processes == nested.end()) return;
+    int64_t used = 0;
+    for (const auto& [pid, value] : processes->second.attributes())
+        if (is_process_of(pid, alloc_id, task)) used += value.int_numerator_val();
+    nested.erase(processes);  // the others are not this task's business
+    if (given.share() == 0) return;
+    auto& summary = *stats.mutable_summary();
+    summary.set_int_numerator_val(used);
+    if (given.memory_mb() > 0 && summary.unit() == "MiB") summary.set_int_denominator_val(given.memory_mb());
+    summary.set_desc("In use by this task, of its share");
+}
+
+model::NodeDeviceResource to_model(const sdk::DeviceGroup& in, const model::NodeTopology& topology) {
     model::NodeDeviceResource out;
     out.set_vendor(in.vendor);
     out.set_type(in.type);
@@ -39,7 +79,12 @@ model::NodeDeviceResource to_model(const sdk::DeviceGroup& in) {
         instance.set_id(device.id);
         instance.set_healthy(device.healthy);
         instance.set_health_description(device.health_description);
-        if (!device.pci_bus_id.empty()) instance.mutable_locality()->set_pci_bus_id(device.pci_bus_id);
+        locate(device, topology, instance);
+    }
+    if (in.sharing.replicas > 1 || in.sharing.memory_mb > 0) {
+        out.mutable_sharing()->set_replicas(in.sharing.replicas);
+        out.mutable_sharing()->set_memory_mb(in.sharing.memory_mb);
+        out.mutable_sharing()->set_enforced(in.sharing.enforced);
     }
     return out;
 }
@@ -100,7 +145,32 @@ void DeviceManager::apply(model::Node& node) const {
     }
     auto& devices = *node.mutable_node_resources()->mutable_devices();
     devices.Clear();
-    for (const auto& [key, group] : all) *devices.Add() = to_model(group);
+    for (const auto& [key, group] : all)
+        *devices.Add() = to_model(group, node.node_resources().processors().topology());
+}
+
+std::string DeviceManager::trouble(const model::AllocatedDeviceResource& given) const {
+    std::vector<sdk::DeviceGroup> groups;
+    for (const auto& source : sources_())
+        for (auto& group : source->reported())
+            if (group.vendor == given.vendor() && group.type == given.type())
+                groups.push_back(std::move(group));
+    for (int i = 0; i < given.device_ids_size(); ++i) {
+        const auto& id = given.device_ids(i);
+        const auto card = i < given.cards_size() ? given.cards(i) : "";
+        const sdk::Device *same = nullptr, *on_card = nullptr;
+        for (const auto& group : groups)
+            for (const auto& device : group.devices) {
+                const bool here = !card.empty() && device.pci_bus_id == card;
+                if (device.id == id && (here || group.name == given.name())) same = &device;
+                if (here) on_card = &device;
+            }
+        const auto name = fmt::format("{}/{}/{}[{}]", given.vendor(), given.type(), given.name(), id);
+        if (same && !same->healthy) return fmt::format("{}: {}", name, same->health_description);
+        if (!same && on_card)
+            return fmt::format("{}: it is gone, and its card has {} now", name, on_card->id);
+    }
+    return "";
 }
 
 std::shared_ptr<DeviceSource> DeviceManager::source_of(const model::AllocatedDeviceResource& wanted) const {
@@ -119,8 +189,10 @@ Result<sdk::DeviceReservation> DeviceManager::reserve(const model::AllocatedDevi
         if (auto source = source_of(wanted)) {
             auto promise = std::make_shared<std::promise<Result<sdk::DeviceReservation>>>();
             auto future = promise->get_future();
-            source->reserve({wanted.device_ids().begin(), wanted.device_ids().end()},
-                            [promise](Result<sdk::DeviceReservation> r) { promise->set_value(std::move(r)); });
+            source->reserve(
+                {wanted.device_ids().begin(), wanted.device_ids().end()},
+                {wanted.share(), wanted.memory_mb()},
+                [promise](Result<sdk::DeviceReservation> r) { promise->set_value(std::move(r)); });
             if (future.wait_for(std::chrono::nanoseconds(kAnswerSlackNs)) != std::future_status::ready)
                 return Error(Code::DeadlineExceeded, "the device plugin does not answer", Retry::Yes);
             auto reserved = future.get();
@@ -148,7 +220,8 @@ std::vector<model::DeviceGroupStats> DeviceManager::stats() const {
 }
 
 std::vector<model::DeviceGroupStats> DeviceManager::stats(
-    const std::vector<const model::AllocatedDeviceResource*>& given) const {
+    const std::vector<const model::AllocatedDeviceResource*>& given, const std::string& alloc_id,
+    const std::string& task) const {
     std::vector<model::DeviceGroupStats> out;
     if (given.empty()) return out;
     for (const auto& group : stats()) {
@@ -158,7 +231,8 @@ std::vector<model::DeviceGroupStats> DeviceManager::stats(
                 continue;
             for (const auto& id : one->device_ids()) {
                 const auto found = group.instance_stats().find(id);
-                if (found != group.instance_stats().end()) (*part.mutable_instance_stats())[id] = found->second;
+                if (found != group.instance_stats().end())
+                    keep_own_use((*part.mutable_instance_stats())[id] = found->second, *one, alloc_id, task);
             }
         }
         if (part.instance_stats().empty()) continue;

@@ -35,10 +35,16 @@ class DeviceManager {
     // group; Unavailable; the plugin's own.
     Result<sdk::DeviceReservation> reserve(const model::AllocatedDeviceResource& wanted) const;
 
-    // The newest figures of all devices, and of those given to a task.
+    // Why a task cannot go on with these devices: their plugin calls one unhealthy, or its card was divided
+    // anew. Empty when it can, and while nobody knows: the death of a plugin is no reason to end a task.
+    std::string trouble(const model::AllocatedDeviceResource& given) const;
+
+    // The newest figures of all devices, and of those given to a task. Of a shared one the summary is what
+    // the task's own processes use, where the plugin tells that.
     std::vector<model::DeviceGroupStats> stats() const;
     std::vector<model::DeviceGroupStats> stats(
-        const std::vector<const model::AllocatedDeviceResource*>& given) const;
+        const std::vector<const model::AllocatedDeviceResource*>& given, const std::string& alloc_id,
+        const std::string& task) const;
 
  private:
     std::shared_ptr<DeviceSource> source_of(const model::AllocatedDeviceResource& wanted) const;

@@ -32,7 +32,7 @@ class FakeSource : public DeviceSource {
         }
         return {group};
     }
-    void reserve(std::vector<std::string> ids, Done<sdk::DeviceReservation> done) override {
+    void reserve(std::vector<std::string> ids, sdk::DeviceShare, Done<sdk::DeviceReservation> done) override {
         if (down-- > 0) return done(Error(Code::Unavailable, "not running", Retry::Yes));
         if (!error.empty()) return done(Error(Code::Internal, error));
         sdk::DeviceReservation out;
@@ -134,7 +134,7 @@ TEST_F(DeviceManagerTest, APluginThatIsJustStartingIsWaitedFor) {
 TEST_F(DeviceManagerTest, ATaskSeesTheFiguresOfItsOwnDevices) {
     b_->set({acme()});
     const auto one = given("x1", "1"), other = given("x2", "1");
-    const auto stats = manager_.stats({&one, &other});
+    const auto stats = manager_.stats({&one, &other}, "a1", "t");
     ASSERT_EQ(stats.size(), 1u);
     ASSERT_EQ(stats[0].instance_stats_size(), 1);
     const auto& figures = stats[0].instance_stats().at("1");
@@ -143,7 +143,7 @@ TEST_F(DeviceManagerTest, ATaskSeesTheFiguresOfItsOwnDevices) {
     EXPECT_EQ(figures.summary().unit(), "MiB");
     EXPECT_EQ(figures.stats().nested().at("ecc").attributes().at("errors").int_numerator_val(), 0);
     EXPECT_EQ(figures.timestamp(), 5);
-    EXPECT_TRUE(manager_.stats({}).empty());
+    EXPECT_TRUE(manager_.stats({}, "a1", "t").empty());
 }
 
 }  // namespace

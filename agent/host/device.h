@@ -22,11 +22,14 @@ class DeviceSource {
     // All devices, as the last fingerprint said; each unhealthy, with the reason, while the plugin is away for more
     // than a moment. None before the first fingerprint, and when the plugin says that there are none.
     virtual std::vector<sdk::DeviceGroup> groups() const = 0;
+    // As the plugin said it last, whatever has become of the plugin since.
+    virtual std::vector<sdk::DeviceGroup> reported() const { return groups(); }
     // The newest figures of those devices; a group is absent until the plugin has sent some.
     virtual std::vector<sdk::DeviceGroupStats> stats() const = 0;
     // What a task needs to use exactly these devices. Errors: the plugin's own; Unavailable (Retry::Yes) when it is
     // not running now. A reservation is nothing that has to be given back.
-    virtual void reserve(std::vector<std::string> device_ids, Done<sdk::DeviceReservation> done) = 0;
+    virtual void reserve(std::vector<std::string> device_ids, sdk::DeviceShare share,
+                         Done<sdk::DeviceReservation> done) = 0;
 };
 
 }  // namespace drover::agent

@@ -26,6 +26,7 @@ void DeviceClient::detach(const PluginRpc& rpc) {
 void DeviceClient::set_groups(std::vector<sdk::DeviceGroup> groups) {
     {
         std::lock_guard lock(mutex_);
+        reported_ = groups;
         if (groups_ == groups) return;
         groups_ = std::move(groups);
         std::set<GroupKey> there;
@@ -67,6 +68,11 @@ std::vector<sdk::DeviceGroup> DeviceClient::groups() const {
     return groups_;
 }
 
+std::vector<sdk::DeviceGroup> DeviceClient::reported() const {
+    const std::lock_guard lock(mutex_);
+    return reported_;
+}
+
 std::vector<sdk::DeviceGroupStats> DeviceClient::stats() const {
     std::lock_guard lock(mutex_);
     std::vector<sdk::DeviceGroupStats> out;
@@ -74,13 +80,14 @@ std::vector<sdk::DeviceGroupStats> DeviceClient::stats() const {
     return out;
 }
 
-void DeviceClient::reserve(std::vector<std::string> device_ids, Done<sdk::DeviceReservation> done) {
+void DeviceClient::reserve(std::vector<std::string> device_ids, sdk::DeviceShare share,
+                           Done<sdk::DeviceReservation> done) {
     std::shared_ptr<PluginRpc> rpc;
     {
         std::lock_guard lock(mutex_);
         rpc = live_;
     }
-    if (rpc) return rpc->device_reserve(device_ids, std::move(done));
+    if (rpc) return rpc->device_reserve(device_ids, share, std::move(done));
     run_on(io_, [done = std::move(done), name = name_] {
         done(Error(Code::Unavailable, fmt::format("device plugin \"{}\" is not running", name), Retry::Yes));
     });

@@ -33,8 +33,10 @@ class DeviceClient : public DeviceSource {
     // --- DeviceSource
     const std::string& name() const override { return name_; }
     std::vector<sdk::DeviceGroup> groups() const override;
+    std::vector<sdk::DeviceGroup> reported() const override;
     std::vector<sdk::DeviceGroupStats> stats() const override;
-    void reserve(std::vector<std::string> device_ids, Done<sdk::DeviceReservation> done) override;
+    void reserve(std::vector<std::string> device_ids, sdk::DeviceShare share,
+                 Done<sdk::DeviceReservation> done) override;
 
  private:
     using GroupKey = std::tuple<std::string, std::string, std::string>;
@@ -45,7 +47,7 @@ class DeviceClient : public DeviceSource {
 
     mutable std::mutex mutex_;
     std::shared_ptr<PluginRpc> live_;
-    std::vector<sdk::DeviceGroup> groups_;
+    std::vector<sdk::DeviceGroup> groups_, reported_;
     std::map<GroupKey, sdk::DeviceGroupStats> stats_;
 };
 

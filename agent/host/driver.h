@@ -109,6 +109,9 @@ class Driver {
     virtual void destroy_task(const std::string& task_id, Destroy how, Done<void> done) = 0;
     // Unimplemented when the driver's capabilities say that it has no signals.
     virtual void signal_task(const std::string& task_id, const std::string& signal, Done<void> done) = 0;
+    // See sdk::Driver::confine_task().
+    virtual void confine_task(const std::string& task_id, const std::string& shared_cpus,
+                              Done<void> done) = 0;
     virtual void inspect_task(const std::string& task_id, Done<sdk::TaskStatus> done) = 0;
     // `sample` for each sample until `done` tells why the stream ended.
     virtual std::unique_ptr<OpenCall> stream_stats(const std::string& task_id, int64_t interval_ns,

@@ -336,6 +336,12 @@ void DriverClient::signal_task(const std::string& task_id, const std::string& si
     (*instance)->rpc->signal_task(task_id, signal, std::move(done));
 }
 
+void DriverClient::confine_task(const std::string& task_id, const std::string& shared_cpus, Done<void> done) {
+    auto instance = holding(task_id);
+    if (!instance) return fail(done, std::move(instance).error());
+    (*instance)->rpc->confine_task(task_id, shared_cpus, std::move(done));
+}
+
 void DriverClient::inspect_task(const std::string& task_id, Done<sdk::TaskStatus> done) {
     auto instance = holding(task_id);
     if (!instance) return fail(done, std::move(instance).error());

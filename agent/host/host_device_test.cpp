@@ -52,7 +52,7 @@ class DeviceTest : public HostTest {
     }
     Result<sdk::DeviceReservation> reserve(std::vector<std::string> ids) {
         Answer<sdk::DeviceReservation> answer;
-        host_->devices().at(0)->reserve(std::move(ids), answer.done());
+        host_->devices().at(0)->reserve(std::move(ids), {}, answer.done());
         return answer.get();
     }
 

@@ -290,6 +290,16 @@ void PluginRpc::destroy_task(const std::string& task_id, bool force, Done<void> 
         finished<driverpb::DestroyTaskResponse>(done));
 }
 
+void PluginRpc::confine_task(const std::string& task_id, const std::string& shared_cpus, Done<void> done) {
+    driverpb::ConfineTaskRequest request;
+    request.set_task_id(task_id);
+    request.set_shared_cpus(shared_cpus);
+    impl_->unary<driverpb::ConfineTaskResponse>(
+        "ConfineTask", impl_->limits.call_ns, std::move(request),
+        [s = impl_->driver.get()](auto... a) { s->async()->ConfineTask(a...); },
+        finished<driverpb::ConfineTaskResponse>(done));
+}
+
 void PluginRpc::signal_task(const std::string& task_id, const std::string& signal, Done<void> done) {
     driverpb::SignalTaskRequest request;
     request.set_task_id(task_id);

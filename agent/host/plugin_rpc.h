@@ -74,6 +74,7 @@ class PluginRpc {
     void stop_task(const std::string& task_id, int64_t timeout_ns, const std::string& signal,
                    Done<void> done);
     void destroy_task(const std::string& task_id, bool force, Done<void> done);
+    void confine_task(const std::string& task_id, const std::string& shared_cpus, Done<void> done);
     void signal_task(const std::string& task_id, const std::string& signal, Done<void> done);
     void inspect_task(const std::string& task_id, Done<sdk::TaskStatus> done);
     std::unique_ptr<OpenCall> task_stats(const std::string& task_id, int64_t interval_ns,
@@ -90,7 +91,8 @@ class PluginRpc {
     // --- device plugins
     std::unique_ptr<OpenCall> device_fingerprint(std::function<void(std::vector<sdk::DeviceGroup>)> message,
                                                  Done<void> ended);
-    void device_reserve(const std::vector<std::string>& ids, Done<sdk::DeviceReservation> done);
+    void device_reserve(const std::vector<std::string>& ids, const sdk::DeviceShare& share,
+                        Done<sdk::DeviceReservation> done);
     std::unique_ptr<OpenCall> device_stats(int64_t interval_ns,
                                            std::function<void(std::vector<sdk::DeviceGroupStats>)> message,
                                            Done<void> ended);

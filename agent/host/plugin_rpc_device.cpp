@@ -15,9 +15,10 @@ std::unique_ptr<OpenCall> PluginRpc::device_fingerprint(
         [message](const devicepb::FingerprintResponse& m) { message(wire::from_proto(m)); }, std::move(ended));
 }
 
-void PluginRpc::device_reserve(const std::vector<std::string>& ids, Done<sdk::DeviceReservation> done) {
+void PluginRpc::device_reserve(const std::vector<std::string>& ids, const sdk::DeviceShare& share,
+                               Done<sdk::DeviceReservation> done) {
     devicepb::ReserveRequest request;
-    for (const auto& id : ids) request.add_device_ids(id);
+    wire::to_proto(ids, share, &request);
     impl_->unary<devicepb::ReserveResponse>(
         "Reserve", impl_->limits.call_ns, std::move(request),
         [s = impl_->device.get()](auto... a) { s->async()->Reserve(a...); },

@@ -116,6 +116,29 @@ void add_ports(TaskEnv& env, const EnvInput& in) {
     }
 }
 
+// Lists are in the order of the ranks, with nothing between two commas for one that lacks the thing.
+void add_gang(TaskEnv& env, const EnvInput& in) {
+    const auto& gang = in.alloc.gang();
+    if (gang.members().empty()) return;
+    env.env["DROVER_GANG_RANK"] = std::to_string(gang.rank());
+    env.env["DROVER_GANG_SIZE"] = std::to_string(gang.size());
+    env.env["DROVER_GANG_LEADER_IP"] = gang.members(0).address();
+    for (const auto& [label, port] : gang.members(0).ports())
+        name_after(env, "DROVER_GANG_LEADER_PORT_", label, std::to_string(port));
+    if (gang.members_size() < gang.size()) return;
+    std::vector<std::string> ips;
+    std::map<std::string, std::vector<std::string>> addresses;
+    for (const auto& member : gang.members()) {
+        for (const auto& [label, port] : member.ports()) {
+            addresses[label].resize(static_cast<size_t>(gang.size()));
+            addresses[label][ips.size()] = address(member.address(), port);
+        }
+        ips.push_back(member.address());
+    }
+    env.env["DROVER_GANG_IPS"] = join(ips, ",");
+    for (const auto& [label, list] : addresses) name_after(env, "DROVER_GANG_ADDRS_", label, join(list, ","));
+}
+
 std::map<std::string, std::string> merged_meta(const EnvInput& in) {
     std::map<std::string, std::string> meta(in.alloc.job().meta().begin(), in.alloc.job().meta().end());
     for (const auto& [key, value] : in.group.meta()) meta[key] = value;
@@ -182,6 +205,7 @@ TaskEnv build_env(const EnvInput& in) {
     add_identity(out.env, in);
     add_resources(out.env, in);
     add_ports(out, in);
+    add_gang(out, in);
     for (const auto& [key, value] : merged_meta(in)) {
         const std::string text = interpolate(value, out);
         name_after(out, "NOMAD_META_", to_upper(key), text);

@@ -230,6 +230,10 @@ model::TaskEvent hook_failed(int64_t now_ns, std::string_view message) {
     return with_message(now_ns, "Task hook failed", message);
 }
 
+model::TaskEvent device_failed(int64_t now_ns, std::string_view message) {
+    return with_message(now_ns, "Device Failed", message);
+}
+
 model::TaskEvent disk_exceeded(int64_t now_ns, std::string_view message) {
     return with_message(now_ns, "Disk Resources Exceeded", message);
 }

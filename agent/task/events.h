@@ -47,6 +47,7 @@ model::TaskEvent alloc_unhealthy(int64_t now_ns, std::string_view why);
 model::TaskEvent about_template(int64_t now_ns, std::string_view message);
 model::TaskEvent hook_message(int64_t now_ns, std::string_view message);
 model::TaskEvent hook_failed(int64_t now_ns, std::string_view message);
+model::TaskEvent device_failed(int64_t now_ns, std::string_view message);
 model::TaskEvent disk_exceeded(int64_t now_ns, std::string_view message);
 
 // Appends to the state's list, dropping the oldest above the limit; does what an event implies (restart

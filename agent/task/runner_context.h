@@ -38,6 +38,7 @@ class AllocNetworks;
 class Artifacts;
 class ConsulClient;
 class LogdClient;
+class SharedCores;
 class Store;
 class Tokens;
 class UserPool;
@@ -57,6 +58,7 @@ struct RunnerContext {
     Artifacts* artifacts = nullptr;     // null: no task has any (tests)
     ports::ClusterPort* cluster = nullptr;            // for what templates ask; null: nobody answers (tests)
     ports::TaskSockets* sockets = nullptr;            // of tasks, for the API; null: they have none (tests)
+    std::shared_ptr<SharedCores> cores = {};          // null: no task is kept from reserved cores (tests)
     Services* services = nullptr;                     // null: none are registered or checked (tests)
     std::shared_ptr<const ConsulClient> consul = {};  // null: none is configured
     std::map<std::string, std::shared_ptr<const VaultClient>> vaults = {};  // by name
@@ -66,6 +68,8 @@ struct RunnerContext {
     std::function<std::shared_ptr<const model::Node>()> node;  // as it is now
     // What a task needs to use the devices it was given; blocks. Null: no devices (tests).
     std::function<Result<sdk::DeviceReservation>(const model::AllocatedDeviceResource&)> reserve;
+    std::function<std::string(const model::AllocatedDeviceResource&)> device_trouble =
+        {};  // empty: it can go on
 
     std::string alloc_root;   // <alloc_dir>
     std::string mounts_root;  // <alloc_mounts_dir>: what drivers with unveiled paths show

@@ -12,6 +12,7 @@
 #include "agent/strand.h"
 #include "agent/task/events.h"
 #include "agent/task/reserved_devices.h"
+#include "agent/task/shared_cores.h"
 #include "agent/task/task_spec.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -109,6 +110,7 @@ void TaskRunner::input(const TaskInput& event) {
     log_events();
     if (machine_->dead() && !was_dead) release_all();
     tell_hooks(before);
+    mind_cores();
     pump();
 }
 
@@ -140,6 +142,8 @@ void TaskRunner::detach() {
     connected_.reset();
     stats_.reset();
     hooks_.reset();
+    if (confined_to_)
+        cores_.reset();  // only a watch: reserved cores stay so while the other tasks are let go
     timer_.cancel();
     retry_timer_.cancel();
 }
@@ -194,6 +198,7 @@ TaskContext TaskRunner::make_context(sdk::Capabilities capabilities) const {
                        .logd = context_.logd,
                        .sockets = context_.sockets,
                        .reserve = context_.reserve,
+                       .shared_cpus = context_.cores ? context_.cores->now() : "",
                        .owner = {},
                        .env = {},
                        .config = {},
@@ -285,6 +290,8 @@ void TaskRunner::perform(const task_action::StartTask& action) {
     if (!found) return input(task_event::StartFailed{found.error().message(), Retry::No, false});
     config_.id = action.task_id;
     connect_tries_ = 0;
+    if (const auto& given = config_.resources.linux_resources; given.cpuset_cpus.empty())
+        confined_to_ = given.shared_cpus;
     (*found)->start_task(config_, on_strand([](TaskRunner& self, Result<sdk::StartedTask> result) {
                              if (!result) {
                                  const auto& error = result.error();

@@ -21,10 +21,13 @@ std::string scope(const std::string& parent, const char* slice, const std::strin
 }  // namespace
 
 Result<std::string> make_task_scope(const std::string& cgroup_parent, const std::string& alloc_id,
-                                    const std::string& task, const std::string& cpus, const cgroup::Layout& layout) {
+                                    const std::string& task, const sdk::LinuxResources& given,
+                                    const cgroup::Layout& layout) {
     if (cgroup_parent.empty() || layout.version != cgroup::Version::V2) return std::string();
     cgroup::Limits limits;
-    limits.cpuset_cpus = cpus;
+    const auto& cpus = given.cpuset_cpus;
+    limits.cpuset_cpus = cpus.empty() ? given.shared_cpus : cpus;
+    limits.cpuset_mems = given.cpuset_mems;
     const auto path = scope(cgroup_parent, cpus.empty() ? kShared : kReserved, alloc_id, task);
     const auto group = cgroup::Cgroup::create(path, limits, layout);
     if (group) return group->unified_dir();
@@ -32,6 +35,13 @@ Result<std::string> make_task_scope(const std::string& cgroup_parent, const std:
     log::warn(kTaskLog, "a task's driver gets no cgroup for it",
               {{"alloc_id", alloc_id}, {"task", task}, {"error", group.error().message()}});
     return std::string();
+}
+
+Status confine_task_scope(const std::string& cgroup_parent, const std::string& alloc_id,
+                          const std::string& task, const std::string& shared_cpus) {
+    if (cgroup_parent.empty()) return {};
+    auto group = cgroup::Cgroup::open(scope(cgroup_parent, kShared, alloc_id, task));
+    return group && group->exists() ? group->confine(shared_cpus) : Status();
 }
 
 Status remove_task_scopes(const std::string& cgroup_parent, const std::string& alloc_id,

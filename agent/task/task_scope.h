@@ -8,14 +8,18 @@
 
 #include "base/result.h"
 #include "cgroup/cgroup.h"
+#include "drover/types.h"
 
 namespace drover::agent {
 
-// Its absolute path, made when missing; "" on v1, and where the agent may make none (not root, say). `cpus`: the task's
-// reserved cores, "0,2"; empty: it has none, else they must be given.
+// Its absolute path, made when missing; "" on v1, and where the agent may make none (not root, say).
+// Reserved cores must be given, or it is an error.
 Result<std::string> make_task_scope(const std::string& cgroup_parent, const std::string& alloc_id,
-                                    const std::string& task, const std::string& cpus,
+                                    const std::string& task, const sdk::LinuxResources& given,
                                     const cgroup::Layout& layout = cgroup::mounted());
+// Other cpus for a task without reserved cores; nothing where it has no such group.
+Status confine_task_scope(const std::string& cgroup_parent, const std::string& alloc_id,
+                          const std::string& task, const std::string& shared_cpus);
 // Of these tasks, whose drivers have destroyed them, with what still runs there. To be called again after an error.
 Status remove_task_scopes(const std::string& cgroup_parent, const std::string& alloc_id,
                           const std::vector<std::string>& tasks, const cgroup::Layout& layout = cgroup::mounted());

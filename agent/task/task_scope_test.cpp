@@ -21,13 +21,13 @@ TEST(TaskScope, IsMadeOnceAndGoesWithTheAllocation) {
     const cgroup::Layout layout{.version = cgroup::Version::V2, .root2 = name, .hierarchies = {}};
     const std::string shared = std::string(name) + "/drover/share.slice/a1.web.scope";
     for (int start = 0; start < 2; ++start) {
-        const auto made = make_task_scope("drover", "a1", "web", "", layout);
+        const auto made = make_task_scope("drover", "a1", "web", {.cpuset_cpus = ""}, layout);
         ASSERT_TRUE(made) << made.error().message();
         EXPECT_EQ(*made, shared);
         EXPECT_TRUE(path_exists(shared));
     }
     // Its cores are set by the agent, so a kernel that cannot do that is an error with the file's name.
-    const auto reserved = make_task_scope("drover", "a1", "db", "0,2", layout);
+    const auto reserved = make_task_scope("drover", "a1", "db", {.cpuset_cpus = "0,2"}, layout);
     ASSERT_FALSE(reserved);
     EXPECT_NE(reserved.error().message().find("/drover/reserve.slice/a1.db.scope/cpuset.cpus"), std::string::npos)
         << reserved.error().message();
@@ -35,7 +35,7 @@ TEST(TaskScope, IsMadeOnceAndGoesWithTheAllocation) {
     EXPECT_FALSE(path_exists(shared));
     EXPECT_FALSE(path_exists(std::string(name) + "/drover/reserve.slice/a1.db.scope"));
     const cgroup::Layout v1{.version = cgroup::Version::V1, .root2 = "", .hierarchies = {}};
-    EXPECT_EQ(*make_task_scope("drover", "a1", "web", "", v1), "");
+    EXPECT_EQ(*make_task_scope("drover", "a1", "web", {.cpuset_cpus = ""}, v1), "");
     EXPECT_TRUE(remove_tree(name));
 }
 
@@ -48,7 +48,7 @@ TEST(TaskScope, NothingGoesOnInOneThatGoes) {
     const auto controllers = layout.controllers();
     const bool has_cores = std::find(controllers.begin(), controllers.end(), "cpuset") != controllers.end();
     const std::string parent = fmt::format("drover-test-{}", ::getpid()), cores = has_cores ? "0" : "";
-    const auto made = make_task_scope(parent, "a1", "web", cores, layout);
+    const auto made = make_task_scope(parent, "a1", "web", {.cpuset_cpus = cores}, layout);
     ASSERT_TRUE(made) << made.error().message();
     EXPECT_EQ(trim(read_file(*made + "/cpuset.cpus").value_or("")), cores);
     const pid_t forgotten = ::fork();

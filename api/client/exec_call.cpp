@@ -50,6 +50,7 @@ struct ExecCall::State : std::enable_shared_from_this<ExecCall::State> {
     };
     std::deque<Write> writes;
     bool ended = false;
+    bool held = false;
 };
 
 Result<void> ExecCall::State::handshake(Client& client, const std::string& target, asio::io_context& io) {
@@ -88,8 +89,14 @@ Result<std::unique_ptr<ExecCall>> ExecCall::open(Client& client, const ports::Ex
     QueryParams query = {{"task", request.task},
                          {"tty", request.tty ? "true" : "false"},
                          {"command", command_json(request.command)}};
+    return open(client, request.alloc_id, "exec", query, io);
+}
+
+Result<std::unique_ptr<ExecCall>> ExecCall::open(Client& client, const std::string& alloc_id,
+                                                 std::string_view route, const QueryParams& query,
+                                                 asio::io_context& io) {
     auto target =
-        client.target(fmt::format("/v1/client/allocation/{}/exec", escape_segment(request.alloc_id)), query);
+        client.target(fmt::format("/v1/client/allocation/{}/{}", escape_segment(alloc_id), route), query);
     DROVER_TRY(auto connection, client.dial());
     auto state = std::make_shared<State>(io, std::move(connection));
     DROVER_CHECK(state->handshake(client, target, io));
@@ -110,6 +117,14 @@ void ExecCall::send(ports::ExecInput input, std::function<void()> sent) {
     if (state_->ended) return;
     state_->writes.push_back({encode_exec(input), std::move(sent)});
     if (state_->writes.size() == 1) state_->write();
+}
+
+void ExecCall::hold() {
+    state_->held = true;
+}
+
+void ExecCall::resume() {
+    if (std::exchange(state_->held, false) && !state_->ended) state_->read();
 }
 
 void ExecCall::close() {
@@ -156,7 +171,7 @@ void ExecCall::State::read() {
         self->handlers.output(*output);
         if (self->ended) return;
         if (output->exit_code) return self->end(*output->exit_code);
-        self->read();
+        if (!self->held) self->read();
     });
 }
 

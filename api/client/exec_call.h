@@ -24,11 +24,18 @@ class ExecCall {
     // Connects and asks for the upgrade; runs `io` for that, with deadlines. Errors as Client's.
     static Result<std::unique_ptr<ExecCall>> open(Client& client, const ports::ExecRequest& request,
                                                   boost::asio::io_context& io);
+    // The same for the other routes of an allocation that speak so: `route` is "port-forward" or "upload".
+    static Result<std::unique_ptr<ExecCall>> open(Client& client, const std::string& alloc_id,
+                                                  std::string_view route, const QueryParams& query,
+                                                  boost::asio::io_context& io);
     ~ExecCall();
 
     void start(Handlers handlers);
     // `sent` when it is with the kernel; not called when the call has ended. Any number may wait.
     void send(ports::ExecInput input, std::function<void()> sent);
+    // From within `output`: nothing more is read until resume(), which is called later.
+    void hold();
+    void resume();
     void close();  // drops the connection; the program is ended by that
 
  private:

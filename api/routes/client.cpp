@@ -297,6 +297,8 @@ constexpr Route kClientRoutes[] = {
     {"GET", "/v1/client/allocation/*/stats", alloc_stats, "read-job"},
     {"GET", "/v1/client/allocation/*/checks", alloc_checks, "read-job"},
     {"GET", "/v1/client/allocation/*/exec", run_command, "alloc-exec"},
+    {"GET", "/v1/client/allocation/*/port-forward", forward_port, "alloc-exec"},
+    {"GET", "/v1/client/allocation/*/upload", upload_file, "alloc-exec"},
     {"GET", "/v1/client/allocation/*/snapshot", send_disk},
     {"PUT", "/v1/client/allocation/*/restart", restart, "alloc-lifecycle"},
     {"PUT", "/v1/client/allocation/*/signal", signal, "alloc-lifecycle"},

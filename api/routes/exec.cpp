@@ -4,6 +4,7 @@
 #include "api/context.h"
 #include "api/exec_socket.h"
 #include "api/routes/proxy.h"
+#include "base/strings.h"
 #include "model/status.h"
 #include "ports/node_port.h"
 
@@ -35,7 +36,49 @@ bool read_exec(const ExchangePtr& exchange, ports::ExecRequest& request) {
     return false;
 }
 
+// What concerns the allocation as a whole, and needs the parameter `name`.
+bool read_reach(const ExchangePtr& exchange, std::string_view name, std::string& value) {
+    value = exchange->request.param_or(name, "");
+    if (!exchange->request.same_origin()) exchange->fail(403, "request origin not allowed by this server");
+    // The caller's rights were judged for that task alone, and another of the group may need alloc-node-exec.
+    else if (exchange->request.param("task"))
+        exchange->fail(400, "found a task parameter; this is asked of the whole allocation, without one");
+    else if (value.empty())
+        exchange->fail(400, fmt::format("missing {} parameter", name));
+    else
+        return true;
+    return false;
+}
+
 }  // namespace
+
+void forward_port(const ExchangePtr& exchange) {
+    ports::PortRequest request;
+    request.alloc_id = exchange->args[0];
+    if (!read_reach(exchange, "port", request.port) || !read_flag(exchange, "check", request.check_only))
+        return;
+    auto* node = exchange->services.options.node;
+    if (!node || !node->has_alloc(request.alloc_id)) return forward_to_alloc(exchange, request.alloc_id);
+    serve_exec(exchange, false, [node, request] { return node->forward_port(request); });
+}
+
+void upload_file(const ExchangePtr& exchange) {
+    ports::UploadRequest request;
+    request.alloc_id = exchange->args[0];
+    if (!read_reach(exchange, "path", request.path) || !read_flag(exchange, "directory", request.directory))
+        return;
+    const auto size = exchange->request.param_or("size", "0"),
+               mode = exchange->request.param_or("mode", "644");
+    const auto bytes = parse_uint(size);
+    if (!bytes) return exchange->fail(400, fmt::format("size: expected a number of bytes, found {:?}", size));
+    if (mode.size() != 3 || mode.find_first_not_of("01234567") != std::string::npos)
+        return exchange->fail(400, fmt::format("mode: expected three octal digits, found {:?}", mode));
+    request.size = *bytes;
+    request.mode = static_cast<uint32_t>(std::stoul(mode, nullptr, 8));
+    auto* node = exchange->services.options.node;
+    if (!node || !node->has_alloc(request.alloc_id)) return forward_to_alloc(exchange, request.alloc_id);
+    serve_exec(exchange, false, [node, request] { return node->upload(request); });
+}
 
 void run_command(const ExchangePtr& exchange) {
     ports::ExecRequest request;

@@ -1,87 +1,88 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "api/routes/metrics.h"
 
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "api/context.h"
+#include "api/routes/metrics_format.h"
 #include "base/clock.h"
+#include "base/files.h"
 #include "base/strings.h"
+#include "ports/metrics.h"
 #include "ports/node_port.h"
 
 namespace drover::api {
 namespace {
 
-using Gauge = cluster::MetricsResponse::Gauge;
-using Labels = std::map<std::string, std::string>;
-
-// Sorted, and with the host, which all of them have.
-Labels labels_of(const Gauge& gauge) {
-    static const std::string host = [] {
-        char name[256] = "";
-        ::gethostname(name, sizeof name - 1);
-        return std::string(name);
-    }();
-    Labels labels(gauge.labels().begin(), gauge.labels().end());
-    labels["host"] = host;
-    return labels;
+std::string own_host_name() {
+    char name[256] = "";
+    ::gethostname(name, sizeof name - 1);
+    return name;
 }
 
-std::string as_json(const cluster::MetricsResponse& metrics) {
-    std::string gauges;
-    for (const auto& gauge : metrics.gauges()) {
-        gauges += gauges.empty() ? "{\"Labels\":{" : ",{\"Labels\":{";
-        bool first = true;
-        for (const auto& [name, value] : labels_of(gauge)) {
-            if (!std::exchange(first, false)) gauges += ',';
-            model::json::append_quoted(gauges, name);
-            gauges += ':';
-            model::json::append_quoted(gauges, value);
-        }
-        gauges += fmt::format("}},\"Name\":\"nomad.{}\",\"Value\":{}}}", gauge.name(), gauge.value());
-    }
-    std::time_t now = static_cast<std::time_t>(unix_now() / kSecond);
-    std::tm utc{};
-    ::gmtime_r(&now, &utc);
-    char when[64];
-    std::strftime(when, sizeof when, "%Y-%m-%d %H:%M:%S +0000 UTC", &utc);
-    return fmt::format(
-        "{{\"Counters\":[],\"Gauges\":[{}],\"Points\":[],\"PrecisionGauges\":[],\"Samples\":[],"
-        "\"Timestamp\":\"{}\"}}",
-        gauges, when);
-}
-
-// The lines of one name must stand together, under its type.
-std::string as_text(const cluster::MetricsResponse& metrics) {
-    std::map<std::string, std::string> lines;
-    for (const auto& gauge : metrics.gauges()) {
-        const auto name = "nomad_" + replace_all(gauge.name(), ".", "_");
-        std::string labels;
-        for (const auto& [label, value] : labels_of(gauge)) {
-            const auto escaped =
-                replace_all(replace_all(replace_all(value, "\\", "\\\\"), "\"", "\\\""), "\n", "\\n");
-            labels += fmt::format("{}{}=\"{}\"", labels.empty() ? "" : ",", label, escaped);
-        }
-        lines[name] += fmt::format("{}{{{}}} {}\n", name, labels, gauge.value());
-    }
+// Of the agent's process, under the names that they have in every program that Prometheus scrapes.
+std::string process_metrics() {
+    const auto stat = read_file("/proc/self/stat").value_or("");
+    const auto fields = split(std::string_view(stat).substr(stat.rfind(')') + 1), ' ');
+    if (fields.size() < 23) return "";
+    const auto field = [&](size_t number) {
+        return parse_double(fields[number - 2]).value_or(0);
+    };  // of proc(5)
     std::string text;
-    for (const auto& [name, samples] : lines) text += fmt::format("# TYPE {} gauge\n{}", name, samples);
+    const auto add = [&](std::string_view name, std::string_view type, auto value) {
+        text += fmt::format("# TYPE process_{0} {1}\nprocess_{0} {2}\n", name, type, value);
+    };
+    const auto ticks = static_cast<double>(::sysconf(_SC_CLK_TCK));
+    add("cpu_seconds_total", "counter", (field(14) + field(15)) / ticks);
+    add("threads", "gauge", field(20));
+    add("virtual_memory_bytes", "gauge", field(23));
+    add("resident_memory_bytes", "gauge", field(24) * static_cast<double>(::sysconf(_SC_PAGESIZE)));
+    for (const auto& line : split(read_file("/proc/stat").value_or(""), '\n'))
+        if (line.starts_with("btime "))
+            add("start_time_seconds", "gauge", parse_double(line.substr(6)).value_or(0) + field(22) / ticks);
+    if (const auto open = list_dir("/proc/self/fd")) add("open_fds", "gauge", open->size());
+    if (rlimit limit{}; ::getrlimit(RLIMIT_NOFILE, &limit) == 0) add("max_fds", "gauge", limit.rlim_cur);
     return text;
 }
 
-void answer(const ExchangePtr& exchange, cluster::MetricsResponse& metrics, bool text) {
-    auto add = [&](const char* name, int64_t value) {
-        auto& gauge = *metrics.add_gauges();
-        gauge.set_name(name);
-        gauge.set_value(static_cast<double>(value));
-    };
+// The client shows whom the servers have shown the node or the jobs. `sight` is what holds without them.
+void add_client_metrics(ports::NodePort& node, ports::MetricsSight sight, cluster::MetricsResponse& metrics) {
+    for (const auto& counter : metrics.counters())
+        if (counter.name() == ports::kReadableNamespace)
+            for (const auto& label : counter.labels()) sight.namespaces.insert(label.second);
+    ports::MetricLabels known;  // the node's status is among them, which only servers know
+    for (const auto& gauge : metrics.gauges())
+        if (gauge.name() == "client.allocated.cpu")
+            known.insert(gauge.labels().begin(), gauge.labels().end());
+    sight.node = sight.node || !known.empty();
+    const int first = metrics.gauges_size();
+    node.add_metrics(sight, metrics);
+    for (int i = first; i < metrics.gauges_size(); ++i) {
+        auto& labels = *metrics.mutable_gauges(i)->mutable_labels();
+        if (labels.count("node_id") == 0) continue;
+        for (const auto& [name, value] : known) labels[name] = value;
+    }
+}
+
+void answer_metrics(const ExchangePtr& exchange, Result<cluster::MetricsResponse> of_servers, bool text) {
     const auto& services = exchange->services;
-    add("nomad.agent.http.connections", services.connections.load());
-    add("nomad.agent.http.requests", static_cast<int64_t>(services.requests.load()));
-    add("nomad.agent.http.errors", static_cast<int64_t>(services.errors.load()));
-    if (!text) return exchange->reply_json(as_json(metrics));
+    const bool all = !of_servers && !services.options.access_control;
+    auto metrics = of_servers ? std::move(*of_servers) : cluster::MetricsResponse();
+    if (services.options.node) add_client_metrics(*services.options.node, {all, all, {}}, metrics);
+    auto& counters = *metrics.mutable_counters();
+    counters.erase(
+        std::remove_if(counters.begin(), counters.end(),
+                       [](const auto& counter) { return counter.name() == ports::kReadableNamespace; }),
+        counters.end());
+    ports::add_gauge(metrics, "nomad.agent.http.connections", {}, services.connections.load());
+    ports::add_gauge(metrics, "nomad.agent.http.requests", {}, services.requests.load());
+    ports::add_gauge(metrics, "nomad.agent.http.errors", {}, services.errors.load());
+    static const std::string host = own_host_name();
+    if (!text) return exchange->reply_json(metrics_json(metrics, host, unix_now()));
     Response response;
     response.content_type = "text/plain; version=0.0.4; charset=utf-8";
-    response.body = as_text(metrics);
+    response.body = metrics_text(metrics, host) + process_metrics();
     exchange->reply(std::move(response));
 }
 
@@ -99,9 +100,8 @@ void metrics(const ExchangePtr& exchange) {
     ports::call<cluster::MetricsResponse>(
         *options.cluster, "Cluster.Metrics", std::move(request),
         [exchange, text](Result<cluster::MetricsResponse> result) {
-            auto metrics = result ? std::move(*result) : cluster::MetricsResponse();
-            exchange->run_blocking([exchange, text, metrics = std::move(metrics)]() mutable {
-                answer(exchange, metrics, text);
+            exchange->run_blocking([exchange, text, result = std::move(result)]() mutable {
+                answer_metrics(exchange, std::move(result), text);
             });
         },
         exchange->cancel);

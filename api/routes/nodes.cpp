@@ -2,6 +2,7 @@
 // /v1/nodes, /v1/node/*, /v1/node/pools.
 #include "api/context.h"
 #include "api/router.h"
+#include "model/devices.h"
 #include "model/resources.h"
 #include "proto/cluster/access.pb.h"
 #include "proto/cluster/node_pools.pb.h"
@@ -44,6 +45,24 @@ void node_allocations(const ExchangePtr& exchange) {
         exchange, "Node.Allocations", std::move(request), [](const ExchangePtr& on, auto& response) {
             for (auto& alloc : *response.mutable_allocs()) model::fill_legacy_resources(alloc);
             on->reply_json(model::json::encode_list(response.allocs()), meta_headers(response.meta()));
+        });
+}
+
+// Holders are only those allocations that the caller may see.
+void node_devices(const ExchangePtr& exchange) {
+    cluster::NodeGetRequest request;
+    if (!read_query(exchange, *request.mutable_query())) return;
+    request.set_node_id(exchange->args[0]);
+    ask<cluster::AllocGetManyResponse>(
+        exchange, "Node.Allocations", request, [request](const ExchangePtr& with, auto& found) mutable {
+            request.mutable_query()->set_min_index(0);  // it has waited for the allocations
+            ask<cluster::NodeGetResponse>(
+                with, "Node.Get", std::move(request),
+                [allocs = std::vector<model::Allocation>(found.allocs().begin(), found.allocs().end()),
+                 meta = found.meta()](const ExchangePtr& on, auto& got) {
+                    on->reply_json(model::json::encode_list(model::device_uses(got.node(), allocs)),
+                                   meta_headers(meta));
+                });
         });
 }
 
@@ -102,10 +121,15 @@ void get_pool(const ExchangePtr& exchange) {
 }
 
 constexpr Route kNodeRoutes[] = {
-    {"GET", "/v1/nodes", list_nodes},     {"GET", "/v1/node/pools", list_pools},
-    {"GET", "/v1/node/pool/*", get_pool}, {"GET", "/v1/node/*/allocations", node_allocations},
-    {"PUT", "/v1/node/*/drain", drain},   {"PUT", "/v1/node/*/eligibility", eligibility},
-    {"PUT", "/v1/node/*/purge", purge},   {"GET", "/v1/node/*", get_node},
+    {"GET", "/v1/nodes", list_nodes},
+    {"GET", "/v1/node/pools", list_pools},
+    {"GET", "/v1/node/pool/*", get_pool},
+    {"GET", "/v1/node/*/allocations", node_allocations},
+    {"PUT", "/v1/node/*/drain", drain},
+    {"PUT", "/v1/node/*/eligibility", eligibility},
+    {"PUT", "/v1/node/*/purge", purge},
+    {"GET", "/v1/node/*", get_node},
+    {"GET", "/v1/node/*/devices", node_devices},
     {"PUT", "/v1/node/*/evaluate", not_supported},
     {"GET", "/v1/node/pool/*/nodes", not_supported},
     {"GET", "/v1/node/pool/*/jobs", not_supported},

@@ -224,6 +224,12 @@ class FakeNode final : public ports::NodePort {
         if (!on_exec) return make_error(Code::FailedPrecondition, "task {:?} is not running.", request.task);
         return on_exec(request);
     }
+    Result<std::unique_ptr<ports::ExecSession>> forward_port(const ports::PortRequest&) override {
+        return Error(Code::InvalidArgument, "the allocation has no ports");
+    }
+    Result<std::unique_ptr<ports::ExecSession>> upload(const ports::UploadRequest&) override {
+        return Error(Code::PermissionDenied, "the allocation takes no files");
+    }
     Status collect_alloc(const std::string&) override { return {}; }
     Result<Pieces> pack_disk(const std::string&, const std::string&) override {
         return Error(Code::PermissionDenied, "Permission denied");

@@ -66,6 +66,9 @@ const sdk::Schema<MockConfig>& mock_schema() {
                                   .optional("name", &G::name)
                                   .required("ids", &G::ids)
                                   .optional("pci_bus_ids", &G::pci_bus_ids)
+                                  .optional("sick", &G::sick)
+                                  .optional("replicas", &G::replicas)
+                                  .optional("enforced", &G::enforced)
                                   .optional("texts", &G::texts)
                                   .optional("megabytes", &G::megabytes)
                                   .optional("env", &G::env)
@@ -108,6 +111,7 @@ Result<std::vector<sdk::DeviceGroup>> MockDevice::fingerprint() {
     std::vector<sdk::DeviceGroup> groups;
     for (const MockGroup& from : now.groups) {
         sdk::DeviceGroup& group = add_group(groups, from);
+        group.sharing = {.replicas = from.replicas, .enforced = from.enforced};
         for (const auto& [key, text] : from.texts) group.attributes[key] = {text, ""};
         for (const auto& [key, number] : from.megabytes)
             group.attributes[key] = sdk::with_unit(number, sdk::unit::kMiB);
@@ -115,6 +119,7 @@ Result<std::vector<sdk::DeviceGroup>> MockDevice::fingerprint() {
             if (state.gone.count(from.ids[i])) continue;
             sdk::Device& device = group.devices.emplace_back();
             device.id = from.ids[i];
+            device.healthy = !from.sick;
             if (i < from.pci_bus_ids.size()) device.pci_bus_id = from.pci_bus_ids[i];
             auto sick = state.unhealthy.find(device.id);
             if (sick == state.unhealthy.end()) continue;

@@ -16,6 +16,9 @@ struct MockGroup {
     std::string name = "mock";
     std::vector<std::string> ids;
     std::vector<std::string> pci_bus_ids;          // of the ids, in order; may be shorter
+    bool sick = false;                             // all are unhealthy, and do not say why
+    int64_t replicas = 0;
+    bool enforced = false;                         // it says so, and does nothing for it
     std::map<std::string, std::string> texts;      // attributes
     std::map<std::string, int64_t> megabytes;      // attributes in MiB
     std::map<std::string, std::string> env;        // of a reservation, beside MOCK_DEVICES

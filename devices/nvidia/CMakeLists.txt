@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_plugin(NAME drover-device-nvidia ROOM devices SRCS main.cpp gpu_nodes.cpp nvidia_device.cpp nvml.cpp
+drover_plugin(NAME drover-device-nvidia ROOM devices SRCS main.cpp gpu_nodes.cpp gpu_watch.cpp nvidia_device.cpp nvml.cpp
   DEPS base plugin-sdk LIBS ${CMAKE_DL_LIBS})
 
 # NVIDIA's library with the GPUs that a file tells of, under its real name; the plugin loads it as it would the real one.
@@ -9,6 +9,6 @@ target_link_libraries(drover_fake_nvml PRIVATE drover_flags)
 set_target_properties(drover_fake_nvml PROPERTIES OUTPUT_NAME nvidia-ml SOVERSION 1
   LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/lib/drover/fake-nvml)
 
-drover_test(NAME device_nvidia SRCS nvidia_device_test.cpp gpu_nodes.cpp nvidia_device.cpp nvml.cpp
+drover_test(NAME device_nvidia SRCS nvidia_device_test.cpp gpu_nodes.cpp gpu_watch.cpp nvidia_device.cpp nvml.cpp
   DEPS base plugin-sdk LIBS ${CMAKE_DL_LIBS})
 add_dependencies(device_nvidia_test drover_fake_nvml)

@@ -3,6 +3,9 @@
 // the file $DROVER_FAKE_GPUS says, read anew whenever they are counted, a line each: "gpu key=value ..." and,
 // below its GPU, "mig key=value ...". A value has '_' for a space. What a line does not have is not
 // supported. `error=15` makes a GPU answer nothing but that; a line "driver error=9" the whole library.
+// `nvlink=40,41` are the buses at the other ends of a GPU's links, `processes=PID:MIB,...` what runs on it.
+// When `xid=79` appears in a line it is an event, once. "driver hang=1" keeps whoever counts the GPUs waiting
+// while it stands there.
 #include <cstdlib>
 #include <deque>
 #include <fstream>
@@ -10,13 +13,16 @@
 #include <mutex>
 #include <sstream>
 #include <string>
+#include <thread>
+#include <utility>
 #include <vector>
 
 #include "devices/nvidia/nvml_types.h"
 
 namespace {
 
-using drover::devices::nvml::Memory, drover::devices::nvml::PciInfo;
+namespace nvml = drover::devices::nvml;
+using nvml::Memory, nvml::PciInfo;
 
 struct Fake {
     std::map<std::string, std::string> values;
@@ -26,12 +32,17 @@ std::mutex mutex;
 std::deque<Fake> all;  // grows only: handles stay good
 std::vector<Fake*> gpus;
 int broken = 0;
+bool hangs = false;
+std::deque<nvml::Event> events;
+std::map<std::string, std::string> xids;  // as they were last read, by UUID
+std::map<std::string, void*> watched;     // by UUID
 
 constexpr int kSuccess = 0, kInvalid = 2, kNotSupported = 3, kNotFound = 6;
 
 void read() {
     gpus.clear();
     broken = 0;
+    hangs = false;
     const char* path = std::getenv("DROVER_FAKE_GPUS");
     std::ifstream file(path ? path : "");
     for (std::string line; std::getline(file, line);) {
@@ -47,9 +58,18 @@ void read() {
             fake.values[word.substr(0, sign)] = value;
         }
         if (kind == "driver") broken = std::atoi(fake.values["error"].c_str());
+        if (kind == "driver") hangs = fake.values.contains("hang");
         if (kind != "gpu" && (kind != "mig" || gpus.empty())) continue;
         all.push_back(std::move(fake));
         (kind == "gpu" ? gpus : gpus.back()->parts).push_back(&all.back());
+        auto values = all.back().values;
+        const auto gpu = watched.find(gpus.back()->values["uuid"]);
+        if (gpu == watched.end() || std::exchange(xids[values["uuid"]], values["xid"]) == values["xid"] ||
+            values["xid"].empty())
+            continue;
+        const auto instance =
+            kind == "mig" ? static_cast<unsigned>(std::stoul(values["gi"])) : nvml::kWholeGpu;
+        events.push_back({gpu->second, nvml::kXidEvent, std::stoull(values["xid"]), instance, 0});
     }
 }
 
@@ -67,6 +87,15 @@ int number(void* device, const char* key, N* out) {
     if (int rc = text(device, key, digits, sizeof digits)) return rc;
     *out = static_cast<N>(std::atoll(digits));
     return kSuccess;
+}
+
+std::vector<std::string> items(void* device, const char* key) {
+    char all_of_them[4096] = "";
+    text(device, key, all_of_them, sizeof all_of_them);
+    std::vector<std::string> out;
+    std::istringstream list(all_of_them);
+    for (std::string item; std::getline(list, item, ',');) out.push_back(item);
+    return out;
 }
 
 int memory(void* device, const char* total, const char* used, Memory* out) {
@@ -99,8 +128,12 @@ int nvmlSystemGetDriverVersion(char* out, unsigned length) {
     return kSuccess;
 }
 int nvmlDeviceGetCount_v2(unsigned* count) {
-    std::lock_guard lock(mutex);
-    read();
+    std::unique_lock lock(mutex);
+    for (read(); hangs; read()) {
+        lock.unlock();
+        std::this_thread::sleep_for(std::chrono::milliseconds(20));
+        lock.lock();
+    }
     *count = static_cast<unsigned>(gpus.size());
     return broken;
 }
@@ -167,6 +200,49 @@ int nvmlDeviceGetCudaComputeCapability(void* d, int* major, int* minor) {
 int nvmlDeviceGetPciInfo_v3(void* d, PciInfo* out) {
     *out = {};
     return number(d, "bus", &out->bus);
+}
+int nvmlDeviceGetTotalEccErrors(void* d, unsigned, unsigned, unsigned long long* out) {
+    return number(d, "uncorrected", out);
+}
+int nvmlDeviceGetNvLinkState(void* d, unsigned link, unsigned* active) {
+    *active = 1;
+    return link < items(d, "nvlink").size() ? kSuccess : kInvalid;
+}
+int nvmlDeviceGetNvLinkRemotePciInfo_v2(void* d, unsigned link, PciInfo* out) {
+    *out = {};
+    out->bus = static_cast<unsigned>(std::stoul(items(d, "nvlink").at(link)));
+    return kSuccess;
+}
+int nvmlDeviceGetComputeRunningProcesses_v3(void* d, unsigned* count, nvml::Process* out) {
+    *count = 0;
+    for (const auto& item : items(d, "processes"))
+        out[(*count)++] = {static_cast<unsigned>(std::stoul(item)),
+                           std::stoull(item.substr(item.find(':') + 1)) << 20, 0, 0};
+    return kSuccess;
+}
+int nvmlEventSetCreate(void** set) {
+    const std::lock_guard lock(mutex);
+    watched.clear();
+    xids.clear();
+    events.clear();
+    *set = &events;
+    return kSuccess;
+}
+int nvmlEventSetFree(void*) {
+    return kSuccess;
+}
+int nvmlDeviceRegisterEvents(void* d, unsigned long long, void*) {
+    const std::lock_guard lock(mutex);
+    watched[static_cast<Fake*>(d)->values["uuid"]] = d;
+    return kSuccess;
+}
+int nvmlEventSetWait_v2(void*, nvml::Event* out, unsigned) {
+    constexpr int kTimeout = 10;
+    const std::lock_guard lock(mutex);
+    if (events.empty()) return kTimeout;
+    *out = events.front();
+    events.pop_front();
+    return kSuccess;
 }
 int nvmlDeviceGetMigMode(void* d, unsigned* current, unsigned* pending) {
     *pending = 0;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "devices/nvidia/nvidia_device.h"
 
+#include "base/files.h"
 #include "base/strings.h"
 #include "devices/nvidia/gpu_nodes.h"
 #include "drover/units.h"
@@ -15,7 +16,11 @@ const sdk::Schema<NvidiaConfig>& schema() {
     static const auto out = sdk::Schema<C>()
                                 .optional("enabled", &C::enabled)
                                 .optional("ignored_gpu_ids", &C::ignored_gpu_ids)
-                                .optional("fingerprint_period", &C::fingerprint_period);
+                                .optional("fingerprint_period", &C::fingerprint_period)
+                                .optional("share_memory", &C::share_memory)
+                                .optional("replicas", &C::replicas)
+                                .optional("shared_gpu_ids", &C::shared_gpu_ids)
+                                .optional("mps_pipe_directory", &C::mps_pipe_directory);
     return out;
 }
 
@@ -63,9 +68,29 @@ sdk::DeviceStats figures(const Gpu& gpu, const GpuUsage& now) {
     add("ECC L2 errors", now.ecc_l2, {}, "#", "Errors corrected in the L2 cache since the driver was loaded");
     add("ECC memory errors", now.ecc_memory, {}, "#",
         "Errors corrected in the memory since the driver was loaded");
+    for (const auto& [pid, mib] : now.process_mib)
+        out.stats.nested[sdk::kProcessStats].values[std::to_string(pid)].value = mib;
     if (auto memory = out.stats.values.find("Memory state"); memory != out.stats.values.end())
         out.summary = memory->second;
     return out;
+}
+
+bool has_replicas(const Gpu& gpu, const NvidiaConfig& config) {
+    const auto& ids = config.shared_gpu_ids;
+    return config.replicas > 1 && (ids.empty() || std::ranges::find(ids, gpu.uuid) != ids.end());
+}
+
+// Jobs can tell the two kinds apart.
+std::string group_name(const Gpu& gpu, const NvidiaConfig& config) {
+    return has_replicas(gpu, config) ? gpu.name + " shared" : gpu.name;
+}
+
+sdk::DeviceSharing sharing_of(const Gpu& gpu, const NvidiaConfig& config) {
+    constexpr int64_t kBelievableMib = 4 << 20;
+    const int64_t memory = gpu.memory_mib.value_or(0);
+    return {.replicas = has_replicas(gpu, config) ? config.replicas : 0,
+            .memory_mb = config.share_memory && memory <= kBelievableMib ? memory : 0,
+            .enforced = !config.mps_pipe_directory.empty()};
 }
 
 // The group of this name, made when it is the first one's.
@@ -91,6 +116,15 @@ Status NvidiaDevice::set_config(std::string_view msgpack) {
     if (config.fingerprint_period <= std::chrono::nanoseconds(0))
         return make_error(Code::InvalidArgument, "fingerprint_period: expected more than 0, found {}ns",
                           config.fingerprint_period.count());
+    if (config.replicas < 1 || config.replicas > sdk::DeviceSharing::kReplicasMax)
+        return make_error(Code::InvalidArgument, "replicas: expected 1 to {}, found {}",
+                          sdk::DeviceSharing::kReplicasMax, config.replicas);
+    if (config.replicas == 1 && !config.shared_gpu_ids.empty())
+        return make_error(Code::InvalidArgument,
+                          "shared_gpu_ids: expected replicas of 2 or more with it, found 1");
+    if (!config.mps_pipe_directory.empty() && !config.mps_pipe_directory.starts_with('/'))
+        return make_error(Code::InvalidArgument, "mps_pipe_directory: expected an absolute path, found {:?}",
+                          config.mps_pipe_directory);
     std::lock_guard lock(mutex_);
     config_ = std::move(config);
     last_look_.reset();  // it left out what was ignored then
@@ -102,64 +136,48 @@ NvidiaConfig NvidiaDevice::config() const {
     return config_;
 }
 
-Result<std::shared_ptr<const Nvml>> NvidiaDevice::library() {
-    std::lock_guard lock(mutex_);
-    if (!config_.enabled)
+Result<GpuLook> NvidiaDevice::look() {
+    const auto now = config();
+    if (!now.enabled)
         return make_error(Code::NotFound, "switched off by its configuration (enabled = false)");
-    if (!nvml_) {
-        DROVER_TRY(nvml_, Nvml::open());
-    }
-    return nvml_;
-}
-
-// The lock is not held while the driver is asked: a GPU in trouble may take its time.
-Result<NvidiaDevice::Look> NvidiaDevice::look() {
-    Look out;
-    DROVER_TRY(out.nvml, library());
-    const auto count = out.nvml->count();
-    if (!count) {
-        std::lock_guard lock(mutex_);
-        nvml_.reset();  // a driver that was replaced needs its own library: the next call loads it
-        last_look_.reset();
-        return count.error();
-    }
-    const auto ignored = config().ignored_gpu_ids;
-    for (unsigned i = 0; i < *count; ++i) {
-        auto found = out.nvml->at(i);
-        std::lock_guard lock(mutex_);
-        if (found) known_[i] = std::move(*found);
-        for (const Gpu& gpu : known_[i]) {
-            if (std::find(ignored.begin(), ignored.end(), gpu.uuid) != ignored.end()) continue;
-            out.gpus.push_back({gpu, found ? "" : found.error().message()});
-        }
-    }
-    std::lock_guard lock(mutex_);
-    last_look_ = out;
-    return out;
+    auto seen = watch_->look(patience_);
+    if (seen)
+        std::erase_if(seen->gpus, [&ignored = now.ignored_gpu_ids](const GpuLook::Seen& one) {
+            return std::ranges::find(ignored, one.gpu.uuid) != ignored.end();
+        });
+    const std::lock_guard lock(mutex_);
+    last_look_ = seen ? std::optional(*seen) : std::nullopt;
+    return seen;
 }
 
 Result<std::vector<sdk::DeviceGroup>> NvidiaDevice::fingerprint() {
-    DROVER_TRY(const Look seen, look());
-    DROVER_TRY(const std::string version, seen.nvml->driver_version());
+    DROVER_TRY(const GpuLook seen, look());
+    const auto now = config();
     std::vector<sdk::DeviceGroup> groups;
-    for (const auto& [gpu, trouble] : seen.gpus) {
-        sdk::DeviceGroup& group = group_of(groups, gpu.name);
+    for (const auto& [gpu, trouble, link_group] : seen.gpus) {
+        sdk::DeviceGroup& group = group_of(groups, group_name(gpu, now));
+        const auto sharing = sharing_of(gpu, now);
         // GPUs of one name are alike, but for what an administrator sets: the first one's counts.
-        if (group.devices.empty()) group.attributes = attributes(gpu, version);
+        if (group.devices.empty()) {
+            group.attributes = attributes(gpu, seen.driver_version);
+            group.sharing = sharing;
+        }
+        group.sharing.memory_mb = std::min(group.sharing.memory_mb, sharing.memory_mb);  // ECC takes some
         group.devices.push_back({.id = gpu.uuid,
                                  .healthy = trouble.empty(),
                                  .health_description = trouble,
-                                 .pci_bus_id = gpu.pci_bus_id});
+                                 .pci_bus_id = gpu.pci_bus_id,
+                                 .link_group = link_group});
     }
     return groups;
 }
 
 Result<sdk::DeviceReservation> NvidiaDevice::reserve(const std::vector<std::string>& device_ids) {
-    DROVER_TRY(const Look seen, look());
+    DROVER_TRY(const GpuLook seen, look());
     std::vector<Gpu> wanted;
     for (const std::string& id : device_ids) {
         auto found = std::find_if(seen.gpus.begin(), seen.gpus.end(),
-                                  [&](const Seen& one) { return one.gpu.uuid == id; });
+                                  [&](const GpuLook::Seen& one) { return one.gpu.uuid == id; });
         if (found == seen.gpus.end()) return make_error(Code::NotFound, "there is no GPU \"{}\"", id);
         if (!found->trouble.empty())
             return make_error(Code::FailedPrecondition, "{}: {}", id, found->trouble);
@@ -173,8 +191,35 @@ Result<sdk::DeviceReservation> NvidiaDevice::reserve(const std::vector<std::stri
     return out;
 }
 
+Result<sdk::DeviceReservation> NvidiaDevice::reserve_share(const std::vector<std::string>& device_ids,
+                                                           const sdk::DeviceShare& share) {
+    DROVER_TRY(auto out, reserve(device_ids));
+    // For programs that keep to a limit by themselves.
+    out.env["DROVER_GPU_SHARE"] = fmt::format("{:.4f}", share.part);
+    if (share.memory_mb > 0) out.env["DROVER_GPU_MEMORY_MB"] = std::to_string(share.memory_mb);
+    const auto pipes = config().mps_pipe_directory;
+    if (pipes.empty()) return out;
+    if (!path_exists(pipes + "/control"))
+        return make_error(Code::FailedPrecondition,
+                          "no MPS daemon listens in {}: start nvidia-cuda-mps-control -d with "
+                          "CUDA_MPS_PIPE_DIRECTORY set to it",
+                          pipes);
+    out.env["CUDA_MPS_PIPE_DIRECTORY"] = pipes;
+    out.env["CUDA_MPS_ACTIVE_THREAD_PERCENTAGE"] =
+        std::to_string(std::max(1, static_cast<int>(share.part * 100)));
+    if (share.memory_mb > 0) {
+        std::vector<std::string> limits;
+        for (size_t i = 0; i < device_ids.size(); ++i)
+            limits.push_back(fmt::format("{}={}M", i, share.memory_mb));
+        out.env["CUDA_MPS_PINNED_DEVICE_MEM_LIMIT"] = join(limits, ",");
+    }
+    auto& mount = out.mounts.emplace_back();
+    mount.task_path = mount.host_path = pipes;
+    return out;
+}
+
 Result<std::vector<sdk::DeviceGroupStats>> NvidiaDevice::stats() {
-    std::optional<Look> seen;
+    std::optional<GpuLook> seen;
     {
         std::lock_guard lock(mutex_);
         seen = last_look_;  // asked each second: what a GPU is does not change as fast as how it is doing
@@ -183,10 +228,11 @@ Result<std::vector<sdk::DeviceGroupStats>> NvidiaDevice::stats() {
         DROVER_TRY(seen, look());
     }
     std::vector<sdk::DeviceGroupStats> groups;
-    for (const auto& [gpu, trouble] : seen->gpus) {
+    const auto settings = config();
+    for (const auto& [gpu, trouble, link_group] : seen->gpus) {
         if (!trouble.empty()) continue;
         if (auto now = seen->nvml->usage(gpu))
-            group_of(groups, gpu.name).instances[gpu.uuid] = figures(gpu, *now);
+            group_of(groups, group_name(gpu, settings)).instances[gpu.uuid] = figures(gpu, *now);
     }
     return groups;
 }

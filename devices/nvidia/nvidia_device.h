@@ -8,7 +8,7 @@
 #include <memory>
 #include <mutex>
 
-#include "devices/nvidia/nvml.h"
+#include "devices/nvidia/gpu_watch.h"
 #include "drover/config.h"
 #include "drover/device.h"
 
@@ -17,11 +17,19 @@ namespace drover::devices {
 struct NvidiaConfig {
     bool enabled = true;
     std::vector<std::string> ignored_gpu_ids;  // UUIDs
-    std::chrono::nanoseconds fingerprint_period = std::chrono::minutes(1);
+    std::chrono::nanoseconds fingerprint_period = std::chrono::seconds(5);
+    bool share_memory = true;                 // among tasks that ask for a part of a GPU
+    int64_t replicas = 1;                     // so many other tasks may have one
+    std::vector<std::string> shared_gpu_ids;  // those that have replicas; empty: all
+    std::string mps_pipe_directory;  // of the MPS daemon that holds tasks to their shares; empty: none does
 };
 
 class NvidiaDevice final : public sdk::DevicePlugin {
  public:
+    // `patience`: how long a look at the GPUs may take before the driver counts as hung.
+    explicit NvidiaDevice(std::chrono::milliseconds patience = std::chrono::seconds(30))
+        : patience_(patience) {}
+
     std::string name() const override { return "nvidia-gpu"; }
     std::string version() const override { return "1.2.0"; }
     std::optional<sdk::HclSpec> config_schema() const override;
@@ -29,28 +37,19 @@ class NvidiaDevice final : public sdk::DevicePlugin {
     Result<std::vector<sdk::DeviceGroup>> fingerprint() override;
     int64_t fingerprint_period_ns() const override { return config().fingerprint_period.count(); }
     Result<sdk::DeviceReservation> reserve(const std::vector<std::string>& device_ids) override;
+    Result<sdk::DeviceReservation> reserve_share(const std::vector<std::string>& device_ids,
+                                                 const sdk::DeviceShare& share) override;
     Result<std::vector<sdk::DeviceGroupStats>> stats() override;
 
  private:
-    struct Seen {
-        Gpu gpu;
-        std::string trouble;  // why it cannot be used
-    };
-    struct Look {
-        std::shared_ptr<const Nvml> nvml;
-        std::vector<Seen> gpus;  // all that are not ignored
-    };
-
     NvidiaConfig config() const;
-    Result<std::shared_ptr<const Nvml>> library();
-    Result<Look> look();
+    Result<GpuLook> look();  // without those that are ignored
 
+    const std::chrono::milliseconds patience_;
+    const std::shared_ptr<GpuWatch> watch_ = std::make_shared<GpuWatch>();
     mutable std::mutex mutex_;
     NvidiaConfig config_;
-    std::shared_ptr<const Nvml> nvml_;  // while it works
-    std::optional<Look> last_look_;     // while it works
-    // By NVML's index: a GPU that is lost tells nothing of itself.
-    std::map<unsigned, std::vector<Gpu>> known_;
+    std::optional<GpuLook> last_look_;  // while the driver works
 };
 
 }  // namespace drover::devices

@@ -135,6 +135,72 @@ TEST_F(Nvidia, ConfigurationLeavesGpusOutOrAll) {
     EXPECT_EQ(device_.fingerprint().error().code(), Code::NotFound);  // hosts stop asking
 }
 
+TEST_F(Nvidia, NvlinkJoinsGpusDirectlyOrThroughASwitch) {
+    say("gpu uuid=a name=X bus=1 nvlink=2\ngpu uuid=b name=X bus=2 nvlink=1\n"
+        "gpu uuid=c name=X bus=3 nvlink=200,201\ngpu uuid=d name=X bus=4 nvlink=201\ngpu uuid=e name=X "
+        "bus=5\n");
+    std::string links;
+    const auto groups = device_.fingerprint();
+    for (const auto& gpu : groups->front().devices) links += gpu.link_group + ",";
+    EXPECT_EQ(links, "nvlink0,nvlink0,nvlink1,nvlink1,,");
+}
+
+TEST_F(Nvidia, ErrorsOfTheGpuMakeItUnhealthyAndThoseOfAProgramDoNot) {
+    const auto machine = [this](const char* a, const char* b, const char* part) {
+        say(fmt::format(
+            "gpu uuid=a name=X bus=1 {}\ngpu uuid=b name=X bus=2 {}\ngpu uuid=c name=X bus=3 mig=1\n"
+            "mig uuid=c1 name=X gi=1 ci=0\nmig uuid=c2 name=X gi=2 ci=0 {}\n",
+            a, b, part));
+        std::string out;
+        const auto groups = device_.fingerprint();
+        for (const auto& gpu : groups->front().devices)
+            if (!gpu.healthy) out += fmt::format("{}: {}; ", gpu.id, gpu.health_description);
+        return out;
+    };
+    EXPECT_EQ(machine("", "", ""), "");
+    EXPECT_EQ(machine("xid=31", "uncorrected=2", ""),
+              "b: its memory has ECC errors that could not be corrected; reset it; ");
+    EXPECT_EQ(machine("xid=79", "", "xid=94"),
+              "a: the driver has reported Xid 79; c2: the driver has reported Xid 94; ");
+    EXPECT_EQ(machine("", "", ""), "a: the driver has reported Xid 79; c2: the driver has reported Xid 94; ");
+}
+
+TEST_F(Nvidia, ADriverThatLiesOrHangsGivesNoGpuAway) {
+    say("gpu uuid=a name=X bus=1 mib=99999999999\ngpu uuid=a name=X bus=2\ngpu uuid= name=X bus=3\n");
+    const auto groups = device_.fingerprint();
+    ASSERT_EQ(groups->front().devices.size(), 1u);
+    EXPECT_EQ(groups->front().devices[0].health_description,
+              "the driver gives this UUID to more than one GPU");
+    EXPECT_EQ(groups->front().sharing.memory_mb, 0);
+    const auto watch = std::make_shared<GpuWatch>();
+    say("driver hang=1\n");
+    EXPECT_EQ(watch->look(std::chrono::milliseconds(50)).error().message(),
+              "the NVIDIA driver has not answered within 50 ms");
+    say(kTwoGpus);
+    EXPECT_TRUE(watch->look(std::chrono::minutes(1)));
+}
+
+TEST_F(Nvidia, SharesAreHeldToTheirSizeByMpsAlone) {
+    EXPECT_EQ(device_.fingerprint()->front().sharing, (sdk::DeviceSharing{0, 81559, false}));
+    auto env = device_.reserve_share({"GPU-a"}, {0.125, 10240})->env;
+    EXPECT_EQ(env["DROVER_GPU_MEMORY_MB"], "10240");
+    EXPECT_FALSE(env.contains("CUDA_MPS_PINNED_DEVICE_MEM_LIMIT"));
+
+    ASSERT_TRUE(device_.set_config(msgpack(
+        {{"replicas", 4}, {"shared_gpu_ids", sdk::Value::List{"GPU-a"}}, {"mps_pipe_directory", dir_}})));
+    const auto groups = device_.fingerprint();
+    EXPECT_EQ(groups->front().name, "NVIDIA H100 shared");
+    EXPECT_EQ(groups->front().sharing, (sdk::DeviceSharing{4, 81559, true}));
+    EXPECT_EQ(groups->back().sharing.replicas, 0);
+    EXPECT_EQ(device_.reserve_share({"GPU-a"}, {0.25, 20389}).error().code(), Code::FailedPrecondition);
+    ASSERT_TRUE(write_file(dir_ + "/control", ""));
+    env = device_.reserve_share({"GPU-a"}, {0.25, 20389})->env;
+    EXPECT_EQ(env["CUDA_MPS_PINNED_DEVICE_MEM_LIMIT"], "0=20389M");
+    EXPECT_EQ(env["CUDA_MPS_ACTIVE_THREAD_PERCENTAGE"], "25");
+    EXPECT_EQ(device_.set_config(msgpack({{"replicas", 0}})).error().message(),
+              "replicas: expected 1 to 256, found 0");
+}
+
 // Files stand in for the nodes.
 TEST_F(Nvidia, AMigInstanceGetsItsGpusNodeAndItsOwnTwo) {
     for (const char* path : {"/dev/nvidia-caps", "/proc/driver/nvidia-caps"})

@@ -4,6 +4,10 @@
 
 #include <dlfcn.h>
 
+#include <mutex>
+#include <set>
+
+#include "base/strings.h"
 #include "devices/nvidia/nvml_types.h"
 
 namespace drover::devices {
@@ -13,6 +17,10 @@ constexpr int kSuccess = 0, kNotSupported = 3, kNotFound = 6, kInvalidArgument =
 constexpr unsigned kGraphicsClock = 0, kMemoryClock = 2, kGpuSensor = 0;
 constexpr unsigned kCorrected = 0, kSinceLoaded = 0, kL1 = 0, kL2 = 1, kDeviceMemory = 2;
 constexpr size_t kTextBytes = 96;  // the longest name and UUID
+constexpr unsigned kUncorrected = 1, kGpusMax = 256, kLinksMax = 36, kMigMax = 64, kProcessesMax = 512;
+constexpr int kEventsAtOnce = 256;
+// A bad kernel, a bad address, a process that was killed: the GPU goes on working for the next program.
+constexpr unsigned long long kProgramsXids[] = {13, 31, 43, 45, 68, 109};
 
 using Device = void*;
 using nvml::Memory, nvml::PciInfo, nvml::Utilization;
@@ -23,6 +31,16 @@ using Text = int(Device, char*, unsigned);
 
 int64_t mib(unsigned long long bytes) {
     return static_cast<int64_t>(bytes >> 20);
+}
+
+// As the kernel writes it: NVML has eight digits for the domain, and capitals.
+std::string address_text(const PciInfo& place) {
+    return fmt::format("{:04x}:{:02x}:{:02x}.0", place.domain, place.bus, place.device);
+}
+
+// Whatever the library has put there, also without an end.
+std::string buffer_text(const char (&buffer)[kTextBytes]) {
+    return valid_utf8(std::string(buffer, ::strnlen(buffer, kTextBytes)));
 }
 
 // What is not supported, or not in this version of the library, is absent.
@@ -76,6 +94,19 @@ struct Nvml::Library {
     int (*ecc)(Device, unsigned type, unsigned since, unsigned where, unsigned long long*) = nullptr;
     int (*mig_mode)(Device, unsigned* current, unsigned* pending) = nullptr;
     int (*mig_at)(Device, unsigned index, Device*) = nullptr;
+    int (*ecc_total)(Device, unsigned type, unsigned since, unsigned long long*) = nullptr;
+    int (*link_state)(Device, unsigned link, unsigned* active) = nullptr;
+    int (*link_end)(Device, unsigned link, PciInfo*) = nullptr;
+    int (*processes)(Device, unsigned* count, nvml::Process*) = nullptr;
+    int (*events_create)(void**) = nullptr;
+    int (*events_free)(void*) = nullptr;
+    int (*events_register)(Device, unsigned long long types, void* set) = nullptr;
+    int (*events_wait)(void* set, nvml::Event*, unsigned timeout_ms) = nullptr;
+
+    void* events = nullptr;  // null: the driver has none
+    std::mutex watched_mutex;
+    std::map<Device, std::string>
+        watched;  // their PCI addresses: a GPU that has failed does not tell it any more
 
     ~Library() {
         if (handle) ::dlclose(handle);
@@ -95,7 +126,8 @@ struct Nvml::Library {
     Result<std::string> text(const char* what, Text* ask, Device device) const {
         char buffer[kTextBytes] = {};
         if (int rc = ask(device, buffer, sizeof buffer); rc != kSuccess) return error(what, rc);
-        return std::string(buffer);
+        if (buffer[0] == '\0') return make_error(Code::Internal, "{}: the driver answers with nothing", what);
+        return buffer_text(buffer);
     }
     std::optional<Memory> memory_of(int (*ask)(Device, Memory*), Device device) const {
         Memory out{};
@@ -110,6 +142,24 @@ struct Nvml::Library {
         unsigned long long errors = 0;
         if (!ecc || ecc(device, kCorrected, kSinceLoaded, where, &errors) != kSuccess) return std::nullopt;
         return static_cast<int64_t>(errors);
+    }
+    void watch(Device device, const std::string& address) {
+        const std::lock_guard lock(watched_mutex);
+        if (!events || !watched.emplace(device, address).second) return;
+        // Cards without ECC refuse the two together.
+        if (events_register(device, nvml::kXidEvent | nvml::kDoubleBitEvent, events) != kSuccess)
+            events_register(device, nvml::kXidEvent, events);
+    }
+    std::vector<std::string> links(Device device) const {
+        std::set<std::string> ends;
+        for (unsigned link = 0; link_state && link_end && link < kLinksMax; ++link) {
+            unsigned active = 0;
+            PciInfo end{};
+            if (link_state(device, link, &active) == kSuccess && active &&
+                link_end(device, link, &end) == kSuccess)
+                ends.insert(address_text(end));
+        }
+        return {ends.begin(), ends.end()};
     }
     Result<Gpu> whole(Device device) const;
     Result<std::vector<Gpu>> instances(Device device, const Gpu& whole) const;
@@ -138,6 +188,14 @@ bool Nvml::Library::load_all() {
     load("nvmlDeviceGetMemoryErrorCounter", ecc);
     load("nvmlDeviceGetMigMode", mig_mode);
     load("nvmlDeviceGetMigDeviceHandleByIndex", mig_at);
+    load("nvmlDeviceGetTotalEccErrors", ecc_total);
+    load("nvmlDeviceGetNvLinkState", link_state);
+    load("nvmlDeviceGetNvLinkRemotePciInfo_v2", link_end);
+    load("nvmlDeviceGetComputeRunningProcesses_v3", processes);
+    load("nvmlEventSetCreate", events_create);
+    load("nvmlEventSetFree", events_free);
+    load("nvmlDeviceRegisterEvents", events_register);
+    load("nvmlEventSetWait_v2", events_wait);
     return load("nvmlInit_v2", init) && load("nvmlShutdown", shutdown) &&
            load("nvmlErrorString", error_string) && load("nvmlSystemGetDriverVersion", driver_version) &&
            load("nvmlDeviceGetCount_v2", count) && load("nvmlDeviceGetHandleByIndex_v2", by_index) &&
@@ -147,6 +205,7 @@ bool Nvml::Library::load_all() {
 
 Nvml::Nvml(std::unique_ptr<Library> library) : library_(std::move(library)) {}
 Nvml::~Nvml() {
+    if (library_->events) library_->events_free(library_->events);
     library_->shutdown();
 }
 
@@ -157,6 +216,9 @@ Result<std::shared_ptr<const Nvml>> Nvml::open() {
     if (!library->load_all())
         return make_error(Code::Unimplemented, "the NVIDIA driver is too old: {}", ::dlerror());
     if (int rc = library->init(); rc != kSuccess) return library->error("libnvidia-ml.so.1", rc);
+    if (!library->events_create || !library->events_free || !library->events_register ||
+        !library->events_wait || library->events_create(&library->events) != kSuccess)
+        library->events = nullptr;
     return std::shared_ptr<const Nvml>(new Nvml(std::move(library)));
 }
 
@@ -164,12 +226,15 @@ Result<std::string> Nvml::driver_version() const {
     char buffer[kTextBytes] = {};
     if (int rc = library_->driver_version(buffer, sizeof buffer); rc != kSuccess)
         return library_->error("version of the driver", rc);
-    return std::string(buffer);
+    return buffer_text(buffer);
 }
 
 Result<unsigned> Nvml::count() const {
     unsigned count = 0;
     if (int rc = library_->count(&count); rc != kSuccess) return library_->error("count of GPUs", rc);
+    if (count > kGpusMax)
+        return make_error(Code::Internal, "count of GPUs: the driver says {}, expected at most {}", count,
+                          kGpusMax);
     return count;
 }
 
@@ -178,9 +243,11 @@ Result<Gpu> Nvml::Library::whole(Device device) const {
     DROVER_TRY(out.uuid, text("UUID", uuid, device));
     DROVER_TRY(out.name, text("name", name, device));
     PciInfo place{};
-    // As the kernel writes it: NVML has eight digits for the domain, and capitals.
-    if (pci && pci(device, &place) == kSuccess)
-        out.pci_bus_id = fmt::format("{:04x}:{:02x}:{:02x}.0", place.domain, place.bus, place.device);
+    if (pci && pci(device, &place) == kSuccess) out.pci_bus_id = address_text(place);
+    out.nvlinks = links(device);
+    if (unsigned long long errors = 0;
+        ecc_total && ecc_total(device, kUncorrected, kSinceLoaded, &errors) == kSuccess)
+        out.uncorrected_errors = static_cast<int64_t>(errors);
     out.minor = number(minor, device);
     if (auto all = memory_of(memory, device)) out.memory_mib = mib(all->total);
     if (auto all = memory_of(bar1, device)) out.bar1_mib = mib(all->total);
@@ -198,13 +265,16 @@ Result<Gpu> Nvml::Library::whole(Device device) const {
 
 Result<std::vector<Gpu>> Nvml::Library::instances(Device device, const Gpu& whole) const {
     std::vector<Gpu> out;
-    const int64_t most = number(mig_count, device).value_or(0);
+    const int64_t most = std::min<int64_t>(number(mig_count, device).value_or(0), kMigMax);
     for (unsigned i = 0; i < most; ++i) {
         Device instance = nullptr;
         const int rc = mig_at ? mig_at(device, i, &instance) : kNotSupported;
         if (rc == kNotFound || rc == kInvalidArgument) continue;  // nothing was made at this place
         if (rc != kSuccess) return error("MIG instance", rc);
         Gpu part = whole;
+        part.nvlinks.clear();  // instances cannot use them
+        part.uncorrected_errors =
+            0;  // the driver keeps an error to its instance, and tells which by an event
         DROVER_TRY(part.uuid, text("UUID of a MIG instance", uuid, instance));
         DROVER_TRY(part.name, text("name of a MIG instance", name, instance));
         if (auto all = memory_of(memory, instance)) part.memory_mib = mib(all->total);
@@ -221,6 +291,7 @@ Result<std::vector<Gpu>> Nvml::at(unsigned index) const {
     Device device = nullptr;
     if (int rc = library_->by_index(index, &device); rc != kSuccess) return library_->error("GPU", rc);
     DROVER_TRY(Gpu whole, library_->whole(device));
+    library_->watch(device, whole.pci_bus_id);
     unsigned on = 0, later = 0;
     if (library_->mig_mode && library_->mig_mode(device, &on, &later) == kSuccess && on != 0)
         return library_->instances(device, whole);
@@ -233,6 +304,12 @@ Result<GpuUsage> Nvml::usage(const Gpu& gpu) const {
         return library_->error(gpu.uuid.c_str(), rc);
     GpuUsage out;
     if (auto now = library_->memory_of(library_->memory, device)) out.memory_mib = mib(now->used);
+    std::vector<nvml::Process> running(kProcessesMax);
+    if (unsigned count = kProcessesMax;
+        library_->processes && library_->processes(device, &count, running.data()) == kSuccess)
+        for (unsigned i = 0; i < std::min(count, kProcessesMax); ++i)
+            if (running[i].memory_bytes != ~0ull)
+                out.process_mib[running[i].pid] += mib(running[i].memory_bytes);
     if (gpu.mig) return out;  // the rest is measured for whole GPUs only
     if (auto now = library_->memory_of(library_->bar1, device)) out.bar1_mib = mib(now->used);
     out.power_w = number(library_->power, device, 1000);
@@ -249,6 +326,23 @@ Result<GpuUsage> Nvml::usage(const Gpu& gpu) const {
     out.ecc_l1 = library_->ecc_of(device, kL1);
     out.ecc_l2 = library_->ecc_of(device, kL2);
     out.ecc_memory = library_->ecc_of(device, kDeviceMemory);
+    return out;
+}
+
+std::vector<GpuFault> Nvml::faults() const {
+    std::vector<GpuFault> out;
+    for (int i = 0; library_->events && i < kEventsAtOnce; ++i) {
+        nvml::Event event{};
+        if (library_->events_wait(library_->events, &event, 0) != kSuccess) break;
+        const bool xid = event.type == nvml::kXidEvent;
+        if (xid && std::ranges::find(kProgramsXids, event.data) != std::end(kProgramsXids)) continue;
+        const std::lock_guard lock(library_->watched_mutex);
+        const auto gpu = library_->watched.find(event.device);
+        if (gpu == library_->watched.end()) continue;
+        auto& fault = out.emplace_back(GpuFault{gpu->second, {}, "an ECC error that could not be corrected"});
+        if (xid) fault.what = fmt::format("the driver has reported Xid {}", event.data);
+        if (xid && event.gpu_instance != nvml::kWholeGpu) fault.gpu_instance = event.gpu_instance;
+    }
     return out;
 }
 

@@ -4,6 +4,7 @@
 // first one up to seconds when the driver has to wake a GPU.
 #pragma once
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -30,6 +31,8 @@ struct Gpu {
         pci_mb_per_s;
     std::optional<double> compute_capability;  // 9.0
     std::optional<bool> display, persistence;
+    std::vector<std::string> nvlinks = {};  // the PCI addresses of the GPUs and switches at their other ends
+    int64_t uncorrected_errors = 0;         // of its memory, since the driver was loaded or the GPU reset
     friend bool operator==(const Gpu&, const Gpu&) = default;
 };
 
@@ -37,6 +40,14 @@ struct GpuUsage {
     std::optional<int64_t> memory_mib, bar1_mib, power_w, temperature_c;
     std::optional<int64_t> gpu_percent, memory_percent, encoder_percent, decoder_percent;
     std::optional<int64_t> ecc_l1, ecc_l2, ecc_memory;  // corrected errors since the driver was loaded
+    std::map<int64_t, int64_t> process_mib;             // by pid
+};
+
+// The driver has told of an error that is the GPU's, not that of a program on it.
+struct GpuFault {
+    std::string pci_bus_id;
+    std::optional<int64_t> gpu_instance;  // empty: all of the GPU
+    std::string what;
 };
 
 class Nvml {
@@ -52,6 +63,8 @@ class Nvml {
     // The GPU at this place, or its MIG instances where MIG is on (none: it is not divided yet).
     Result<std::vector<Gpu>> at(unsigned index) const;
     Result<GpuUsage> usage(const Gpu& gpu) const;
+    // Those since the last call, of the GPUs that at() has seen.
+    std::vector<GpuFault> faults() const;
 
  private:
     struct Library;

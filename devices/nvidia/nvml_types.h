@@ -15,5 +15,17 @@ struct Memory {  // bytes; also of BAR1
 struct Utilization {  // percent
     unsigned gpu, memory;
 };
+struct Event {
+    void* device;
+    unsigned long long type, data;  // data: the Xid
+    unsigned gpu_instance, compute_instance;
+};
+struct Process {
+    unsigned pid;
+    unsigned long long memory_bytes;
+    unsigned gpu_instance, compute_instance;
+};
+constexpr unsigned long long kDoubleBitEvent = 0x2, kXidEvent = 0x8;
+constexpr unsigned kWholeGpu = 0xffffffff;  // in place of an instance
 
 }  // namespace drover::devices::nvml

@@ -43,9 +43,10 @@ Status add_cpu(const sdk::TaskConfig& task, const DockerTaskConfig& config, cons
                json& host) {
     host["CpuShares"] = std::clamp<int64_t>(task.resources.cpu_mhz, 2, kCpuSharesMax);
     // Reserved cores are the scheduler's decision, a list in the job is a wish.
-    const std::string& cores = task.resources.linux_resources.cpuset_cpus;
-    if (const std::string& cpus = cores.empty() ? config.cpuset_cpus : cores; !cpus.empty())
-        host["CpusetCpus"] = cpus;
+    const auto& given = task.resources.linux_resources;
+    for (const auto* cpus : {&given.shared_cpus, &config.cpuset_cpus, &given.cpuset_cpus})
+        if (!cpus->empty()) host["CpusetCpus"] = *cpus;
+    if (!given.cpuset_mems.empty()) host["CpusetMems"] = given.cpuset_mems;
     if (!config.cpu_hard_limit) return {};
     if (config.cpu_cfs_period < kQuotaMinUs || config.cpu_cfs_period > 1'000'000)
         return invalid(
@@ -286,6 +287,8 @@ void add_labels(const sdk::TaskConfig& task, const DockerTaskConfig& config, con
     labels[kAllocLabel] = task.alloc_id;
     labels[kTaskLabel] = task.id;
     labels[kOwnerLabel] = facts.owner;
+    if (const auto& shared = task.resources.linux_resources.shared_cpus; !shared.empty())
+        labels[kSharedCpusLabel] = shared;
     body["Labels"] = labels;
 }
 

@@ -19,6 +19,8 @@ inline Error invalid(std::string message) { return Error(Code::InvalidArgument, 
 constexpr char kTaskLabel[] = "dev.drover.task";
 constexpr char kOwnerLabel[] = "dev.drover.owner";
 constexpr char kPauseLabel[] = "dev.drover.network";  // of the containers that hold an allocation's network
+// Tells the cpus that were left to a container at its start from those that its job has chosen.
+constexpr char kSharedCpusLabel[] = "dev.drover.shared_cpus";
 constexpr char kAllocLabel[] = "com.hashicorp.nomad.alloc_id";
 
 struct ContainerFacts {

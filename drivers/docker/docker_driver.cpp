@@ -233,6 +233,17 @@ Status DockerDriver::signal_task(const std::string& task_id, const std::string& 
     return engine()->kill(info.id, std::to_string(number));
 }
 
+Status DockerDriver::confine_task(const std::string& task_id, const std::string& shared_cpus) {
+    DROVER_TRY(TaskPtr task, find(task_id));
+    DROVER_TRY(const ContainerInfo info, container_of(task));
+    const auto shared = info.labels.find(kSharedCpusLabel);
+    if (!info.cpus.empty() && (shared == info.labels.end() || shared->second != info.cpus))
+        return {};  // the job's choice
+    DROVER_TRY(const std::string path, cgroup_of(info));
+    DROVER_TRY(cgroup::Cgroup group, cgroup::Cgroup::open(path));
+    return group.confine(shared_cpus);
+}
+
 Status DockerDriver::stop_task(const std::string& task_id, int64_t timeout_ns, const std::string& signal) {
     auto found = find(task_id);
     if (!found && knows(task_id)) {

@@ -302,6 +302,7 @@ Result<ContainerInfo> Engine::inspect(const std::string& id_or_name) {
         info.stop_signal = text_at(*config, "StopSignal");
     }
     info.volumes = volumes_of(answer);
+    info.cpus = text_at(answer, "HostConfig", "CpusetCpus");
     info.sandbox_key = text_at(answer, "NetworkSettings", "SandboxKey");
     if (const json* networks = find(answer, "NetworkSettings", "Networks");
         networks && networks->is_object()) {

@@ -42,6 +42,7 @@ struct ContainerInfo {
     std::string ip;
     std::string ipv6;
     std::string sandbox_key;  // path of its network namespace
+    std::string cpus;         // the cpuset that it was made with
     StringMap labels;
     std::vector<std::string> volumes;  // their names
     int64_t pid = 0;

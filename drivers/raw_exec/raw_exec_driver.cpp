@@ -136,9 +136,9 @@ Result<sdk::ProcessSpec> RawExecDriver::prepare(const sdk::TaskConfig& task) {
         if (!config.enforce_limits && !pids_max) return spec;
         return make_error(Code::FailedPrecondition, "enforce_limits and pids_limit require cgroups");
     }
-    if (config.enforce_limits)
-        spec.limits = resource_limits(task.resources);
-    else
+    spec.limits = config.enforce_limits ? resource_limits(task.resources) : cpuset_limits(task.resources);
+    if (spec.cgroup != task_cgroup(task.id) ||
+        spec.cgroup_overrides.contains("cpuset"))  // the job has chosen a group
         spec.limits.cpuset_cpus = task.resources.linux_resources.cpuset_cpus;
     spec.limits.pids_max = pids_max;
     return spec;

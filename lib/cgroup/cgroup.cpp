@@ -14,6 +14,7 @@
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "cgroup/tree.h"
 
 namespace drover::cgroup {
 namespace {
@@ -21,7 +22,6 @@ namespace {
 // The hierarchies a v1 group of ours has; the others are only cleaned, since runc makes groups in all of
 // them.
 constexpr const char* kManaged[] = {"cpu", "cpuacct", "cpuset", "memory", "freezer", "pids"};
-constexpr int kDepthMax = 16;
 
 // "tasks" is a file in every v1 group.
 Status check_path(const std::string& path) {
@@ -54,31 +54,6 @@ Status check_overrides(const Overrides& overrides, const Layout& layout) {
     return {};
 }
 
-// One write(2) without O_CREAT: a knob that the kernel does not have is NotFound, not a new file.
-Status set(const std::string& file, std::string_view value) {
-    UniqueFd fd(::open(file.c_str(), O_WRONLY | O_TRUNC | O_CLOEXEC));
-    if (!fd) return Error::from_errno(fmt::format("open {}", file));
-    if (::write(fd.get(), value.data(), value.size()) < 0)
-        return Error::from_errno(fmt::format("write \"{}\" to {}", value, file));
-    return {};
-}
-
-// By the entries' types, without a stat of each of the many files.
-std::vector<std::string> subgroups(const std::string& dir) {
-    std::vector<std::string> found;
-    DIR* open_dir = ::opendir(dir.c_str());
-    while (dirent* entry = open_dir ? ::readdir(open_dir) : nullptr) {
-        if (entry->d_type != DT_DIR && entry->d_type != DT_UNKNOWN) continue;
-        if (std::string_view(entry->d_name) == "." || std::string_view(entry->d_name) == "..") continue;
-        std::string path = join_path(dir, entry->d_name);
-        struct stat st {};
-        if (entry->d_type == DT_DIR || (::lstat(path.c_str(), &st) == 0 && S_ISDIR(st.st_mode)))
-            found.push_back(std::move(path));
-    }
-    if (open_dir) ::closedir(open_dir);
-    return found;
-}
-
 void collect_procs(const std::string& dir, int depth, std::vector<pid_t>* pids) {
     auto text = read_file(dir + "/cgroup.procs", 64u << 20);
     if (text)
@@ -104,42 +79,6 @@ int remove_group_tree(const std::string& dir, int depth) {
     for (const std::string& child : subgroups(dir))
         if (int failed = remove_group_tree(child, depth + 1)) first = failed;
     return ::rmdir(dir.c_str()) == 0 || errno == ENOENT ? 0 : errno;
-}
-
-// A new v1 cpuset group has neither cpus nor memory nodes, and then nobody may enter it. With clone_children,
-// which the groups below inherit, the kernel copies both at the mkdir: writing them rebuilds the scheduler's
-// domains and looks at every sibling, for each task anew.
-Status inherit_cpuset(const std::string& dir) {
-    const std::string parent = dir.substr(0, dir.find_last_of('/'));
-    bool copied = true;
-    for (const char* name : {"/cpuset.cpus", "/cpuset.mems"}) {
-        DROVER_TRY(std::string mine, read_file(dir + name, 65536));
-        if (!trim(mine).empty()) continue;
-        DROVER_TRY(std::string theirs, read_file(parent + name, 65536));
-        if (trim(theirs).empty()) {  // somebody has made it and is about to do this
-            DROVER_CHECK(inherit_cpuset(parent));
-            DROVER_TRY(theirs, read_file(parent + name, 65536));
-        }
-        DROVER_CHECK(set(dir + name, trim(theirs)));
-        copied = false;
-    }
-    if (!copied)
-        static_cast<void>(set(dir + "/cgroup.clone_children", "1"));  // an optimisation, nothing more
-    return {};
-}
-
-Status make_group_dir(const std::string& root, const std::string& path, const std::string& controller) {
-    std::string dir = join_path(root, path);
-    if (::mkdir(dir.c_str(), 0755) == 0 || errno == EEXIST)  // the parents are there, as nearly always
-        return controller == "cpuset" && path_exists(dir + "/cpuset.cpus") ? inherit_cpuset(dir) : Status();
-    dir = root;
-    for (const std::string& part : split(path, '/')) {
-        dir = join_path(dir, part);
-        if (::mkdir(dir.c_str(), 0755) != 0 && errno != EEXIST)
-            return Error::from_errno(fmt::format("mkdir {}", dir));
-        if (controller == "cpuset" && path_exists(dir + "/cpuset.cpus")) DROVER_CHECK(inherit_cpuset(dir));
-    }
-    return {};
 }
 
 // v2: a controller works in a group when its parent hands it down. Those the kernel lacks are left out;

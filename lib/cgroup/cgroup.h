@@ -105,6 +105,8 @@ class Cgroup {
     bool exists() const;
 
     Status apply(const Limits& limits);  // v1: of cpus or pids only when the group was made with such limits
+    // Keeps the processes of a running group, and of those below it, on these cpus. Empty: on the parent's.
+    Status confine(const std::string& cpus);
     Status attach(pid_t pid);                  // the whole process
     Result<std::vector<pid_t>> procs() const;  // of the group and the groups below it
     Result<Stats> stats() const;               // counters of the whole subtree; often: StatsReader

@@ -5,13 +5,14 @@ drover_room(NAME hcl
        functions_format.cpp functions_number.cpp functions_set.cpp functions_string.cpp functions_time.cpp json_body.cpp
        json_parser.cpp native_body.cpp native_parser.cpp native_parser_body.cpp native_parser_expression.cpp
        native_parser_pieces.cpp native_parser_steps.cpp native_parser_template.cpp number.cpp operations.cpp parser.cpp scanner.cpp unicode.cpp value.cpp
-       yaml_decode.cpp yaml_encode.cpp yaml_text.cpp
+       yaml_decode.cpp yaml_encode.cpp yaml_text.cpp layout.cpp source_words.cpp
   DEPS base SUBS base_regex
   LIBS re2 PkgConfig::OPENSSL crypt)  # re2 plainly: its pkg-config adds -pthread, which the precompiled header lacks
 drover_test(NAME hcl_golden LABEL golden
   SRCS golden_test.cpp ${CMAKE_SOURCE_DIR}/tests/support/golden.cpp
   DEPS hcl base)
 drover_test(NAME hcl TIMEOUT 300  # hostile input takes a minute with sanitizers, a second without
-  SRCS convert_test.cpp diagnostic_test.cpp functions_test.cpp hostile_test.cpp number_test.cpp value_test.cpp
+  SRCS convert_test.cpp diagnostic_test.cpp functions_test.cpp hostile_test.cpp number_test.cpp value_test.cpp layout_test.cpp
   DEPS hcl base)
 drover_fuzz(NAME hcl SRCS fuzz.cpp DEPS hcl base SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/hcl)
+drover_fuzz(NAME hcl_layout SRCS layout_fuzz.cpp DEPS hcl base SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/hcl)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Scanner: tokens of the native syntax, made one at a time because the parser decides whether text or a
-// template follows. Also the one place that counts lines and columns. Used by the parser only.
+// template follows. Also the one place that counts lines and columns. For the parser and source_words.
 #pragma once
 #include <string>
 #include <string_view>

@@ -332,7 +332,6 @@ void set_other_defaults(AgentConfig& c) {
     rpc->set_stream_close_timeout(5 * kMinute);
     rpc->set_dial_timeout(10 * kSecond);
     c.mutable_ui()->set_enabled(true);
-    c.mutable_ui()->set_show_cli_hints(true);
 }
 
 }  // namespace

@@ -129,6 +129,9 @@ Status validate_agent_config(const AgentConfig& c, bool dev) {
         if (!dir.empty() && dir[0] != '/')
             findings += fmt::format("{} must be an absolute path, found \"{}\"\n", name, dir);
     check_ranges(findings, c);
+    if (const auto& url = c.telemetry().otlp_endpoint();
+        !url.empty() && !url.starts_with("http://") && !url.starts_with("https://"))
+        findings += "telemetry: otlp_endpoint must begin with http:// or https://\n";
     if (c.server().enabled() && c.server().bootstrap_expect() < 1 && !dev)
         findings += "server: bootstrap_expect must be at least 1 when the server is enabled\n";
     const auto& log = c.server().log();

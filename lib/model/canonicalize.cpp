@@ -86,14 +86,17 @@ void fill(ScalingPolicy& policy, int64_t count) {
     DROVER_DEFAULT(policy, min, count);
 }
 
+void fill(RequestedDevice& device) {
+    DROVER_DEFAULT(device, count, 1u);
+    for (auto& affinity : *device.mutable_affinities()) DROVER_DEFAULT(affinity, weight, 50);
+    for (auto& other : *device.mutable_otherwise()) fill(other);
+}
+
 void fill(Resources& resources) {
     DROVER_DEFAULT(resources, cores, 0);
     DROVER_DEFAULT(resources, cpu, resources.cores() == 0 ? 100 : 0);
     DROVER_DEFAULT(resources, memory_mb, 300);
-    for (auto& device : *resources.mutable_devices()) {
-        DROVER_DEFAULT(device, count, 1u);
-        for (auto& affinity : *device.mutable_affinities()) DROVER_DEFAULT(affinity, weight, 50);
-    }
+    for (auto& device : *resources.mutable_devices()) fill(device);
     if (resources.has_numa() && resources.numa().affinity().empty())
         resources.mutable_numa()->set_affinity("none");
 }

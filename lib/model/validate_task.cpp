@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "base/sys/logd_wire.h"
+#include "model/devices.h"
 #include "model/status.h"
 #include "model/validate_parts.h"
 #include "proto/model/model.pb.h"
@@ -42,6 +43,18 @@ Findings check_device(const RequestedDevice& device) {
     for (int i = 0; i < device.affinities_size(); i++)
         findings.nest(fmt::format("Affinity {} validation failed", i + 1),
                       check_affinity(device.affinities(i), Level::Device));
+    if (!device.memory().empty() && !size_in_mib(device.memory()))
+        findings.add("memory is \"{}\": write a size with its unit, such as \"10 GiB\"", device.memory());
+    constexpr int kOtherwiseMax = 4;
+    if (device.otherwise_size() > kOtherwiseMax)
+        findings.add("there are {} otherwise blocks: {} at most are allowed", device.otherwise_size(),
+                     kOtherwiseMax);
+    for (const auto& other : device.otherwise())
+        if (other.otherwise().empty())
+            findings.nest(fmt::format("otherwise \"{}\" failed validation", other.name()),
+                          check_device(other));
+        else
+            findings.add("otherwise \"{}\" has one inside: write them one after the other", other.name());
     return findings;
 }
 

@@ -8,13 +8,18 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "base/fd.h"
 #include "base/result.h"
+#include "ports/alloc_reach.h"
 #include "ports/exec_session.h"
 
+namespace drover::cluster {
+class MetricsResponse;
+}
 namespace drover::model {
 class AllocChecks;
 class AllocFileInfo;
@@ -33,6 +38,14 @@ struct LogRequest {
     bool follow = false;
     std::string origin = "start";  // or "end"
     int64_t offset = 0;            // bytes from the origin
+};
+
+// Of what the caller of /v1/metrics may see figures.
+struct MetricsSight {
+    bool node = false;
+    bool all_jobs = false;
+    std::set<std::string> namespaces;
+    bool jobs_of(const std::string& name) const { return all_jobs || namespaces.contains(name); }
 };
 
 // A stream that may be followed; asked by one thread at a time. `next` does not wait: it answers the next
@@ -72,6 +85,7 @@ class NodePort {
     // What the checks of its services said last; none while nothing of it runs.
     virtual Result<model::AllocChecks> alloc_checks(const std::string& alloc_id) = 0;
     virtual Result<model::HostStats> host_stats() = 0;
+    virtual void add_metrics(const MetricsSight& /*sight*/, cluster::MetricsResponse& /*out*/) {}
 
     // An empty task means all tasks of the allocation.
     virtual Status restart_alloc(const std::string& alloc_id, const std::string& task, bool all_tasks) = 0;
@@ -80,6 +94,9 @@ class NodePort {
     // InvalidArgument for an unknown task, FailedPrecondition for one that does not run. What the driver refuses
     // later (a missing program) ends the session.
     virtual Result<std::unique_ptr<ExecSession>> exec(const ExecRequest& request) = 0;
+    // Refused where exec is, and for an allocation that has ended (agent/reach).
+    virtual Result<std::unique_ptr<ExecSession>> forward_port(const PortRequest& request) = 0;
+    virtual Result<std::unique_ptr<ExecSession>> upload(const UploadRequest& request) = 0;
     virtual Status collect_alloc(const std::string& alloc_id) = 0;  // garbage-collects a terminal allocation
     virtual Status collect_all() = 0;
 

@@ -94,11 +94,18 @@ std::string ProcessDriver::task_cgroup(const std::string& task_id) const {
     return group;
 }
 
-cgroup::Limits resource_limits(const Resources& resources) {
+cgroup::Limits cpuset_limits(const Resources& resources) {
+    const auto& given = resources.linux_resources;
     cgroup::Limits limits;
+    limits.cpuset_cpus = given.cpuset_cpus.empty() ? given.shared_cpus : given.cpuset_cpus;
+    limits.cpuset_mems = given.cpuset_mems;
+    return limits;
+}
+
+cgroup::Limits resource_limits(const Resources& resources) {
+    cgroup::Limits limits = cpuset_limits(resources);
     if (resources.cpu_mhz > 0)
         limits.cpu_shares = static_cast<uint64_t>(std::clamp<int64_t>(resources.cpu_mhz, 2, 262'144));
-    limits.cpuset_cpus = resources.linux_resources.cpuset_cpus;
     constexpr int64_t kMb = 1 << 20;
     if (resources.memory_max_mb < 0) {  // as much as there is
         if (resources.memory_mb > 0) limits.memory_soft_bytes = resources.memory_mb * kMb;
@@ -314,6 +321,14 @@ Status ProcessDriver::signal_task(const std::string& task_id, const std::string&
     DROVER_TRY(auto task, find(task_id));
     DROVER_TRY(int number, parse_signal(signal));
     return task->process->signal(number);
+}
+
+Status ProcessDriver::confine_task(const std::string& task_id, const std::string& shared_cpus) {
+    DROVER_TRY(auto task, find(task_id));
+    auto group = task->process->group();
+    const bool ours = group && group->dir("cpuset").ends_with(
+                                   "/" + task_cgroup(task_id));  // and not one that the job chose
+    return ours ? group->confine(shared_cpus) : Status();
 }
 
 Result<ExecProgram> ProcessDriver::exec_program(const ProcessTask&, const ExecRequest&) {

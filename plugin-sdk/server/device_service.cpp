@@ -33,7 +33,12 @@ grpc::ServerUnaryReactor* DeviceService::Reserve(grpc::CallbackServerContext* co
     return run_call(pool_, context, [this, request, response]() -> Status {
         std::vector<std::string> ids(request->device_ids().begin(), request->device_ids().end());
         if (ids.empty()) return make_error(Code::InvalidArgument, "Reserve: device_ids is empty");
-        DROVER_TRY(DeviceReservation reservation, device_.reserve(ids));
+        const DeviceShare share{request->share(), request->share_memory_mb()};
+        if (!(share.part >= 0 && share.part < 1) || share.memory_mb < 0)
+            return make_error(Code::InvalidArgument, "Reserve: expected a share below 1, found {} ({} MiB)",
+                              share.part, share.memory_mb);
+        DROVER_TRY(DeviceReservation reservation,
+                   share.part > 0 ? device_.reserve_share(ids, share) : device_.reserve(ids));
         wire::to_proto(reservation, response);
         return {};
     });

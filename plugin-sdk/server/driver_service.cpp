@@ -128,6 +128,13 @@ grpc::ServerWriteReactor<driverpb::DriverTaskEvent>* DriverService::TaskEvents(C
     return events_.subscribe();
 }
 
+DriverService::Reactor* DriverService::ConfineTask(Context* context,
+                                                   const driverpb::ConfineTaskRequest* request,
+                                                   driverpb::ConfineTaskResponse*) {
+    return run(context,
+               [this, request] { return driver_.confine_task(request->task_id(), request->shared_cpus()); });
+}
+
 DriverService::Reactor* DriverService::SignalTask(Context* context, const driverpb::SignalTaskRequest* request,
                                                   driverpb::SignalTaskResponse*) {
     return run(context, [this, request] { return driver_.signal_task(request->task_id(), request->signal()); });

@@ -38,6 +38,8 @@ class DriverService final : public driverpb::Driver::CallbackService {
     grpc::ServerWriteReactor<driverpb::DriverTaskEvent>* TaskEvents(Context*,
                                                                     const driverpb::TaskEventsRequest*) override;
     Reactor* SignalTask(Context*, const driverpb::SignalTaskRequest*, driverpb::SignalTaskResponse*) override;
+    Reactor* ConfineTask(Context*, const driverpb::ConfineTaskRequest*,
+                         driverpb::ConfineTaskResponse*) override;
     Reactor* ExecTask(Context*, const driverpb::ExecTaskRequest*, driverpb::ExecTaskResponse*) override;
     grpc::ServerBidiReactor<driverpb::ExecTaskStreamingRequest, driverpb::ExecTaskStreamingResponse>* ExecTaskStreaming(
         Context*) override;

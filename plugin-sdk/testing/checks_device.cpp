@@ -2,10 +2,12 @@
 // Checks of device plugins: which devices there are, what a task needs to use them, their figures.
 #include <set>
 
+#include "base/pci_address.h"
 #include "base/strings.h"
 #include "plugin-sdk/testing/bench.h"
 #include "plugin-sdk/testing/device_calls.h"
 #include "plugin-sdk/testing/streams.h"
+#include "plugin-sdk/wire/device_wire.h"
 
 namespace drover::sdk::testing {
 namespace {
@@ -71,6 +73,7 @@ Verdict reserve_each(Bench& bench) {
     size_t count = 0;
     for (const DeviceGroup& group : *groups)
         for (const Device& device : group.devices) {
+            if (!device.healthy) continue;  // no task gets it
             auto reserved = reserve(plugin->channel(), {device.id});
             if (!reserved) return std::move(reserved).error().context("Reserve of " + device.id);
             // Pure: a host that has died asks for the same again.
@@ -87,6 +90,74 @@ Verdict reserve_each(Bench& bench) {
         }
     if (count == 0) return skipped("{}", kNoDevice);
     return passed("{} devices", count);
+}
+
+// `check` judges one group: how many of its devices it has looked at, or what is wrong.
+Verdict each_group(Bench& bench, std::string_view none,
+                   const std::function<Result<size_t>(const DeviceGroup&)>& check) {
+    auto groups = devices(bench);
+    if (!groups && has_none(groups.error())) return skipped("{}", kNoDevice);
+    if (!groups) return std::move(groups).error();
+    size_t count = 0;
+    for (const DeviceGroup& group : *groups) {
+        DROVER_TRY(const size_t seen,
+                   check(group).context("group " + name_of(group.vendor, group.type, group.name)));
+        count += seen;
+    }
+    return count == 0 ? passed("{}", none) : passed("{} devices", count);
+}
+
+Verdict device_health(Bench& bench) {
+    return each_group(bench, kNoDevice, [](const DeviceGroup& group) -> Result<size_t> {
+        for (const Device& device : group.devices)
+            if (!device.healthy && device.health_description.empty())
+                return make_error(Code::Internal,
+                                  "{} is unhealthy: expected a reason for the tasks that it ends, found none",
+                                  device.id);
+        return group.devices.size();
+    });
+}
+
+Verdict device_locality(Bench& bench) {
+    return each_group(bench, "no device has a PCI address", [](const DeviceGroup& group) -> Result<size_t> {
+        size_t located = 0;
+        for (const Device& device : group.devices) {
+            if (device.pci_bus_id.empty()) continue;
+            if (!pci_address(device.pci_bus_id))
+                return make_error(Code::Internal,
+                                  "{}: expected a PCI address like \"0000:3b:00.0\", found {:?}", device.id,
+                                  device.pci_bus_id);
+            ++located;
+        }
+        return located;
+    });
+}
+
+Verdict reserve_shares(Bench& bench) {
+    return each_group(bench, "no device is shared", [&bench](const DeviceGroup& group) -> Result<size_t> {
+        DROVER_CHECK(wire::check_groups({group}));
+        const auto& sharing = group.sharing;
+        const auto device = std::ranges::find_if(group.devices, &Device::healthy);
+        if ((sharing.replicas < 2 && sharing.memory_mb == 0) || device == group.devices.end())
+            return size_t{0};
+        DROVER_TRY(PluginProcess * plugin, bench.plugin());
+        const int64_t parts = std::max<int64_t>(2, sharing.replicas);
+        const DeviceShare share{1.0 / static_cast<double>(parts), sharing.memory_mb / parts};
+        DROVER_TRY(const auto whole, reserve(plugin->channel(), {device->id}));
+        DROVER_TRY(const auto first,
+                   reserve(plugin->channel(), {device->id}, share).context("a share of " + device->id));
+        DROVER_TRY(const auto second,
+                   reserve(plugin->channel(), {device->id}, share).context("a second share"));
+        if (second != first)
+            return make_error(Code::Internal, "a second share of {}: expected the same answer, found another",
+                              device->id);
+        if (sharing.enforced && first == whole)
+            return make_error(
+                Code::Internal,
+                "shares are said to be enforced: expected a limit for the task, found what all of {} gets",
+                device->id);
+        return size_t{1};
+    });
 }
 
 Verdict reserve_unknown(Bench& bench) {
@@ -125,12 +196,19 @@ const std::vector<Check>& device_checks() {
     static const std::vector<Check> table = {
         {"device/fingerprint", "The first message comes at once: groups with names, devices with unique ids",
          Device, Plugin, device_fingerprint},
-        {"device/fingerprint-held", "The fingerprint stream stays open", Device, Plugin, device_fingerprint_held},
+        {"device/fingerprint-held", "The fingerprint stream stays open", Device, Plugin,
+         device_fingerprint_held},
         {"device/reserve", "Each device can be reserved, again with the same answer", Device, Plugin,
          reserve_each},
+        {"device/health", "An unhealthy device says why", Device, Plugin, device_health},
+        {"device/locality", "PCI addresses can be found in the machine's topology", Device, Plugin,
+         device_locality},
+        {"device/shares", "A shared device can be reserved in parts, with a limit where it promises one",
+         Device, Plugin, reserve_shares},
         {"device/reserve-unknown", "An unknown id is an error, and the plugin lives on", Device, Plugin,
          reserve_unknown},
-        {"device/stats", "Stats gives figures with times, of known devices only", Device, Plugin, device_figures},
+        {"device/stats", "Stats gives figures with times, of known devices only", Device, Plugin,
+         device_figures},
     };
     return table;
 }

@@ -48,11 +48,12 @@ Result<std::vector<DeviceGroup>> DeviceFingerprint::next() {
     return *impl_->end;
 }
 
-Result<DeviceReservation> reserve(const std::shared_ptr<grpc::Channel>& channel, const std::vector<std::string>& ids) {
+Result<DeviceReservation> reserve(const std::shared_ptr<grpc::Channel>& channel,
+                                  const std::vector<std::string>& ids, const DeviceShare& share) {
     grpc::ClientContext context;
     set_deadline(context);
     devicepb::ReserveRequest request;
-    request.mutable_device_ids()->Assign(ids.begin(), ids.end());
+    wire::to_proto(ids, share, &request);
     devicepb::ReserveResponse response;
     grpc::Status status = devicepb::DevicePlugin::NewStub(channel)->Reserve(&context, request, &response);
     if (!status.ok()) return wire::from_status(status);

@@ -25,7 +25,8 @@ class DeviceFingerprint {
     std::unique_ptr<Impl> impl_;
 };
 
-Result<DeviceReservation> reserve(const std::shared_ptr<grpc::Channel>& channel, const std::vector<std::string>& ids);
+Result<DeviceReservation> reserve(const std::shared_ptr<grpc::Channel>& channel,
+                                  const std::vector<std::string>& ids, const DeviceShare& share = {});
 // The first `samples` messages of the stream.
 Result<std::vector<std::vector<DeviceGroupStats>>> device_stats(const std::shared_ptr<grpc::Channel>& channel,
                                                                 int64_t interval_ns, size_t samples);

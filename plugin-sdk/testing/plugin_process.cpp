@@ -429,6 +429,14 @@ Result<TaskEvent> PluginProcess::task_event() {
     return wire::from_proto(message);
 }
 
+Status PluginProcess::confine_task(const std::string& task_id, const std::string& shared_cpus) {
+    driverpb::ConfineTaskRequest request;
+    request.set_task_id(task_id);
+    request.set_shared_cpus(shared_cpus);
+    driverpb::ConfineTaskResponse response;
+    return impl_->call(impl_->driver.get(), &driverpb::Driver::Stub::ConfineTask, request, &response);
+}
+
 Status PluginProcess::signal_task(const std::string& task_id, const std::string& signal) {
     driverpb::SignalTaskRequest request;
     request.set_task_id(task_id);

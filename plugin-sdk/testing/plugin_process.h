@@ -76,6 +76,7 @@ class PluginProcess {
     Result<std::vector<TaskStats>> task_stats(const std::string& task_id, int64_t interval_ns, size_t samples);
     Result<TaskEvent> task_event();  // the first of the stream
     Status signal_task(const std::string& task_id, const std::string& signal);
+    Status confine_task(const std::string& task_id, const std::string& shared_cpus);
     Result<CreatedNetwork> create_network(const std::string& alloc_id, const std::string& hostname);
     Status destroy_network(const std::string& alloc_id, const NetworkIsolation& network);
     Result<ExecOutput> exec_task(const std::string& task_id, const std::vector<std::string>& command,

@@ -23,6 +23,9 @@ Result<TaskStats> Driver::task_stats(const std::string&) {
 }
 
 Status Driver::signal_task(const std::string&, const std::string&) { return unsupported("SignalTask"); }
+Status Driver::confine_task(const std::string&, const std::string&) {
+    return make_error(Code::Unimplemented, "driver does not confine tasks");
+}
 
 Result<ExecOutput> Driver::exec_task(const std::string&, const std::vector<std::string>&, int64_t) {
     return unsupported("ExecTask");

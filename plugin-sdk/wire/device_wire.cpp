@@ -10,6 +10,7 @@ namespace drover::sdk::wire {
 namespace {
 
 constexpr int kStatDepthMax = 16;
+constexpr int64_t kSharedMemoryMbMax = 4 << 20;  // the scheduler counts shares to less than a MiB of this
 
 void value_to_proto(const StatValue& in, structspb::StatValue* out) {
     if (auto* text = std::get_if<std::string>(&in.value)) out->mutable_string_val()->set_value(*text);
@@ -85,6 +86,12 @@ Status check_groups(const std::vector<DeviceGroup>& groups) {
             if (!ids.insert(device.id).second)
                 return make_error(Code::Internal, "{}: there are two devices \"{}\"", name, device.id);
         }
+        if (group.sharing.replicas < 0 || group.sharing.replicas > DeviceSharing::kReplicasMax)
+            return make_error(Code::Internal, "{}: has {} replicas, expected 0 to {}", name,
+                              group.sharing.replicas, DeviceSharing::kReplicasMax);
+        if (group.sharing.memory_mb < 0 || group.sharing.memory_mb > kSharedMemoryMbMax)
+            return make_error(Code::Internal, "{}: shares {} MiB of each device, expected 0 to {}", name,
+                              group.sharing.memory_mb, kSharedMemoryMbMax);
         for (const auto& [key, value] : group.attributes)
             DROVER_CHECK(check_attribute(fmt::format("{}: attribute {}", name, key), value));
     }
@@ -97,11 +104,15 @@ void to_proto(const std::vector<DeviceGroup>& in, devicepb::FingerprintResponse*
         to->set_vendor(group.vendor);
         to->set_device_type(group.type);
         to->set_device_name(group.name);
+        to->set_replicas(group.sharing.replicas);
+        to->set_shared_memory_mb(group.sharing.memory_mb);
+        to->set_shares_enforced(group.sharing.enforced);
         for (const auto& [name, value] : group.attributes) to_proto(value, &(*to->mutable_attributes())[name]);
         for (const Device& device : group.devices) {
             devicepb::DetectedDevice* each = to->add_devices();
             each->set_id(device.id);
             each->set_healthy(device.healthy);
+            each->set_link_group(device.link_group);
             each->set_health_description(device.health_description);
             if (!device.pci_bus_id.empty()) each->mutable_hw_locality()->set_pci_bus_id(device.pci_bus_id);
         }
@@ -116,14 +127,22 @@ std::vector<DeviceGroup> from_proto(const devicepb::FingerprintResponse& in) {
                                                        .name = group.device_name(),
                                                        .devices = {},
                                                        .attributes = {}});
+        to.sharing = {group.replicas(), group.shared_memory_mb(), group.shares_enforced()};
         for (const auto& [name, value] : group.attributes()) to.attributes[name] = from_proto(value);
         for (const devicepb::DetectedDevice& device : group.devices())
             to.devices.push_back({.id = device.id(),
                                   .healthy = device.healthy(),
                                   .health_description = device.health_description(),
-                                  .pci_bus_id = device.hw_locality().pci_bus_id()});
+                                  .pci_bus_id = device.hw_locality().pci_bus_id(),
+                                  .link_group = device.link_group()});
     }
     return out;
+}
+
+void to_proto(const std::vector<std::string>& ids, const DeviceShare& share, devicepb::ReserveRequest* out) {
+    out->mutable_device_ids()->Assign(ids.begin(), ids.end());
+    out->set_share(share.part);
+    out->set_share_memory_mb(share.memory_mb);
 }
 
 void to_proto(const DeviceReservation& in, devicepb::ReserveResponse* out) {

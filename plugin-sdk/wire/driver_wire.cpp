@@ -205,6 +205,8 @@ void to_proto(const Resources& in, driverpb::Resources* out) {
     limits->set_cpuset_cpus(from.cpuset_cpus);
     limits->set_percentticks(from.compute_fraction);
     limits->set_cpuset_cgroup(from.cpuset_cgroup);
+    limits->set_cpuset_mems(from.cpuset_mems);
+    limits->set_shared_cpus(from.shared_cpus);
     for (const PortMapping& port : in.ports) {
         driverpb::PortMapping* to = out->add_ports();
         to->set_label(port.label);
@@ -239,7 +241,9 @@ Resources from_proto(const driverpb::Resources& in) {
                            .oom_score_adj = limits.oom_score_adj(),
                            .cpuset_cpus = limits.cpuset_cpus(),
                            .compute_fraction = limits.percentticks(),
-                           .cpuset_cgroup = limits.cpuset_cgroup()};
+                           .cpuset_cgroup = limits.cpuset_cgroup(),
+                           .cpuset_mems = limits.cpuset_mems(),
+                           .shared_cpus = limits.shared_cpus()};
     for (const driverpb::PortMapping& port : in.ports())
         out.ports.push_back({port.label(), port.value(), port.to(), port.host_ip()});
     return out;

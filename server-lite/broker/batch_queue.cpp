@@ -35,8 +35,12 @@ std::vector<BatchQueue::Amounts> BatchQueue::needs_of(const model::Evaluation& e
             if (why.starts_with("distinct_property")) return {};
         auto& need = out.emplace_back(Amounts{model::comparable(model::ask_of(*group, false))});
         for (const auto& task : group->tasks())
-            for (const auto& device : task.resources().devices())
-                need.devices += static_cast<int64_t>(device_count(device));
+            for (const auto& device : task.resources().devices()) {
+                size_t fewest = device_count(device);
+                for (const auto& other : device.otherwise()) fewest = std::min(fewest, device_count(other));
+                need.devices =
+                    std::max(need.devices, static_cast<int64_t>(fewest));  // requests may share them
+            }
     }
     return out;
 }
@@ -107,7 +111,9 @@ std::vector<BatchQueue::Room> BatchQueue::rooms(const State& state) const {
         const auto node = state.node(id);
         if (!node) continue;
         const auto& usage = state.usage_of(id);
-        Amounts free{model::available(*node), -std::ssize(usage.devices)};
+        Amounts free{model::available(*node), -std::ranges::count_if(usage.devices, [](const auto& held) {
+                         return held.second.parts >= kDeviceParts;
+                     })};
         free.plain.subtract(usage.used);
         for (const auto& device : node->node_resources().devices()) free.devices += device.instances_size();
         free.devices = std::max<int64_t>(0, free.devices);

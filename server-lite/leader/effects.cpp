@@ -19,6 +19,20 @@ void add_alloc(const AllocRecord* before, const AllocRecord* after, const State&
     if (const auto node = state.node(alloc.node_id())) out.freed_classes.insert(node->computed_class());
 }
 
+// A short task may be over before its client has said that it runs.
+bool has_begun(const model::Allocation& before, const model::Allocation& after) {
+    if (before.client_status() != model::kAllocClientPending) return false;
+    const auto& status = after.client_status();
+    if (status == model::kAllocClientComplete) return !model::server_terminal(after);
+    return status == model::kAllocClientRunning || status == model::kAllocClientFailed;
+}
+
+// It is pending also while its tasks wait to be restarted.
+bool never_started(const model::Allocation& alloc) {
+    return std::ranges::all_of(alloc.task_states(),
+                               [](const auto& task) { return task.second.started_at() == 0; });
+}
+
 }  // namespace
 
 Effects effects_of(const Changes& changes, StatePtr state) {
@@ -39,6 +53,10 @@ Effects effects_of(const Changes& changes, StatePtr state) {
                 if (after && node_ready(*after)) out.freed_classes.insert(after->computed_class());
             } else if constexpr (std::is_same_v<T, Allocs>) {
                 add_alloc(before, after, *state, out);
+                if (!before) out.placed.push_back(change.now<Allocs>());
+                if (before && after && has_begun(*before->alloc, *after->alloc) &&
+                    never_started(*before->alloc))
+                    out.begun.push_back(change.now<Allocs>());
             } else if constexpr (std::is_same_v<T, Namespaces>) {
                 if (before) out.freed_quotas.insert(before->quota());  // its jobs may have another now
             } else if constexpr (std::is_same_v<T, Quotas>) {

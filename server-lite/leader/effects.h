@@ -9,6 +9,8 @@ namespace drover::server {
 struct Effects {
     StatePtr state;              // as they left it
     std::vector<EvalPtr> evals;  // as written, in order
+    std::vector<AllocPtr> placed;
+    std::vector<AllocPtr> begun;  // were pending, and run, have run or have failed
     std::set<JobId> removed_jobs;
     std::set<JobId> periodic_jobs;        // changed, or launched
     std::set<std::string> freed_classes;  // computed node classes with new room

@@ -50,8 +50,13 @@ size_t PlanApplier::depth() const {
 // answered.
 void PlanApplier::apply(const std::vector<Pending*>& batch) {
     State working = *term_.core.store.snapshot();
+    auto& core = term_.core;
     for (auto* pending : batch) {
+        const int64_t began = core.runtime.mono_now();
         auto checked = check_plan(working, std::move(pending->plan));
+        const int64_t judged = core.runtime.mono_now();
+        core.measures.took(Measures::Timer::PlanEvaluate, judged - began);
+        core.measures.add(Measures::Count::NodesRejected, checked.refused.size());
         for (const auto& [node, reason] : checked.refused)
             log::debug("server.planner", "plan for node rejected",
                        {{"node_id", node}, {"reason", reason}, {"eval_id", checked.accepted.eval_id()}});
@@ -65,7 +70,8 @@ void PlanApplier::apply(const std::vector<Pending*>& batch) {
         *command.mutable_plan() = std::move(checked.accepted);
         const bool last = pending == batch.back();
         if (!last) ahead = command;
-        term_.propose(std::move(command), [this, pending, result](Result<uint64_t> index) {
+        term_.propose(std::move(command), [this, pending, result, judged](Result<uint64_t> index) {
+            if (index) term_.core.measures.since(Measures::Timer::PlanApply, judged);
             answer(*pending,
                    index ? Result<PlanResult>(result) : Result<PlanResult>(std::move(index).error()));
         });

@@ -21,6 +21,7 @@
 #include "server-lite/leader/health.h"
 #include "server-lite/leader/heartbeats.h"
 #include "server-lite/leader/janitor.h"
+#include "server-lite/leader/journeys.h"
 #include "server-lite/leader/launcher.h"
 #include "server-lite/leader/plan_applier.h"
 #include "server-lite/leader/region_copy.h"
@@ -73,6 +74,7 @@ class Term final : public std::enable_shared_from_this<Term> {
     Health health{*this};
     RegionCopy copy{*this};
     RegionRollouts regions{*this};
+    Journeys journeys{*this};
 
  private:
     bool over() const;
@@ -80,9 +82,9 @@ class Term final : public std::enable_shared_from_this<Term> {
     const uint64_t number_;
     uint64_t restored_ = 0;  // State.restored, of the state that the duties know
     std::atomic<bool> over_{false};
-    const std::array<Duty*, 16> duties_{&founder,  &plans,  &evaluations, &workers, &heartbeats, &locks,
+    const std::array<Duty*, 17> duties_{&founder,  &plans,  &evaluations, &workers, &heartbeats, &locks,
                                         &keys,     &signer, &deployments, &drainer, &restarts,   &janitor,
-                                        &launcher, &health, &copy,        &regions};
+                                        &launcher, &health, &copy,        &regions, &journeys};
 };
 
 }  // namespace drover::server

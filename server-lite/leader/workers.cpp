@@ -15,6 +15,15 @@ void share_time(cmd::Plan& plan, int64_t spent) {
         alloc.mutable_metrics()->set_allocation_time(spent / plan.placements_size());
 }
 
+// One that was blocked has waited for room, not for a worker.
+void measure_delivery(Measures& measures, const model::Evaluation& eval, Now taken, Now done) {
+    measures.took(Measures::Timer::BrokerProcess, done.mono - taken.mono);
+    if (eval.status() != model::kEvalStatusPending) return;
+    const int64_t due = std::max(eval.modify_time(), eval.wait_until());
+    measures.took(Measures::Timer::BrokerWait, taken.unix - due);
+    measures.took(Measures::Timer::BrokerResponse, done.unix - due);
+}
+
 }  // namespace
 
 // On threads of their own: they wait for evaluations and for the log. One that is still busy with an earlier
@@ -28,6 +37,7 @@ void Workers::run() {
     auto& evaluations = term_.evaluations;
     const std::vector<std::string> types = {"service", "batch", "system", "sysbatch"};
     while (auto delivery = evaluations.broker.dequeue(types, [&] { return evaluations.now(); })) {
+        const Now taken = evaluations.now();
         try {
             process(*delivery);
         } catch (const std::exception& e) {
@@ -35,6 +45,7 @@ void Workers::run() {
                        {{"eval_id", delivery->eval->id()}, {"error", e.what()}});
             evaluations.broker.nack(delivery->eval->id(), delivery->token, evaluations.now());
         }
+        measure_delivery(term_.core.measures, *delivery->eval, taken, evaluations.now());
     }
 }
 
@@ -58,7 +69,9 @@ void Workers::process(const EvalBroker::Delivery& delivery) {
         auto decision = schedule(
             {state, eval, began.unix, core.runtime.random(), refused, core.options.plan_placements_max});
         const bool more = decision.more;
-        share_time(decision.plan, core.runtime.mono_now() - began.mono);
+        const int64_t decided = core.runtime.mono_now();
+        share_time(decision.plan, decided - began.mono);
+        core.measures.took(Measures::scheduling(eval->type()), decided - began.mono);
         if (still_waits(*eval, decision)) {
             evaluations.block_again(std::make_shared<const model::Evaluation>(std::move(decision.eval)));
             broker.ack(id, delivery.token, evaluations.now());
@@ -67,6 +80,7 @@ void Workers::process(const EvalBroker::Delivery& delivery) {
         // However long the log takes: another worker would not see this plan, and place everything once more.
         if (!broker.pause(id, delivery.token)) return;
         auto result = term_.plans.submit(std::move(decision.plan));
+        core.measures.since(Measures::Timer::PlanSubmit, decided);
         if (!result) {
             if (result.error().code() != Code::Cancelled)
                 log::error("server.worker", "failed to submit plan",

@@ -5,6 +5,7 @@
 #include "base/version.h"
 #include "model/resources.h"
 #include "model/status.h"
+#include "ports/metrics.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/regions.pb.h"
 #include "server-lite/leader/term.h"
@@ -90,11 +91,8 @@ cluster::StatsResponse stats(Core& core) {
 
 using Labels = std::map<std::string, std::string>;
 
-void gauge(cluster::MetricsResponse& out, std::string name, const Labels& labels, int64_t value) {
-    auto& gauge = *out.add_gauges();
-    gauge.set_name(std::move(name));
-    gauge.mutable_labels()->insert(labels.begin(), labels.end());
-    gauge.set_value(static_cast<double>(value));
+void gauge(cluster::MetricsResponse& out, std::string_view name, const Labels& labels, int64_t value) {
+    ports::add_gauge(out, name, labels, value);
 }
 
 void node_metrics(const State& state, const std::string& id, cluster::MetricsResponse& out) {
@@ -153,6 +151,39 @@ void job_metrics(const State& state, const acl::Rights& rights, cluster::Metrics
     for (const auto& [status, count] : by_status) gauge(out, "nomad.job_status." + status, {}, count);
 }
 
+void consensus_metrics(Core& core, cluster::MetricsResponse& out) {
+    const auto standing = core.log->standing();
+    const auto term = core.term();
+    ports::add_gauge(out, "raft.leading", {}, term != nullptr);
+    ports::add_gauge(out, "raft.term", {}, standing.term);
+    ports::add_gauge(out, "raft.lastIndex", {}, standing.last_index);
+    ports::add_gauge(out, "raft.commitIndex", {}, standing.commit_index);
+    ports::add_gauge(out, "raft.appliedIndex", {}, standing.applied_index);
+    ports::add_gauge(out, "state.snapshotIndex", {}, standing.snapshot_index);
+    if (!term) return;
+    const auto health = term->health.now();
+    ports::add_gauge(out, "nomad.autopilot.healthy", {}, health.healthy());
+    ports::add_gauge(out, "nomad.autopilot.failure_tolerance", {}, health.failure_tolerance());
+    for (const auto& other : health.servers())
+        if (!other.leader() && other.last_contact() >= 0)
+            core.measures.took(Measures::Timer::LastContact, other.last_contact());
+}
+
+void node_status_metrics(const State& state, cluster::MetricsResponse& out) {
+    std::map<std::string, int64_t> by_status = {
+        {"initializing", 0}, {"ready", 0}, {"down", 0}, {"disconnected", 0}};
+    state.nodes.each([&](const std::string&, const NodePtr& node) { ++by_status[node->status()]; });
+    for (const auto& [status, count] : by_status) gauge(out, "nomad.nodes", {{"status", status}}, count);
+}
+
+void name_readable_namespaces(const State& state, const acl::Rights& rights, cluster::MetricsResponse& out) {
+    static const auto kRead = acl::Need::parse("read-job").value();
+    state.namespaces.each([&](const std::string&, const RowPtr<Namespaces>& one) {
+        if (rights.may(kRead, one->name()))
+            ports::add_counter(out, ports::kReadableNamespace, {{"namespace", one->name()}}, 1);
+    });
+}
+
 cluster::MetricsResponse metrics(Core& core, const cluster::MetricsRequest& r) {
     const auto state = core.store.snapshot();
     cluster::MetricsResponse out;
@@ -162,7 +193,11 @@ cluster::MetricsResponse metrics(Core& core, const cluster::MetricsRequest& r) {
     if (!caller) caller = core.callers.of(*state, "");
     const auto& rights = (*caller)->rights;
     if (!r.node_id().empty() && rights.may(kReadNodes)) node_metrics(*state, r.node_id(), out);
+    if (!r.node_id().empty()) name_readable_namespaces(*state, rights, out);
     if (!r.server()) return out;
+    if (rights.may(kReadNodes)) node_status_metrics(*state, out);
+    consensus_metrics(core, out);
+    core.measures.write(out);
     job_metrics(*state, rights, out);
     auto set = [&](const char* name, size_t value) { gauge(out, name, {}, static_cast<int64_t>(value)); };
     const auto queued = queues(core);
@@ -171,6 +206,7 @@ cluster::MetricsResponse metrics(Core& core, const cluster::MetricsRequest& r) {
     set("nomad.broker.total_unacked", broker.unacked);
     set("nomad.broker.total_pending", broker.pending);
     set("nomad.broker.total_waiting", broker.waiting);
+    set("nomad.broker.total_cancelable", broker.cancelable);
     set("nomad.blocked_evals.total_blocked", queued.blocked);
     set("nomad.blocked_evals.total_escaped", queued.escaped);
     set("nomad.blocked_evals.total_quota_limit", queued.for_quota);

@@ -96,12 +96,7 @@ void delete_service(Core& core, const cluster::ServiceDeleteRequest& r,
     cmd::Command command;
     command.set_request_id(r.write().request_id());
     command.mutable_service_update()->add_removed(r.id());
-    core.propose(std::move(command), [done = std::move(done)](Result<uint64_t> index) {
-        if (!index) return done(std::move(index).error());
-        cluster::WriteMeta meta;
-        meta.set_index(*index);
-        done(std::move(meta));
-    });
+    propose_for_index(core, std::move(command), std::move(done));
 }
 
 Status list_services(const cluster::ListRequest& r, const State& s, const Sight& sight,

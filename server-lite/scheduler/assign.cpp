@@ -2,7 +2,6 @@
 // What exactly an allocation gets on the node chosen for it: ports, reserved cores, devices. Called by
 // place_select.cpp.
 #include "base/strings.h"
-#include "server-lite/scheduler/device_offer.h"
 #include "server-lite/scheduler/fit.h"
 #include "server-lite/scheduler/place_inside.h"
 
@@ -19,17 +18,16 @@ std::pair<int64_t, int64_t> dynamic_ports(const model::Node& node) {
     return {low, has.max_dynamic_port() >= low ? has.max_dynamic_port() : 32000};
 }
 
-std::string Placer::assign(const GroupView& v, const model::Node& node, const NodeUsage& usage,
+std::string Placer::assign(const GroupView& v, const Column& column, const NodeUsage& usage,
                            model::AllocatedResources& out) {
-    auto why = assign_ports(v, node, usage, out);
-    if (why.empty()) why = assign_cores(v, node, usage, out);
-    if (!why.empty() || v.devices.empty()) return why;
-    auto offer = offer_devices(v.devices, node, usage.devices);
-    if (!offer) return kNoDevices;
-    auto next = offer->given.begin();
-    for (const auto& task : v.group->tasks())
-        for (int i = 0; i < task.resources().devices_size(); ++i)
-            *(*out.mutable_tasks())[task.name()].add_devices() = std::move(*next++);
+    auto why = assign_ports(v, *column.node, usage, out);
+    if (!why.empty() || v.hardware.tasks.empty()) return why;
+    const auto offer = offer_hardware(v.hardware, *column.hardware, usage, &why);
+    if (!offer) return why;
+    offer->put(v.hardware, *column.hardware, usage, out);
+    for (auto& [name, task] : *out.mutable_tasks())
+        if (const int cores = task.cpu().reserved_cores_size(); cores > 0)
+            task.mutable_cpu()->set_cpu_shares(mhz_per_core(*column.node) * cores);
     return {};
 }
 
@@ -107,24 +105,6 @@ std::string Placer::assign_ports(const GroupView& v, const model::Node& node, co
             if (found == 0) return "network: dynamic port selection failed";
             give(port, ip, found);
         }
-    }
-    return {};
-}
-
-std::string Placer::assign_cores(const GroupView& v, const model::Node& node, const NodeUsage& usage,
-                                 model::AllocatedResources& out) {
-    if (v.cores == 0) return {};
-    auto free = free_cores(node, usage);
-    for (const auto& task : v.group->tasks()) {
-        if (task.resources().cores() == 0) continue;
-        auto& cpu = *(*out.mutable_tasks())[task.name()].mutable_cpu();
-        cpu.clear_reserved_cores();
-        for (int64_t i = 0; i < task.resources().cores(); ++i) {
-            if (free.empty()) return "cores";
-            cpu.add_reserved_cores(*free.begin());
-            free.erase(free.begin());
-        }
-        cpu.set_cpu_shares(mhz_per_core(node) * task.resources().cores());
     }
     return {};
 }

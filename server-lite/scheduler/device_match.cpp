@@ -109,11 +109,13 @@ std::optional<std::string> as_text(const std::optional<model::Attribute>& a) {
     return std::nullopt;
 }
 
-bool name_matches(const std::string& wanted, const model::NodeDeviceResource& device) {
-    const auto parts = split(wanted, '/');
-    if (parts.size() == 1) return parts[0] == device.type();
-    if (parts[0] != device.vendor() || parts[1] != device.type()) return false;
-    return parts.size() == 2 || wanted.substr(parts[0].size() + parts[1].size() + 2) == device.name();
+bool name_matches(std::string_view wanted, const model::NodeDeviceResource& device) {
+    const size_t first = wanted.find('/');
+    if (first == wanted.npos) return wanted == device.type();
+    const size_t second = wanted.find('/', first + 1);
+    return wanted.substr(0, first) == device.vendor() &&
+           wanted.substr(first + 1, second - first - 1) == device.type() &&
+           (second == wanted.npos || wanted.substr(second + 1) == device.name());
 }
 
 model::Attribute text_attribute(std::string text) {
@@ -228,10 +230,15 @@ std::string device_key(const model::NodeDeviceResource& device, const std::strin
     return fmt::format("{}/{}/{}/{}", device.vendor(), device.type(), device.name(), id);
 }
 
-bool instance_free(const model::RequestedDevice& request, const model::NodeDeviceResource& device,
-                   const model::NodeDevice& instance, const std::multiset<std::string>& used) {
-    return instance.healthy() && !used.contains(device_key(device, instance.id())) &&
-           instance_matches(request, device, instance.id());
+std::string incomparable_constraint(const model::RequestedDevice& request,
+                                    const model::NodeDeviceResource& device) {
+    for (const auto& c : request.constraints()) {
+        const auto left = resolve(c.l_target(), device), right = resolve(c.r_target(), device);
+        if (left && right && is_number(*left) && !left->unit().empty() && !compare_attributes(*left, *right))
+            return fmt::format("{} is in {}, which cannot be compared with {:?}", c.l_target(), left->unit(),
+                               c.r_target());
+    }
+    return "";
 }
 
 double device_affinity(const model::RequestedDevice& request, const model::NodeDeviceResource& device) {

@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which device groups of a node answer to a job's request, and how well: by name, and by constraints and affinities on
-// attributes that have types and units, so that "2 GiB" is more than "1500 MB". Used by feasible.cpp and assign.cpp.
-// Pure.
+// Which device groups of a node answer to a job's request, and how well: by name, and by constraints and
+// affinities on attributes that have types and units, so that "2 GiB" is more than "1500 MB". Used by
+// hardware_offer.cpp. Pure.
 #pragma once
 #include <optional>
-#include <set>
 #include <string>
 #include <string_view>
 
@@ -25,13 +24,14 @@ size_t device_count(const model::RequestedDevice& request);
 // Whether this instance of a group that matches may be given: constraints on ${device.ids} choose among instances too.
 bool instance_matches(const model::RequestedDevice& request, const model::NodeDeviceResource& device,
                       const std::string& id);
-// The same of one that is healthy, and not among those in `used` (NodeUsage.devices).
-bool instance_free(const model::RequestedDevice& request, const model::NodeDeviceResource& device,
-                   const model::NodeDevice& instance, const std::multiset<std::string>& used);
-// How it is called there.
+// How an instance is called in NodeUsage::devices.
 std::string device_key(const model::NodeDeviceResource& device, const std::string& id);
-// Whether it has such a constraint.
+// Whether it has a constraint on ids.
 bool picks_instances(const model::RequestedDevice& request);
+// In words, a constraint whose two sides the group has and that are of different kinds or units; empty: there
+// is none.
+std::string incomparable_constraint(const model::RequestedDevice& request,
+                                    const model::NodeDeviceResource& device);
 
 // The sum of the weights of those affinities of the request that hold for the group. Within -w and w, where w is what
 // device_affinity_weight() says of the request.

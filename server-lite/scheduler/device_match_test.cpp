@@ -6,8 +6,8 @@
 #include <limits>
 
 #include "base/strings.h"
-#include "server-lite/scheduler/device_offer.h"
 #include "server-lite/scheduler/feasible.h"
+#include "server-lite/scheduler/hardware_offer.h"
 
 namespace drover::server {
 namespace {
@@ -198,12 +198,16 @@ std::string offered(const std::vector<std::pair<uint64_t, std::string>>& wanted)
         c.set_operand("set_contains");
         c.set_r_target(name);
     }
-    std::vector<const model::RequestedDevice*> all;
-    for (const auto& request : requests) all.push_back(&request);
-    const auto offer = offer_devices(all, node, {});
+    model::TaskGroup group;
+    group.add_tasks()->mutable_resources()->mutable_devices()->Assign(requests.begin(), requests.end());
+    const auto ask = HardwareAsk::of(group);
+    const auto hardware = hardware_of(node);
+    const auto offer = offer_hardware(ask, hardware, {});
+    model::AllocatedResources resources;
+    if (offer) offer->put(ask, hardware, {}, resources);
     std::string out;
     if (offer)
-        for (const auto& given : offer->given)
+        for (const auto& given : resources.tasks().at("").devices())
             out +=
                 given.name() + ":" + join({given.device_ids().begin(), given.device_ids().end()}, ",") + " ";
     return offer ? out : "none";

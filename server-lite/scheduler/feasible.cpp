@@ -6,7 +6,7 @@
 #include "base/hash.h"
 #include "base/strings.h"
 #include "model/status.h"
-#include "server-lite/scheduler/device_offer.h"
+#include "server-lite/scheduler/device_match.h"
 #include "server-lite/scheduler/shortage.h"
 #include "server-lite/scheduler/version.h"
 #include "server-lite/scheduler/volume_match.h"
@@ -207,6 +207,7 @@ std::string computed_class(const model::Node& node) {
 
 GroupFeasibility::GroupFeasibility(const model::Job& job, const model::TaskGroup& group, const State* state)
     : group_(group) {
+    devices_ = HardwareAsk::devices_of(group);
     for (const auto& [name, volume] : group.volumes())
         if (!state || !is_matched_late(*state, job, volume)) volumes_.push_back(&volume);
     auto take = [&](const auto& constraints) {
@@ -222,7 +223,6 @@ GroupFeasibility::GroupFeasibility(const model::Job& job, const model::TaskGroup
     for (const auto& task : group.tasks()) {
         take(task.constraints());
         drivers.insert(task.driver());
-        for (const auto& device : task.resources().devices()) devices_.push_back(&device);
     }
     drivers_.assign(drivers.begin(), drivers.end());
 }
@@ -232,7 +232,13 @@ bool GroupFeasibility::same_for_a_kind() const {
         for (const auto* ports : {&network.reserved_ports(), &network.dynamic_ports()})
             for (const auto& port : *ports)
                 if (!port.host_network().empty() && port.host_network() != "default") return false;
-    return by_node_constraints_.empty() && devices_.empty() && volumes_.empty();
+    for (const auto& wish : devices_.wishes)
+        for (const auto& option : wish.options)
+            for (const auto& c : option.request->constraints())
+                if (picks_instances(*option.request) ||
+                    (c.l_target() + c.r_target()).find(".unique.") != std::string::npos)
+                    return false;
+    return by_node_constraints_.empty() && volumes_.empty();
 }
 
 const std::string& GroupFeasibility::reason(const model::Node& node) {
@@ -262,7 +268,8 @@ std::string GroupFeasibility::node_reason(const model::Node& node) const {
     }
     for (const auto* c : by_node_constraints_)
         if (!check_constraint(*c, node)) return constraint_text(*c);
-    if (!devices_.empty() && !offer_devices(devices_, node, {})) return "missing devices";
+    if (!devices_.wishes.empty() && !offer_hardware(devices_, hardware_of(node), {}))
+        return "missing devices";
     for (const auto& network : group_.networks()) {
         const auto& mode = network.mode();
         bool found = mode.empty() || mode == "host" || mode == "none";

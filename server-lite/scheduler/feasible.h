@@ -7,6 +7,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "server-lite/scheduler/hardware_offer.h"
 #include "server-lite/state/state.h"
 
 namespace drover::server {
@@ -61,7 +62,7 @@ class GroupFeasibility {
     const model::TaskGroup& group_;
     std::vector<const model::Constraint*> by_class_constraints_, by_node_constraints_;
     std::vector<std::string> drivers_;
-    std::vector<const model::RequestedDevice*> devices_;
+    HardwareAsk devices_;
     std::vector<const model::VolumeRequest*> volumes_;
     bool escaped_ = false;
     std::unordered_map<std::string, std::string> by_class_;

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/fit.h"
 
+#include "server-lite/scheduler/hardware.h"
+
 namespace drover::server {
 
 Ports reserved_ports(const model::Node& node) {
@@ -47,8 +49,24 @@ std::string exhausted(const model::Node& node, const NodeUsage& held, const Node
             if (placed.ports.count(port) > 1 || !port_free(held.ports, reserved, port.first, port.second))
                 return fmt::format("network: reserved port collision {}:{}", port.first, port.second);
     }
-    for (const auto& device : placed.devices)
-        if (placed.devices.count(device) > 1 || held.devices.contains(device)) return "device oversubscribed";
+    if (!placed.devices.empty() || !placed.bound_memory_mb.empty()) {
+        const auto hardware = hardware_of(node);
+        const auto is_listed = [&](const std::string& key) {
+            return std::ranges::count(hardware.devices, key, &Hardware::Device::key) > 0;
+        };
+        for (const auto& [key, wanted] : placed.devices) {
+            int64_t parts = wanted.parts;
+            for (const auto& [other, taken] : held.devices)
+                if (other == key)
+                    parts += taken.parts;
+                else if (!taken.card.empty() && taken.card == wanted.card &&
+                         is_listed(other) != is_listed(key))
+                    parts += kDeviceParts;  // the card was divided anew between the two
+            if (parts > kDeviceParts) return "device oversubscribed";
+        }
+        for (const auto& [numa, memory_mb] : placed.bound_memory_mb)
+            if (!hardware.has_memory(static_cast<int>(numa), memory_mb, held)) return "memory";
+    }
     for (const auto& [id, alone] : placed.writers) {
         const size_t others = placed.writers_of(id) - 1 + held.writers_of(id);
         if (alone ? others > 0 : held.writers.contains({id, true})) return "volume " + id + " has a writer";

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Service and batch jobs: reconcile, then place what is wanted.
 #include "model/status.h"
+#include "server-lite/scheduler/gang_ranks.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/scheduler.h"
 
@@ -127,6 +128,7 @@ class Placements {
             std::ranges::find_if(wishes, [this](const PlaceWish* wish) { return !place(*wish); });
         if (failed == wishes.end()) {
             plan_.set_all_at_once(true);  // nor may the applier take a part
+            introduce_gang(work_, gang);
             return;
         }
         for (; plan_.placements_size() > placements; plan_.mutable_placements()->RemoveLast())

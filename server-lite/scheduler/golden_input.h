@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/strings.h"
+#include "model/devices.h"
 #include "model/volumes.h"
 #include "proto/model/host_volume.pb.h"
 #include "server-lite/scheduler/device_match.h"
@@ -28,7 +29,8 @@ void fill(T& constraint, const std::string& text) {
 }
 
 // "x1:2:80GiB": two instances of acme/gpu/x1 with 80 GiB each. The first is not healthy after
-// "x1:2:80GiB:sick".
+// "x1:2:80GiB:sick". After ":shared" they are shared by memory, after ":linked" NVLink joins them, and after
+// ":split=N" those from N on are on a second NUMA node.
 inline void add_gpus(model::NodeDeviceResource& device, const std::string& text) {
     const auto parts = split(text, ':');
     device.set_vendor("acme");
@@ -37,8 +39,13 @@ inline void add_gpus(model::NodeDeviceResource& device, const std::string& text)
     for (int64_t i = 0; i < *parse_int(parts[1]); ++i) {
         auto& instance = *device.add_instances();
         instance.set_id(fmt::format("{}-{}", parts[0], i));
-        instance.set_healthy(i > 0 || parts.size() < 4);
+        instance.set_healthy(i > 0 || parts.back() != "sick");
+        if (parts.back() == "linked") instance.mutable_locality()->set_link_group("nvlink0");
+        if (parts.back().starts_with("split="))
+            instance.mutable_locality()->set_numa_node(i >= parse_int(parts.back().substr(6)));
     }
+    if (parts.back() == "shared")
+        device.mutable_sharing()->set_memory_mb(model::size_in_mib(parts[2]).value_or(0));
     (*device.mutable_attributes())["memory"] = parse_attribute(parts[2]);
 }
 
@@ -77,6 +84,12 @@ inline void fill_node(model::Node& n, const std::string& name, Args& args) {
     if (args.contains("gpus")) {
         r.clear_devices();
         for (const auto& group : split(args["gpus"], ',')) add_gpus(*r.add_devices(), group);
+        auto& topology = *r.mutable_processors()->mutable_topology();
+        for (uint32_t id = 0; args["gpus"].find("split") != std::string::npos && id < 2; ++id) {
+            topology.add_node_ids(id);
+            topology.add_cores()->set_id(id);
+            topology.mutable_cores()->rbegin()->set_node_id(id);
+        }
     }
     auto& driver = (*n.mutable_drivers())["mock"];
     driver.set_detected(true);
@@ -94,6 +107,17 @@ inline void fill_task(model::Task& t, Args& args) {
         auto& device = *t.mutable_resources()->add_devices();
         device.set_name("gpu");
         device.set_count(static_cast<uint64_t>(number(args, "gpus", 1)));
+        if (args.contains("model")) device.set_name("acme/gpu/" + args["model"]);
+        device.set_memory(args["gpu_memory"]);
+        if (args.contains("otherwise")) {  // "x1:2"
+            const auto parts = split(args["otherwise"], ':');
+            device.add_otherwise()->set_name("acme/gpu/" + parts[0]);
+            device.mutable_otherwise(0)->set_count(parse_uint(parts[1]).value_or(1));
+        }
+        if (args.contains("numa")) {
+            t.mutable_resources()->mutable_numa()->set_affinity(args["numa"]);
+            t.mutable_resources()->mutable_numa()->add_devices(device.name());
+        }
         if (args.contains("gpu_constraint")) fill(*device.add_constraints(), args["gpu_constraint"]);
         for (int i = 1; args.contains(fmt::format("gpu_affinity{}", i)); ++i) {
             auto& affinity = *device.add_affinities();

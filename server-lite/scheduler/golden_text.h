@@ -34,6 +34,7 @@ inline std::string shortages_text(const model::AllocationMetric& metric) {
     for (const auto& s : metric.shortages()) {
         auto amounts = fmt::format("{} {} asked, {} free", s.asked(), s.unit(), s.free());
         if (s.preemptible() > 0) amounts += fmt::format(", {} more by preemption", s.preemptible());
+        for (const auto& example : s.found()) amounts += "; " + example;
         out += fmt::format("{} on {}, first {}: {}\n", s.what(), s.nodes(), s.node_id(),
                            s.asked() == 0 ? join({s.found().begin(), s.found().end()}, " | ") : amounts);
     }
@@ -68,6 +69,7 @@ inline std::string describe(const State& state, const Decision& decision, int64_
         for (const auto& [task, given] : a.allocated_resources().tasks())
             for (const auto& device : given.devices())
                 for (const auto& id : device.device_ids()) line += " " + id;
+        if (a.has_gang()) line += fmt::format(" rank {} of {}", a.gang().rank(), a.gang().size());
         for (const auto& [block, volume] : a.volumes()) line += " with " + volume.id();
         for (const auto& id : a.preempted_allocations())
             line += ", preempts " + state.alloc(id)->alloc->name();

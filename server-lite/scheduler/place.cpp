@@ -1,18 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/place.h"
 
+#include <cmath>
 #include <numeric>
 
+#include "base/clock.h"
 #include "base/strings.h"
 #include "model/status.h"
 #include "server-lite/scheduler/device_match.h"
-#include "server-lite/scheduler/device_offer.h"
 #include "server-lite/scheduler/fit.h"
 #include "server-lite/scheduler/place_inside.h"
 #include "server-lite/scheduler/preempt.h"
 #include "server-lite/scheduler/roster.h"
 
 namespace drover::server {
+
+namespace {
+
+// From 0 to 1 after eleven days. A GPU task that has run long is likely to go on, so its machine will not be
+// whole soon anyway: a new task does least harm there.
+double settledness(const NodeUsage& usage, int64_t now) {
+    if (usage.devices_since.empty()) return 0;
+    const int64_t minutes = std::max<int64_t>(0, now - *usage.devices_since.begin()) / kMinute;
+    return std::min(1.0, std::log2(1 + minutes) / 14);
+}
+
+}  // namespace
 
 uint64_t Seeded::next() {
     uint64_t z = (state_ += 0x9e3779b97f4a7c15ull);
@@ -29,12 +42,12 @@ std::string Seeded::uuid() {
 
 Placer::~Placer() = default;
 
-Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool contended)
-    : state_(state), job_(job), seeded_(seeded), quota_(state, job), contended_(contended) {
+Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool contended, int64_t now)
+    : state_(state), job_(job), seeded_(seeded), quota_(state, job), contended_(contended), now_(now) {
     spread_algorithm_ = state.config().scheduler_algorithm() == "spread";
     oversubscription_ = state.config().memory_oversubscription_enabled();
     preempts_ = may_preempt(state.config(), job.type());
-    const auto roster = roster_of(state);
+    const auto& roster = roster_ = roster_of(state);
     std::vector<bool> taken;  // by kind
     for (const auto& kind : roster->kinds) {
         const auto& node = *kind.sample;
@@ -58,7 +71,8 @@ Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool c
         by_id_[at] = {entry.id, columns_.size()};
         // The roster's count of owners is in the cache, that of each node is not.
         nodes_.emplace_back(roster, entry.node.get());
-        columns_.push_back({nodes_.back(), entry.available, entry.allocs_max, entry.kind, idle});
+        columns_.push_back(
+            {nodes_.back(), entry.available, entry.allocs_max, entry.kind, entry.hardware.get(), idle});
     }
     auto next = by_id_.begin();
     state.usage.each([&](const std::string& id, const UsagePtr& usage) {
@@ -73,7 +87,9 @@ Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool c
             if (auto node = state.node(record->alloc->node_id())) others.emplace(node->id(), node);
     for (const auto& [id, node] : others) {
         by_id_.emplace_back(id, columns_.size());
-        columns_.push_back({node, model::available(*node), node->node_max_allocs(), 0, &state.usage_of(id)});
+        const auto& entry = *std::ranges::lower_bound(roster->entries, id, {}, &Roster::Entry::id);
+        columns_.push_back(
+            {node, entry.available, entry.allocs_max, 0, entry.hardware.get(), &state.usage_of(id)});
     }
     std::inplace_merge(by_id_.begin(), by_id_.begin() + std::ssize(nodes_), by_id_.end());
     for (const auto& record : existing_)
@@ -123,6 +139,7 @@ void Placer::describe(GroupView& v) {
             }
         }
     };
+    describe_hardware(v);
     add_affinities(job_.affinities());
     add_affinities(group.affinities());
     add_distinct(job_.constraints(), false);
@@ -130,10 +147,6 @@ void Placer::describe(GroupView& v) {
     for (const auto& task : group.tasks()) {
         add_affinities(task.affinities());
         v.cores += task.resources().cores();
-        for (const auto& device : task.resources().devices()) {
-            v.devices.push_back(&device);
-            v.device_weights += device_affinity_weight(device);
-        }
         for (const auto& network : task.resources().networks())
             for (const auto& port : network.reserved_ports())
                 v.static_ports.push_back(&port);
@@ -150,6 +163,25 @@ void Placer::describe(GroupView& v) {
         if (const auto node =
                 model::terminal(*record->alloc) ? nullptr : state_.node(record->alloc->node_id()))
             count_use(v, *node, record->alloc->task_group(), 1);
+}
+
+void Placer::describe_hardware(GroupView& v) const {
+    v.hardware = HardwareAsk::of(*v.group);
+    for (const auto& task : v.hardware.tasks) v.prefers_numa |= task.numa == HardwareAsk::Numa::Prefer;
+    for (auto& wish : v.hardware.wishes) {
+        double weights = 0;
+        for (auto& option : wish.options) {
+            weights = std::max(weights, device_affinity_weight(*option.request));
+            v.several_devices |= device_count(*option.request) > 1;
+            for (const auto& kind : roster_->kinds)
+                for (const auto& group : kind.sample->node_resources().devices())
+                    if (const int64_t size = device_memory_mb(group);
+                        size > 0 && share_of(option, group, size))
+                        option.smallest_mb =
+                            option.smallest_mb == 0 ? size : std::min(option.smallest_mb, size);
+        }
+        v.device_weights += weights;
+    }
 }
 
 Placer::Room Placer::room(const GroupView& v, const Column& column, const NodeUsage& usage) const {
@@ -175,17 +207,13 @@ Placer::Room Placer::room(const GroupView& v, const Column& column, const NodeUs
         }
     }
     Room out;
-    if (!v.devices.empty()) {
-        const auto offer = offer_devices(v.devices, *column.node, usage.devices);
-        if (!offer) return {kNoDevices};
-        out.devices = offer->matched;
+    if (!v.hardware.tasks.empty()) {
+        out.hardware = offer_hardware(v.hardware, *column.hardware, usage, &out.exhausted);
+        if (!out.hardware) return out;
     }
     model::Comparable total = usage.used;
     total.add(v.need);
-    if (v.cores > 0) {
-        total.cpu += v.cores * mhz_per_core(*column.node);
-        if (static_cast<int64_t>(free_cores(*column.node, usage).size()) < v.cores) return {"cores"};
-    }
+    if (v.cores > 0) total.cpu += v.cores * mhz_per_core(*column.node);
     out.exhausted = column.available.exhausted_by(total);
     return out;
 }
@@ -204,16 +232,27 @@ Placer::Scored Placer::score(const GroupView& v, const Column& column, const Nod
     };
     append(s.binpack = spread_algorithm_ ? model::score_spread(column.available, total)
                                          : model::score_binpack(column.available, total));
-    if (v.device_weights > 0) append(s.devices = space.devices / v.device_weights);
+    if (const auto& offer = space.hardware) {
+        if (v.device_weights > 0) append(s.devices = offer->matched / v.device_weights);
+        if (v.several_devices) append(s.locality = static_cast<float>(offer->locality));
+        if (v.prefers_numa) append(s.numa = offer->scattered == 0 ? 1 : 0);
+        if (!offer->devices.empty() && !spread_algorithm_)
+            append(s.packing = static_cast<float>(offer->packing + settledness(usage, now_)));
+        // Each step down a list of wishes costs more than all other parts together can give.
+        if (offer->otherwise > 0)
+            s.otherwise = -4 * std::pow(3.0f, static_cast<float>(std::min<size_t>(offer->otherwise, 12)));
+    }
     if (const auto same = column.job_groups.find(v.group->name()); same != column.job_groups.end()) {
         const auto desired = static_cast<double>(std::max<int64_t>(1, v.group->count()));
         append(s.anti_affinity = -static_cast<double>(same->second + 1) / desired);
     }
-    if (v.affinities.empty()) return s;
-    double matched = 0;
-    for (const auto* a : v.affinities)
-        if (check_affinity(*a, *column.node)) matched += a->has_weight() ? a->weight() : 50;
-    append(s.affinity = v.affinity_weights > 0 ? matched / v.affinity_weights : 0);
+    if (!v.affinities.empty()) {
+        double matched = 0;
+        for (const auto* a : v.affinities)
+            if (check_affinity(*a, *column.node)) matched += a->has_weight() ? a->weight() : 50;
+        append(s.affinity = v.affinity_weights > 0 ? matched / v.affinity_weights : 0);
+    }
+    s.sum += static_cast<double>(s.otherwise) * s.parts;  // it is added to their mean
     return s;
 }
 

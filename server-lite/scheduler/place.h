@@ -17,6 +17,8 @@
 
 namespace drover::server {
 
+struct Roster;
+
 // splitmix64: the scheduler's only source of chance.
 class Seeded {
  public:
@@ -50,7 +52,8 @@ class Placer {
  public:
     // `contended`: others choose at the same time and took what was chosen before, so chance decides among nodes that
     // are about as good.
-    Placer(const State& state, const model::Job& job, Seeded& seeded, bool contended = false);
+    Placer(const State& state, const model::Job& job, Seeded& seeded, bool contended = false,
+           int64_t now = 0);
     ~Placer();
 
     // The best node, or none: then `metric` says why. It is filled either way. Where the configuration lets
@@ -91,6 +94,7 @@ class Placer {
     size_t index_of(const Column& column) const;
     GroupView& view(const model::TaskGroup& group);
     void describe(GroupView& group);
+    void describe_hardware(GroupView& group) const;
     // Whether the group fits on the node next to `usage`.
     Room room(const GroupView& group, const Column& column, const NodeUsage& usage) const;
     Scored score(const GroupView& group, const Column& column, const NodeUsage& usage) const;
@@ -130,11 +134,9 @@ class Placer {
     std::vector<AllocPtr> preemptible(const Column& column) const;
 
     // assign.cpp
-    std::string assign(const GroupView& group, const model::Node& node, const NodeUsage& usage,
+    std::string assign(const GroupView& group, const Column& column, const NodeUsage& usage,
                        model::AllocatedResources& out);
     std::string assign_ports(const GroupView& group, const model::Node& node, const NodeUsage& usage,
-                             model::AllocatedResources& out);
-    std::string assign_cores(const GroupView& group, const model::Node& node, const NodeUsage& usage,
                              model::AllocatedResources& out);
 
     const State& state_;
@@ -142,9 +144,11 @@ class Placer {
     Seeded& seeded_;
     QuotaRoom quota_;
     bool contended_ = false;
+    int64_t now_ = 0;
     bool spread_algorithm_ = false;
     bool oversubscription_ = false;
     bool preempts_ = false;
+    std::shared_ptr<const Roster> roster_;
     std::vector<NodePtr> nodes_;
     // Of nodes_, then of others that take nothing new and have some of the job's allocations.
     std::vector<Column> columns_;

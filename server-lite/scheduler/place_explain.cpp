@@ -14,25 +14,97 @@ namespace {
 constexpr int kLookedAt = 64;       // nodes with the same reason: more of them tell nothing new
 constexpr int kPortsLookedAt = 16;  // for that all allocations of a node are read
 
-// Instances that the request could have, of the group of devices that has most.
-int64_t free_devices(const model::RequestedDevice& request, const model::Node& node,
-                     const std::multiset<std::string>& used) {
-    int64_t most = 0;
-    for (const auto& device : node.node_resources().devices()) {
-        if (!device_matches(request, device)) continue;
-        int64_t free = 0;
-        for (const auto& instance : device.instances())
-            free += instance_free(request, device, instance, used);
-        most = std::max(most, free);
+// What one node has for one option, of the group of devices that has most.
+struct DeviceCount {
+    bool has_some = false;
+    int64_t free = 0;
+    int64_t usable = 0;  // fewer where they must be on one NUMA node
+    int64_t unhealthy = 0;
+    int64_t memory_left_mb = 0;  // the most on one device that is shared by memory
+
+    std::string text(const HardwareAsk::Option& option, const model::Node& node) const {
+        auto out = fmt::format("node {} has {} free", node.name(), free);
+        if (usable < free) out += fmt::format(", but {} on another NUMA node", free - usable);
+        if (option.memory_mb > 0 && free == 0 && memory_left_mb > 0)
+            out +=
+                fmt::format(" ({} MiB asked, at most {} MiB left on one)", option.memory_mb, memory_left_mb);
+        return unhealthy > 0 ? fmt::format("{} and {} unhealthy", out, unhealthy) : out;
+    }
+};
+
+DeviceCount count_devices(const HardwareAsk& ask, const HardwareAsk::Wish& wish,
+                          const HardwareAsk::Option& option, const Hardware& hardware,
+                          const NodeUsage& usage) {
+    const bool bound = wish.near_cores && ask.tasks[wish.task].numa == HardwareAsk::Numa::Require;
+    const auto parts = hardware.free_parts(usage);
+    DeviceCount most;
+    for (const auto& group : hardware.groups) {
+        const auto share = share_of(option, *group.about, group.memory_mb);
+        if (!share) continue;
+        DeviceCount here{.has_some = true};
+        std::map<int, int64_t> by_numa;
+        for (size_t at = group.first; at < group.end; ++at) {
+            const auto& device = hardware.devices[at];
+            if (!instance_matches(*option.request, *group.about, device.about->id())) continue;
+            here.unhealthy += !device.about->healthy();
+            here.memory_left_mb =
+                std::max(here.memory_left_mb, parts[at] * group.about->sharing().memory_mb() / kDeviceParts);
+            if (parts[at] < device_parts(*share)) continue;
+            ++here.free;
+            if (!bound || device.numa != Hardware::kUnknown)
+                here.usable = std::max(here.usable, ++by_numa[bound ? device.numa : 0]);
+        }
+        if (std::pair(here.usable, here.free) >= std::pair(most.usable, most.free)) most = here;
     }
     return most;
 }
 
-void explain_devices(const std::vector<const model::RequestedDevice*>& requests, const model::Node& node,
-                     const std::multiset<std::string>& used, Shortages& lacking) {
-    for (const auto* request : requests)
-        lacking.amount("device " + request->name(), "", static_cast<int64_t>(device_count(*request)),
-                       free_devices(*request, node, used), node);
+std::string device_what(const HardwareAsk::Option& option) {
+    return "device " + option.request->name();
+}
+
+// Of a wish that one of its options could fulfil nothing is said.
+void explain_devices(const HardwareAsk& ask, const model::Node& node, const Hardware& hardware,
+                     const NodeUsage& usage, Shortages& lacking) {
+    const auto asked = [](const HardwareAsk::Option& option) {
+        return static_cast<int64_t>(device_count(*option.request));
+    };
+    for (const auto& wish : ask.wishes) {
+        std::vector<DeviceCount> counts;
+        for (const auto& option : wish.options)
+            if (const auto count = count_devices(ask, wish, option, hardware, usage);
+                count.usable < asked(option))
+                counts.push_back(count);
+        for (size_t i = 0; counts.size() == wish.options.size() && i < counts.size(); ++i) {
+            const auto& option = wish.options[i];
+            lacking.amount(device_what(option), "", asked(option), counts[i].usable, node);
+            if (counts[i].has_some)
+                lacking.example(device_what(option), counts[i].free, counts[i].text(option, node));
+        }
+    }
+}
+
+// There is enough of each thing on the node, but not on one NUMA node.
+void explain_numa(const model::Node& node, const Hardware& hardware, const NodeUsage& usage,
+                  Shortages& lacking) {
+    const auto parts = hardware.free_parts(usage);
+    std::vector<std::string> places;
+    for (const auto& numa : hardware.numa_nodes) {
+        auto& text = places.emplace_back(
+            fmt::format("{} cores", std::ranges::count_if(hardware.cores, [&](const auto& core) {
+                            return core.numa == numa.id && !usage.cores.contains(core.id);
+                        })));
+        const auto bound = usage.bound_memory_mb.find(static_cast<uint32_t>(numa.id));
+        if (numa.memory_mb != Hardware::kUnknown)
+            text += fmt::format(" {} MB",
+                                numa.memory_mb - (bound == usage.bound_memory_mb.end() ? 0 : bound->second));
+        int devices = 0;
+        for (size_t at = 0; at < parts.size(); ++at)
+            devices += parts[at] > 0 && hardware.devices[at].numa == numa.id;
+        if (!parts.empty()) text += fmt::format(" {} devices", devices);
+    }
+    lacking.instead("one NUMA node", fmt::format("node {} has free {}", node.name(), join(places, " and ")),
+                    node);
 }
 
 // Who has the port. Other namespaces' jobs are nobody's business.
@@ -90,7 +162,7 @@ void Placer::explain_room(const GroupView& v, const Column& column, Shortages& l
                        node);
     if (node.node_max_allocs() > 0)
         lacking.amount("allocations", "", 1, node.node_max_allocs() - column.usage->allocs, node);
-    explain_devices(v.devices, node, column.usage->devices, lacking);
+    explain_devices(v.hardware, node, *column.hardware, *column.usage, lacking);
 }
 
 // No node was even looked at: those of the pool are not there, or not for this job.
@@ -121,9 +193,11 @@ void Placer::explain_preemption(const GroupView& v, model::Shortage& shortage) {
                                               {"disk", held.used.disk_mb},
                                               {"cores", std::ssize(held.cores)},
                                               {"allocations", held.allocs}};
-    for (const auto* request : v.devices)
-        amounts["device " + request->name()] = free_devices(*request, *column->node, rest.devices) -
-                                               free_devices(*request, *column->node, column->usage->devices);
+    for (const auto& wish : v.hardware.wishes)
+        for (const auto& option : wish.options)
+            amounts[device_what(option)] =
+                count_devices(v.hardware, wish, option, *column->hardware, rest).usable -
+                count_devices(v.hardware, wish, option, *column->hardware, *column->usage).usable;
     shortage.set_preemptible(amounts[shortage.what()]);
 }
 
@@ -138,7 +212,8 @@ void Placer::explain(const PlaceRequest& request, model::AllocationMetric& metri
         if (!s.feasible) {
             if (++looked_at[s.lacks] > kLookedAt) return;
             v.feasibility.explain(s.lacks, node, lacking);
-            if (s.lacks == "missing devices") explain_devices(v.devices, node, {}, lacking);
+            if (s.lacks == "missing devices")
+                explain_devices(v.hardware, node, *column.hardware, {}, lacking);
             return;
         }
         if (std::pair<std::string, std::string> trouble;
@@ -146,6 +221,8 @@ void Placer::explain(const PlaceRequest& request, model::AllocationMetric& metri
             lacking.instead("host volume " + trouble.first, trouble.second, node);
         if (is_filter(s.lacks)) return;
         explain_room(v, column, lacking);
+        if (s.lacks == kNoNumaNode && ++looked_at[s.lacks] <= kLookedAt)
+            explain_numa(node, *column.hardware, *column.usage, lacking);
         const bool ports = s.lacks.empty() || s.lacks.starts_with("network");
         if (ports && ++ports_looked_at <= kPortsLookedAt) explain_ports(v, column, lacking);
     };

@@ -17,6 +17,7 @@ struct Placer::Column {
     model::Comparable available;
     int64_t allocs_max;
     size_t kind;                                // in the roster; only of those that take something new
+    const Hardware* hardware;                   // of the roster
     const NodeUsage* usage;                     // with the plan so far
     std::map<std::string, int64_t> job_groups = {};  // allocations of this job, by group
     std::unique_ptr<NodeUsage> own_usage = nullptr;  // for the few nodes on which the plan does something
@@ -27,11 +28,9 @@ struct Placer::Column {
     }
 };
 
-inline constexpr char kNoDevices[] = "devices: no devices match request";
-
 struct Placer::Room {
     std::string exhausted;  // why the group does not fit; empty when it does
-    double devices = 0;     // weights of the device affinities that would hold
+    std::optional<HardwareOffer> hardware = {};  // when it asks for cores or devices
 };
 
 // Whether that is a constraint on volumes or on where the job's other allocations are, not a lack of room.
@@ -45,6 +44,7 @@ struct Placer::Scored {
     bool feasible = true;
     std::string lacks;  // why it is not feasible, or has no room; empty when it fits
     double binpack = 0, devices = 0, anti_affinity = 0, affinity = 0;
+    float locality = 0, packing = 0, numa = 0, otherwise = 0;  // of cores and devices; see HardwareOffer
     double sum = 0;  // of those that count
     int parts = 0;   // how many do
 };
@@ -99,7 +99,8 @@ struct Placer::GroupView {
     model::Comparable need;
     int64_t cores = 0;
     std::vector<const model::Port*> static_ports;
-    std::vector<const model::RequestedDevice*> devices;
+    HardwareAsk hardware;
+    bool several_devices = false, prefers_numa = false;  // whether those parts of a score count
     double device_weights = 0;  // of all affinities of the devices asked for
     std::vector<const model::Affinity*> affinities;
     double affinity_weights = 0;

@@ -98,7 +98,7 @@ std::optional<PlaceOption> Placer::select_only(const PlaceRequest& request, mode
 std::string Placer::take(const GroupView& v, const Column& column, const NodeUsage& usage,
                          std::optional<PlaceOption>& out) {
     model::AllocatedResources resources = v.ask;
-    auto lacks = assign(v, *column.node, usage, resources);
+    auto lacks = assign(v, column, usage, resources);
     if (lacks.empty())
         out = PlaceOption{column.node, std::move(resources), *v.volumes.on(*column.node, usage)};
     return lacks;
@@ -182,6 +182,10 @@ void Placer::note_score(const PlaceRequest& request, GroupView& v, const Column&
     auto& scores = *meta.mutable_scores();
     scores["binpack"] = s.binpack;
     if (v.device_weights > 0) scores["devices"] = s.devices;
+    if (v.several_devices) scores["device-locality"] = s.locality;
+    if (!v.hardware.wishes.empty() && !spread_algorithm_) scores["device-packing"] = s.packing;
+    if (s.otherwise != 0) scores["device-otherwise"] = s.otherwise;
+    if (v.prefers_numa) scores["numa"] = s.numa;
     scores["job-anti-affinity"] = s.anti_affinity;
     scores["node-reschedule-penalty"] = penalty ? -1 : 0;
     scores["node-affinity"] = s.affinity;

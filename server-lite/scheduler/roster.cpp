@@ -3,6 +3,7 @@
 
 #include <unordered_map>
 
+#include "server-lite/scheduler/device_match.h"
 #include "server-lite/scheduler/feasible.h"
 
 namespace drover::server {
@@ -16,6 +17,10 @@ std::string kind_key(const model::Node& node) {
         has.insert(fmt::format("{:?}", network.mode()));
     for (const auto& network : node.node_resources().node_networks())
         has.insert(fmt::format("{:?}", network.mode()));
+    for (const auto& group : node.node_resources().devices())
+        has.insert(fmt::format("{:?} {} {} {}", device_key(group, ""),
+                               std::ranges::count_if(group.instances(), &model::NodeDevice::healthy),
+                               group.sharing().replicas(), group.sharing().memory_mb()));
     if (!address_of(node, "default").empty()) has.insert("address");
     auto key = fmt::format("{} {:?} {:?} {}", node.computed_class(), node.datacenter(), node.node_pool(),
                            node_ready(node));
@@ -51,7 +56,8 @@ Roster next_roster(const Roster& last, const State& state) {
             ++old;
         } else {
             out.entries.push_back({node, node->id(), model::available(*node), node->node_max_allocs(),
-                                   kind_of(kind_key(*node), *node)});
+                                   kind_of(kind_key(*node), *node),
+                                   std::make_shared<const Hardware>(hardware_of(*node))});
         }
     });
     return out;

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "server-lite/state/state.h"
+#include "server-lite/scheduler/hardware.h"
 
 namespace drover::server {
 
@@ -16,9 +16,10 @@ struct Roster {
         model::Comparable available;
         int64_t allocs_max = 0;
         size_t kind = 0;
+        std::shared_ptr<const Hardware> hardware;
     };
     // Nodes of one kind have the same class, datacenter, pool, readiness, healthy drivers and modes of
-    // networks, and all or none has a default address.
+    // networks, as many healthy devices that are shared alike, and all or none has a default address.
     struct Kind {
         std::string key;
         const model::Node* sample = nullptr;

@@ -290,7 +290,9 @@ Decision schedule(const ScheduleInput& input) {
         plan.set_all_at_once(work.job->all_at_once());
         plan.set_job_version(work.job->version());
         plan.set_job_create_index(work.job->create_index());
-        if (!work.job->stop()) work.placer = std::make_unique<Placer>(*input.state, *work.job, seeded, input.contended);
+        if (!work.job->stop())
+            work.placer =
+                std::make_unique<Placer>(*input.state, *work.job, seeded, input.contended, input.now);
     }
     if (work.placer) {
         const auto scheduler = scheduler_of(*work.job, input.schedulers);

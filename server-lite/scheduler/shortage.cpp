@@ -32,6 +32,12 @@ void Shortages::amount(const std::string& what, std::string_view unit, int64_t a
     shortage.set_unit(std::string(unit));
 }
 
+void Shortages::example(const std::string& what, int64_t has, std::string text) {
+    auto& examples = entry(what).examples;
+    examples.emplace(-has, std::move(text));
+    if (examples.size() > kFoundMax) examples.erase(std::prev(examples.end()));
+}
+
 void Shortages::instead(const std::string& what, const std::string& found, const model::Node& node,
                         std::string_view closer) {
     auto& known = entry(what);
@@ -56,6 +62,7 @@ void Shortages::put(model::AllocationMetric& metric) const {
     for (const auto* entry : sorted) {
         auto& shortage = *metric.add_shortages();
         shortage = entry->shortage;
+        for (const auto& [has, text] : entry->examples) shortage.add_found(text);
         if (entry->found.empty()) continue;
         std::vector<std::pair<int, std::string>> found;
         for (const auto& [value, nodes] : entry->found) found.emplace_back(-nodes, value);

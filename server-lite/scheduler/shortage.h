@@ -3,6 +3,7 @@
 // and what the nearest of them has. Used by Placer::explain(). Pure.
 #pragma once
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -16,6 +17,8 @@ class Shortages {
     // Of what is counted; nothing when there is enough.
     void amount(const std::string& what, std::string_view unit, int64_t asked, int64_t free,
                 const model::Node& node);
+    // After amount(): one node in words. Those of the nodes that have most are kept.
+    void example(const std::string& what, int64_t has, std::string text);
     // What the node has in place of what is asked for. Where more would do `closer` is ">", and "<" where
     // less would: then only the nearest is told.
     void instead(const std::string& what, const std::string& found, const model::Node& node,
@@ -29,6 +32,7 @@ class Shortages {
         model::Shortage shortage;
         std::map<std::string, int> found;  // and on how many nodes
         std::string_view closer;
+        std::set<std::pair<int64_t, std::string>> examples;  // what the node has, negated
     };
     Entry& entry(const std::string& what);
 

@@ -2,9 +2,11 @@
 #include "server-lite/scheduler/unmet.h"
 
 #include "base/strings.h"
+#include "model/devices.h"
 #include "model/status.h"
 #include "server-lite/scheduler/device_match.h"
 #include "server-lite/scheduler/feasible.h"
+#include "server-lite/scheduler/hardware_offer.h"
 #include "server-lite/scheduler/volume_match.h"
 
 namespace drover::server {
@@ -82,15 +84,18 @@ std::string full_name(const model::NodeDeviceResource& device) {
 
 // Why no node could ever give the devices; empty when one could.
 std::string device_trouble(const State& state, const model::RequestedDevice& request) {
+    const HardwareAsk::Option option{&request, model::size_in_mib(request.memory()).value_or(0)};
     Names known;
-    std::string most_name;
+    std::string most_name, incomparable;
     size_t most = 0;
     bool named = false, enough = false;
     state.nodes.each([&](const std::string&, const NodePtr& node) {
         for (const auto& device : node->node_resources().devices()) {
             known.insert(full_name(device));
             named = named || device_named(request, device);
-            if (!device_matches(request, device)) continue;
+            if (incomparable.empty() && device_named(request, device))
+                incomparable = incomparable_constraint(request, device);
+            if (!share_of(option, device, device_memory_mb(device))) continue;
             const auto count = static_cast<size_t>(device.instances_size());
             if (count > most) most = count, most_name = full_name(device);
             enough = enough || count >= device_count(request);
@@ -99,6 +104,10 @@ std::string device_trouble(const State& state, const model::RequestedDevice& req
     });
     if (enough) return "";
     if (!named) return fmt::format("no node has the device \"{}\"; {}", request.name(), there_are(known));
+    if (most == 0 && !incomparable.empty()) return incomparable;
+    if (most == 0 && option.memory_mb > 0)
+        return fmt::format("no device \"{}\" that its constraints allow has {}; {}", request.name(),
+                           request.memory(), there_are(known));
     if (most == 0)
         return fmt::format("no device \"{}\" is as its constraints want it; {}", request.name(),
                            there_are(known));
@@ -110,7 +119,10 @@ void note_devices(const State& state, const Job& job, std::vector<std::string>& 
     for (const auto& group : job.task_groups())
         for (const auto& task : group.tasks())
             for (const auto& device : task.resources().devices())
-                if (const auto trouble = device_trouble(state, device); !trouble.empty())
+                if (const auto trouble = device_trouble(state, device);
+                    !trouble.empty() && std::ranges::none_of(device.otherwise(), [&](const auto& other) {
+                        return device_trouble(state, other).empty();
+                    }))
                     notes.push_back(
                         fmt::format("group \"{}\": task \"{}\": {}", group.name(), task.name(), trouble));
 }

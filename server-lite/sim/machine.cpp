@@ -56,6 +56,8 @@ void add_simulated_gpus(model::Node& node, int64_t count) {
         auto& instance = *device.add_instances();
         instance.set_id(fmt::format("gpu-{}", i));
         instance.set_healthy(true);
+        instance.mutable_locality()->set_pci_switch(fmt::format("switch-{}", i / 2));
+        instance.mutable_locality()->set_link_group(fmt::format("nvlink{}", i / 4));
     }
 }
 

@@ -40,12 +40,28 @@ void each_core(const model::AllocatedResources& resources, Fn&& fn) {
         for (auto core : task.cpu().reserved_cores()) fn(core);
 }
 
-template <class Fn>
-void each_device(const model::AllocatedResources& resources, Fn&& fn) {
-    for (const auto& [name, task] : resources.tasks())
-        for (const auto& device : task.devices())
-            for (const auto& id : device.device_ids())
-                fn(fmt::format("{}/{}/{}/{}", device.vendor(), device.type(), device.name(), id));
+void count_hardware(NodeUsage& usage, const model::Allocation& alloc, int by) {
+    for (const auto& [name, task] : alloc.allocated_resources().tasks()) {
+        if (auto& since = usage.devices_since; !task.devices().empty() && alloc.create_time() > 0) {
+            if (by > 0)
+                since.insert(alloc.create_time());
+            else if (const auto found = since.find(alloc.create_time()); found != since.end())
+                since.erase(found);
+        }
+        if (const auto& cpu = task.cpu();
+            cpu.has_memory_node() &&
+            (usage.bound_memory_mb[cpu.memory_node()] += by * task.memory().memory_mb()) <= 0)
+            usage.bound_memory_mb.erase(cpu.memory_node());
+        for (const auto& given : task.devices())
+            for (int i = 0; i < given.device_ids_size(); ++i) {
+                const auto held = usage.devices
+                                      .try_emplace(fmt::format("{}/{}/{}/{}", given.vendor(), given.type(),
+                                                               given.name(), given.device_ids(i)))
+                                      .first;
+                if (i < given.cards_size()) held->second.card = given.cards(i);
+                if ((held->second.parts += by * device_parts(given.share())) <= 0) usage.devices.erase(held);
+            }
+    }
 }
 
 // Whether nothing comes of it any more. One that has failed may be replaced by what its tasks tell.
@@ -121,7 +137,7 @@ void add_usage(NodeUsage& usage, const model::Allocation& alloc) {
     usage.used.add(model::comparable(alloc.allocated_resources()));
     each_port(alloc.allocated_resources(),
               [&](const std::string& ip, int64_t port) { usage.ports.emplace(ip, port); });
-    each_device(alloc.allocated_resources(), [&](std::string id) { usage.devices.insert(std::move(id)); });
+    count_hardware(usage, alloc, 1);
     each_core(alloc.allocated_resources(), [&](uint32_t core) { usage.cores.insert(core); });
     for (const auto& [name, volume] : alloc.volumes())
         if (volume.writes()) usage.writers.emplace(volume.id(), volume.alone());
@@ -135,7 +151,7 @@ void subtract_usage(NodeUsage& usage, const model::Allocation& alloc) {
     };
     each_port(alloc.allocated_resources(),
               [&](const std::string& ip, int64_t port) { drop(usage.ports, std::pair(ip, port)); });
-    each_device(alloc.allocated_resources(), [&](const std::string& id) { drop(usage.devices, id); });
+    count_hardware(usage, alloc, -1);
     each_core(alloc.allocated_resources(), [&](uint32_t core) { drop(usage.cores, core); });
     for (const auto& [name, volume] : alloc.volumes())
         if (volume.writes()) drop(usage.writers, std::pair(volume.id(), volume.alone()));

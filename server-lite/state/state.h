@@ -22,12 +22,26 @@ using SummaryPtr = RowPtr<Summaries>;
 using SubmissionPtr = RowPtr<Submissions>;
 using ServicePtr = RowPtr<Services>;
 
+// Shares of a device are counted in so many parts. They are rounded down, so three thirds fit; what that
+// loses is far less than a MiB.
+inline constexpr int64_t kDeviceParts = 1'000'000'000;
+inline int64_t device_parts(double share) {
+    return share > 0 && share < 1 ? std::max<int64_t>(1, static_cast<int64_t>(share * kDeviceParts))
+                                  : kDeviceParts;
+}
+struct HeldDevice {
+    int64_t parts = 0;  // of all who have it
+    std::string card;   // its PCI address, when it has one
+};
+
 // What the allocations of one node hold, kept up to date with every change of one.
 struct NodeUsage {
     model::Comparable used;
     std::multiset<std::pair<std::string, int64_t>> ports;  // (ip, port)
     std::multiset<uint32_t> cores;                         // reserved ones; twice the same is one too many
-    std::multiset<std::string> devices;                    // "vendor/type/name/id"
+    std::map<std::string, HeldDevice> devices;             // by "vendor/type/name/id"
+    std::map<uint32_t, int64_t> bound_memory_mb;           // by NUMA node: of tasks that are bound to it
+    std::multiset<int64_t> devices_since;                  // when each task that has devices was placed
     int64_t allocs = 0;
     uint64_t placed_index = 0;  // last change of what is desired on the node: what its client polls for
     // Who writes to which dynamic volume: (its id, whether nobody else may).

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # One suite against every driver's binary, as a host sees it.
-drover_test(NAME driver_conformance LABEL e2e SRCS device_test.cpp driver_test.cpp exec_test.cpp limits_test.cpp mock_test.cpp process_test.cpp shim_crash_test.cpp
+drover_test(NAME driver_conformance LABEL e2e SRCS cores_test.cpp device_test.cpp driver_test.cpp exec_test.cpp limits_test.cpp mock_test.cpp process_test.cpp shim_crash_test.cpp
   docker_test.cpp docker_limits_test.cpp dockerd.cpp DEPS sdk_testing LIBS drover_drivers_docker TIMEOUT 1200 SERIAL)
 add_dependencies(driver_conformance_test drover-driver-mock drover-driver-raw_exec drover-driver-exec drover-device-mock
   drover-driver-docker drover-driver-java drover-driver-qemu)

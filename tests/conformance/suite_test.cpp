@@ -90,6 +90,10 @@ Value::Map with_devices(Value::Map more, const char* first = "a", const char* se
     more["group"] = Value::List{Value::Map{{"ids", Value::List{first, second}}}};
     return more;
 }
+Value::Map one_device(Value::Map group) {
+    group["ids"] = Value::List{"a"};
+    return {{"group", Value::List{std::move(group)}}};
+}
 Value::Map two_devices(const char* first, const char* second) {
     return with_devices({}, first, second);
 }
@@ -186,6 +190,9 @@ const Bad kBad[] = {
     {"device/reserve", "taken", with_devices({{"reserve_error", "taken"}}), ""},
     {"device/reserve-unknown", "after Reserve", with_devices({{"crash_at", "Reserve"}}), ""},
     {"device/stats", "no figures", with_devices({{"stats_error", "no figures"}}), ""},
+    {"device/health", "expected a reason", one_device({{"sick", true}}), ""},
+    {"device/locality", "found \"slot 3\"", one_device({{"pci_bus_ids", Value::List{"slot 3"}}}), ""},
+    {"device/shares", "said to be enforced", one_device({{"replicas", 2}, {"enforced", true}}), ""},
 };
 
 class BadPlugin : public ::testing::TestWithParam<Bad> {};

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""raw_exec and exec on a machine that has cgroup v2 only: a qemu guest boots in seconds, and the drivers' conformance
-suite runs inside it, with the tests of lib/cgroup and of the groups that the agent makes. Passes when each of them passes
-there and none is skipped."""
+"""raw_exec and exec on a machine that has cgroup v2 only, and two NUMA nodes: a qemu guest boots in seconds, and the
+drivers' conformance suite runs inside it, with the tests of lib/cgroup and of the groups that the agent makes. Passes
+when each of them passes there and none is skipped."""
 import os
 import re
 import sys
@@ -30,6 +30,8 @@ done
 [ "$(ls -A /tmp)" = "" ] || { echo "left: $(ls -A /tmp)"; failed=1; }
 exit $failed
 """
+TWO_NODES = [word for node in (0, 1) for word in ("-object", f"memory-backend-ram,id=ram{node},size=1024M",
+                                                  "-numa", f"node,nodeid={node},cpus={node},memdev=ram{node}")]
 
 
 def image(kernel, tests):
@@ -60,10 +62,12 @@ def main():
         "lib/cgroup/cgroup_services_test": "",
         "agent/task/agent_env_test": "--gtest_filter=TaskScope.*",
     }
-    ran, skipped, failed = [], [], []
+    ran, skipped, failed, bound = [], [], [], []
 
     def on_line(line):
         print(line, flush=True)
+        if "memory of node 1 of 0-1" in line:
+            bound.append(line)
         if found := re.search(r"\[ +(OK|SKIPPED|FAILED) +\] ([\w/.]+\.\S+?)(?:,| \(|$)", line):
             {"OK": ran, "SKIPPED": skipped, "FAILED": failed}[found.group(1)].append(found.group(2))
 
@@ -72,13 +76,16 @@ def main():
         with tempfile.TemporaryDirectory(prefix="drover-guest-") as folder:
             path = os.path.join(folder, "initramfs")
             image(kernel, tests).write(path, guest.ON_A_MOUNTED_ROOT + "/bin/sh /run-tests")
-            boot = guest.boot(kernel, path, on_line=on_line, memory_mb=2048, timeout=1740)
+            boot = guest.boot(kernel, path, on_line=on_line, memory_mb=2048, args=TWO_NODES, timeout=1740)
     except guest.Missing as missing:
         print(f"needs {missing}")
         return 1 if os.environ.get("CI") == "true" else 77
     print(f"{len(ran)} passed, {len(skipped)} skipped, {len(failed)} failed, in {boot.seconds:.0f} s of guest")
     if boot.status != 0:
         print("the guest's tests failed" if boot.status else "the guest did not come to its end")
+        return 1
+    if len(bound) != 2:
+        print(f"expected two drivers to keep a task on the second of two NUMA nodes, found {len(bound)}")
         return 1
     # v1's own tests have nothing to test there; all else must have run.
     unexpected = [name for name in skipped if "V1" not in name]

@@ -104,7 +104,8 @@ plugin "mock" {{
                                        {"LTarget": "${device.model}", "Operand": "=", "RTarget": "x2", "Weight": 10}])
         second = agent.wait_running("second", 1)[0]["ID"]
         self.assertRegex(agent.cli("alloc", "status", "-verbose", second).stdout,
-                         r"Placement Metrics\nNode +binpack +devices .*final score\n\S+ +\S+ +0.75 ")
+                         r"Placement Metrics\nNode +binpack +device-packing +devices .*final score\n"
+                         r"\S+ +\S+ +\S+ +0.75 ")
         other = self.given(second)[0]["DeviceIDs"]
         self.assertEqual({mine[0], other[0]}, {"d0", "d1"})
         wait_for("it was told", lambda: self.output(second) == f"have {other[0]}\n")

@@ -45,6 +45,7 @@ up down
 [ ! -e /proc/$pid/exe ]
 """)
         self.assertIn("drover is running.", out)
+        self.assertRegex(out, r"agent.log\s+See it in your browser: http://127.0.0.1:4646/ui/\s")
         self.assertIn("agent stopped", out)
         self.assertNotIn("Warnings", out)
         self.assertEqual(sorted(re.findall(r"<p>from instance (\d)", out)), ["0", "1"])

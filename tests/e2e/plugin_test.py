@@ -71,7 +71,7 @@ class Plugins(unittest.TestCase):
         self.assertRegex(table, r"raw_exec +driver +healthy")
         self.assertIn("drover-driver-exec", agent.cli("plugin", "status", "-verbose", "-type", "driver").stdout)
         self.assertRegex(agent.cli("plugin", "status", "-type", "device").stdout,
-                         r"\AName .*\nnvidia-gpu +device +(stopped|healthy) .*\n\Z")
+                         r"\AName .*\n((amd-gpu|nvidia-gpu|pci) +device +(stopped|healthy) .*\n){3}\Z")
         self.assertEqual(agent.cli("plugin", "status", "-type", "csi").stdout,
                          "Container Storage Interface\nNo CSI plugins\n")
         self.assertEqual(agent.get("/v1/plugins?type=csi"), [])

@@ -7,4 +7,4 @@ drover_python_test(NAME hooks LABEL restart SCRIPT hooks_test.py TIMEOUT 600 SER
 drover_python_test(NAME driver_survival LABEL restart SCRIPT driver_survival_test.py TIMEOUT 500 SERIAL)
 # This one may run beside others: it waits three times 30 s for a plugin that does not answer.
 drover_python_test(NAME recover LABEL restart SCRIPT recover_test.py TIMEOUT 500)
-drover_python_test(NAME systemd LABEL restart SCRIPT systemd_test.py TIMEOUT 1200 SERIAL)
+drover_python_test(NAME systemd LABEL restart SCRIPT systemd_test.py TIMEOUT 1200)

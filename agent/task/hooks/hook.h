@@ -57,6 +57,8 @@ struct TaskContext {
     ports::TaskSockets* sockets = nullptr;  // null in tests: the task has none for the API
     std::function<Result<sdk::DeviceReservation>(const model::AllocatedDeviceResource&)> reserve;  // blocks
 
+    std::string shared_cpus = {};  // those that no task has reserved; empty: all
+
     Owner owner;  // of the task's secrets, by the hook task_dir
     TaskEnv env;
     sdk::TaskConfig config;
@@ -117,6 +119,7 @@ Status logs_hook(TaskContext& context);
 Status api_socket_hook(TaskContext& context);
 Status network_hook(TaskContext& context);
 Status dispatch_payload_hook(TaskContext& context);
+std::shared_ptr<LifeHook> make_device_health_hook(TaskControl& control);
 std::shared_ptr<LifeHook> make_identity_hook(TaskControl& control);
 std::shared_ptr<LifeHook> make_vault_hook(TaskControl& control);
 std::shared_ptr<LifeHook> make_consul_hook(TaskControl& control);

@@ -24,6 +24,7 @@ std::span<const Hook> task_hooks() {
         {"artifacts", HookFailure::Download, false, nullptr, make_artifacts_hook},
         {"templates", HookFailure::Setup, false, nullptr, make_templates_hook},
         {"logs", HookFailure::Setup, false, logs_hook},
+        {"device_health", HookFailure::Setup, false, nullptr, make_device_health_hook},
         {"services", HookFailure::Setup, false, nullptr, make_services_hook},
     };
     return kHooks;

@@ -50,6 +50,8 @@ Status resources_hook(TaskContext& context) {
     std::vector<std::string> cores;
     for (const auto core : task.cpu().reserved_cores()) cores.push_back(fmt::format("{}", core));
     linux_resources.cpuset_cpus = join(cores, ",");
+    if (cores.empty()) linux_resources.shared_cpus = context.shared_cpus;
+    if (task.cpu().has_memory_node()) linux_resources.cpuset_mems = std::to_string(task.cpu().memory_node());
     const int64_t total = context.node->node_resources().cpu().cpu_shares();
     if (total > 0)
         linux_resources.compute_fraction =
@@ -62,9 +64,8 @@ Status resources_hook(TaskContext& context) {
                                             {dns.options().begin(), dns.options().end()}};
     }
     if (context.capabilities.self_contained) return {};
-    DROVER_TRY(linux_resources.cpuset_cgroup,
-               make_task_scope(context.cgroup_parent, context.alloc->id(), context.task->name(),
-                               linux_resources.cpuset_cpus));
+    DROVER_TRY(linux_resources.cpuset_cgroup, make_task_scope(context.cgroup_parent, context.alloc->id(),
+                                                              context.task->name(), linux_resources));
     return {};
 }
 

@@ -24,10 +24,29 @@ namespace drover::sdk {
 
 struct Device {
     std::string id;  // unique in its group and lasting: a scheduler hands it out by this name
-    bool healthy = true;
+    bool healthy = true;             // false ends the tasks that have it, and drover places them anew
     std::string health_description;  // why not
     std::string pci_bus_id;          // "0000:03:00.0", "" when it has none: where it is in the topology
+    // The same text for devices that a fast link of their own joins (NVLink): a task that asks for several
+    // gets them from one such group where it can.
+    std::string link_group = {};
     friend bool operator==(const Device&, const Device&) = default;
+};
+
+// How several tasks may have one device. Nomad's agent knows nothing of this, and gives out whole devices.
+struct DeviceSharing {
+    static constexpr int64_t kReplicasMax = 256;
+    int64_t replicas = 0;   // so many tasks that do not say what they need; 0: one
+    int64_t memory_mb = 0;  // of each device, for tasks that ask for a part of it; 0: not shared by memory
+    bool enforced = false;  // reserve_share() sees to it that a task cannot use more than its share
+    friend bool operator==(const DeviceSharing&, const DeviceSharing&) = default;
+};
+
+// What a task has of each of its devices.
+struct DeviceShare {
+    double part = 0;        // below 1; 0: all of it
+    int64_t memory_mb = 0;  // what that is, where the group has DeviceSharing::memory_mb
+    friend bool operator==(const DeviceShare&, const DeviceShare&) = default;
 };
 
 // Devices that are alike. A job asks for "type", "vendor/type" or "vendor/type/name".
@@ -37,6 +56,7 @@ struct DeviceGroup {
     std::string name;    // "Tesla H100"
     std::vector<Device> devices;
     std::map<std::string, Attribute> attributes;  // with units: {"memory", {81559, "MiB"}}
+    DeviceSharing sharing = {};
     friend bool operator==(const DeviceGroup&, const DeviceGroup&) = default;
 };
 
@@ -61,6 +81,10 @@ struct StatObject {
     std::map<std::string, StatObject> nested;
     friend bool operator==(const StatObject&, const StatObject&) = default;
 };
+// Where a plugin tells what each process uses of a shared device:
+// stats.nested[kProcessStats].values["<pid>"], whole numbers in the unit of the summary. drover shows a task
+// the sum of its own processes.
+inline constexpr char kProcessStats[] = "processes";
 struct DeviceStats {
     StatValue summary;  // the one figure that overviews show
     StatObject stats;
@@ -86,10 +110,10 @@ class DevicePlugin {
     // ends the instance and is shown to the operator.
     virtual Status set_config(std::string_view msgpack) = 0;
 
-    // All devices of this machine, each time; asked at once, then every fingerprint_period_ns(); what changed is sent
-    // on. NotFound: this machine cannot have any (no library, no driver): the stream ends, and a host stops asking. Any
-    // other error takes all devices away: drover launches the plugin anew after a while, Nomad with its next start. So
-    // report a device that cannot be looked at just now as unhealthy. Overlaps with reserve() and stats().
+    // All devices of this machine, each time; asked at once, then every fingerprint_period_ns(); what changed
+    // is sent on. NotFound: this machine cannot have any (no library, no driver): the stream ends, and a host
+    // stops asking. After any other error the devices take nothing new and their tasks go on: drover launches
+    // the plugin anew after a while, Nomad with its next start. Overlaps with reserve() and stats().
     virtual Result<std::vector<DeviceGroup>> fingerprint() = 0;
     // Nanoseconds; more than 0.
     virtual int64_t fingerprint_period_ns() const { return 30'000'000'000; }
@@ -98,6 +122,12 @@ class DevicePlugin {
     // a crash of either side, and is never returned. NotFound names an id that is not there; any error fails the setup
     // of the task with its text. Calls for several tasks overlap.
     virtual Result<DeviceReservation> reserve(const std::vector<std::string>& device_ids) = 0;
+    // In place of reserve() for a task that has only a share of the devices: for plugins that can hold it to
+    // that.
+    virtual Result<DeviceReservation> reserve_share(const std::vector<std::string>& device_ids,
+                                                    const DeviceShare& /*share*/) {
+        return reserve(device_ids);
+    }
 
     // How all devices are doing, asked at the host's interval (a second) while one listens. Groups left out keep their
     // last figures. An error ends the stream; a host asks again later.

@@ -115,6 +115,10 @@ class Driver {
     // A name ("SIGHUP"), see drover/signals.h. InvalidArgument: no such signal; FailedPrecondition: it has ended.
     // drover calls it only with the capability send_signals. The default: Unknown, not supported.
     virtual Status signal_task(const std::string& task_id, const std::string& signal);
+    // Keeps a running task that has no reserved cores on these cpus ("0,1,4"; empty: on all), because other
+    // tasks have reserved the rest or given it back. It takes the place of LinuxResources::shared_cpus; again
+    // with the same is fine. The default: Unimplemented, and the task stays where it began.
+    virtual Status confine_task(const std::string& task_id, const std::string& shared_cpus);
     // Runs a command in the task until it ends, at most timeout_ns (0: no limit; DeadlineExceeded: the command was
     // ended). What it prints is kept up to a limit of the driver's (64 KiB of each stream in run_exec_captured()), the
     // rest is dropped. drover calls it only with the capability exec. It need not outlive this process.

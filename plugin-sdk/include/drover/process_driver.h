@@ -26,6 +26,8 @@ namespace drover::sdk {
 // What a job's resources mean for a cgroup: cpu shares, memory (hard and, with memory_max, soft; soft alone when that
 // is -1), no swap, cpuset.
 cgroup::Limits resource_limits(const Resources& resources);
+// Of these only the cpuset, which also holds for tasks without limits.
+cgroup::Limits cpuset_limits(const Resources& resources);
 
 // The path for a file that the driver needs as long as the task, and that tells what the job keeps secret,
 // its environment above all: in memory, and the task does not get there. Empty: this host has no such place.
@@ -46,6 +48,7 @@ class ProcessDriver : public Driver {
     Result<TaskStatus> inspect_task(const std::string& task_id) override;
     Result<TaskStats> task_stats(const std::string& task_id) override;
     Status signal_task(const std::string& task_id, const std::string& signal) override;
+    Status confine_task(const std::string& task_id, const std::string& shared_cpus) override;
     Result<ExecOutput> exec_task(const std::string& task_id, const std::vector<std::string>& command,
                                  int64_t timeout_ns) override;
     Result<ExitResult> exec_task_streaming(const std::string& task_id, const ExecRequest& request,

@@ -133,6 +133,10 @@ struct LinuxResources {
     std::string cpuset_cpus;  // reserved cores: "0,2"
     double compute_fraction = 0;  // cpu_mhz / what the node has to give
     std::string cpuset_cgroup;    // absolute path of the task's group, when the host made one
+    // Only drover says these two.
+    std::string cpuset_mems = {};  // the NUMA node that the task's memory is to come from; empty: any
+    std::string shared_cpus =
+        {};  // for a task without reserved cores: those that nobody has reserved; empty: all
     friend bool operator==(const LinuxResources&, const LinuxResources&) = default;
 };
 struct Resources {

@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "agent/metrics/task_counts.h"
+
+#include "base/clock.h"
+#include "model/status.h"
+#include "ports/metrics.h"
+
+namespace drover::agent {
+namespace {
+
+constexpr std::array kTaskCountNames = {"client.allocs.running", "client.allocs.restart",
+                                        "client.allocs.complete", "client.allocs.failed",
+                                        "client.allocs.oom_killed"};
+constexpr int64_t kTaskCountsKeptNs = 24 * 60 * kMinute;
+constexpr size_t kTaskCountsMax = 4096;
+
+// When each of these last happened; 0: never.
+std::array<int64_t, kTaskCountNames.size()> last_times(const model::TaskState& task) {
+    const int64_t ended = task.state() == model::kTaskStateDead ? task.finished_at() : 0;
+    int64_t oom = 0;
+    for (const auto& event : task.events()) {
+        const auto killed = event.details().find("oom_killed");
+        if (killed != event.details().end() && killed->second == "true") oom = event.time();
+    }
+    return {task.started_at(), task.last_restart(), task.failed() ? 0 : ended, task.failed() ? ended : 0,
+            oom};
+}
+
+}  // namespace
+
+void TaskCounts::see(const model::Allocation& alloc, const model::Allocation& report) {
+    // Each launch of a periodic or parameterized job has an id of its own, and would be a new series.
+    const auto& job = alloc.job().parent_id().empty() ? alloc.job_id() : alloc.job().parent_id();
+    const std::lock_guard lock(mutex_);
+    if (seen_.size() >= forget_at_) forget_some();
+    for (const auto& [name, task] : report.task_states()) {
+        auto& seen = seen_[alloc.id()][name];
+        auto& row = rows_[{alloc.namespace_(), job, alloc.task_group(), name}];
+        row.touched = mono_now();
+        const auto times = last_times(task);
+        for (size_t kind = 0; kind < times.size(); ++kind)
+            if (std::exchange(seen[kind], times[kind]) != times[kind] && times[kind] >= began_)
+                ++row.counts[kind];
+    }
+}
+
+void TaskCounts::forget_some() {
+    std::erase_if(seen_, [this](const auto& entry) { return !kept_(entry.first); });
+    forget_at_ = 2 * seen_.size() + 256;
+    int64_t oldest = mono_now() - kTaskCountsKeptNs;
+    if (rows_.size() > kTaskCountsMax) {
+        std::vector<int64_t> touched;
+        for (const auto& entry : rows_) touched.push_back(entry.second.touched);
+        std::ranges::sort(touched, std::greater<>());
+        oldest = std::max(oldest, touched[kTaskCountsMax - 1]);
+    }
+    std::erase_if(rows_, [oldest](const auto& entry) { return entry.second.touched < oldest; });
+}
+
+void TaskCounts::write(const ports::MetricsSight& sight, cluster::MetricsResponse& out) {
+    std::unique_lock lock(mutex_);
+    const auto rows = rows_;
+    lock.unlock();
+    for (const auto& [key, row] : rows) {
+        if (!sight.jobs_of(key[0])) continue;
+        const ports::MetricLabels labels = {
+            {"namespace", key[0]}, {"job", key[1]}, {"task_group", key[2]}, {"task", key[3]}};
+        for (size_t kind = 0; kind < row.counts.size(); ++kind)
+            ports::add_counter(out, kTaskCountNames[kind], labels, row.counts[kind]);
+    }
+}
+
+}  // namespace drover::agent

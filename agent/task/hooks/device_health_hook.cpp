@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: Apache-2.0
+// Fails a running task when one of its devices has failed, so that the job's reschedule block finds it
+// another.
+#include "agent/task/events.h"
+#include "agent/task/hooks/hook.h"
+#include "agent/task/runner_context.h"
+#include "base/clock.h"
+
+namespace drover::agent {
+namespace {
+
+class DeviceHealthHook final : public LifeHook, public std::enable_shared_from_this<DeviceHealthHook> {
+ public:
+    DeviceHealthHook(TaskControl& control, model::AllocatedTaskResources given)
+        : control_(control), given_(std::move(given)), timer_(control.strand()) {}
+
+    // Asking each second also covers a task that is found again before its device plugin has spoken.
+    void running() override {
+        watching_ = true;
+        timer_.expires_after(std::chrono::seconds(1));
+        timer_.async_wait([weak = weak_from_this()](const boost::system::error_code& cancelled) {
+            if (const auto self = weak.lock(); self && !cancelled && self->watching_) self->look();
+        });
+    }
+    void before_kill() override { watching_ = false; }
+    void exited() override { watching_ = false; }
+
+ private:
+    void look() {
+        for (const auto& devices : given_.devices())
+            if (const auto trouble = control_.agent().device_trouble(devices); !trouble.empty())
+                return control_.fail(events::device_failed(unix_now(), trouble));
+        running();
+    }
+
+    TaskControl& control_;
+    const model::AllocatedTaskResources given_;
+    boost::asio::steady_timer timer_;
+    bool watching_ = false;
+};
+
+}  // namespace
+
+std::shared_ptr<LifeHook> make_device_health_hook(TaskControl& control) {
+    const auto& context = *control.context();
+    const auto& tasks = context.alloc->allocated_resources().tasks();
+    const auto given = tasks.find(context.task->name());
+    if (given == tasks.end() || given->second.devices().empty() || !control.agent().device_trouble)
+        return nullptr;
+    return std::make_shared<DeviceHealthHook>(control, given->second);
+}
+
+}  // namespace drover::agent

@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+// TaskRunner and reserved cores: a task that has some holds them until it is dead, and every other task is
+// kept away from them while it runs.
+#include <boost/asio/thread_pool.hpp>
+
+#include "agent/task/shared_cores.h"
+#include "agent/task/task_runner.h"
+#include "agent/task/task_scope.h"
+#include "base/log.h"
+
+namespace drover::agent {
+
+void TaskRunner::mind_cores() {
+    const auto& tasks = alloc_->allocated_resources().tasks();
+    const auto given = tasks.find(name_);
+    if (!context_.cores || given == tasks.end()) return;
+    const auto& reserved = given->second.cpu().reserved_cores();
+    const bool minds = reserved.empty()
+                           ? machine_->record().phase() == client::RUNNING && machine_->attached()
+                           : !machine_->dead();
+    if (!minds) return cores_.reset();
+    if (cores_) return;
+    if (!reserved.empty()) {
+        cores_ = context_.cores->reserve({reserved.begin(), reserved.end()});
+        return;
+    }
+    cores_ = context_.cores->watch(on_strand([](TaskRunner& self) { self.confine(); }));
+    confine();
+}
+
+// One call at a time, or an older one might arrive last.
+void TaskRunner::confine() {
+    const auto wanted = context_.cores->now();
+    if (!cores_ || confining_ || confined_to_ == wanted) return;
+    const auto found = driver();
+    if (!found) return;
+    confining_ = true;
+    confined_to_ = wanted;
+    const Done<void> done = on_strand([](TaskRunner& self, Status status) {
+        self.confining_ = false;
+        if (!status && plugin_lost(status.error()))
+            return self.confined_to_.reset();  // again when it is recovered
+        if (!status && self.cores_ && self.confined_to_ != "")
+            log::warn(
+                kTaskLog, "a task may run on cores that others have reserved",
+                {{"alloc_id", self.alloc_->id()}, {"task", self.name_}, {"error", status.error().message()}});
+        self.confine();
+    });
+    (*found)->confine_task(
+        machine_->record().task_id(), wanted,
+        [done, wanted, &context = context_, alloc = alloc_->id(), task = name_](Status status) {
+            if (status || status.error().code() != Code::Unimplemented) return done(std::move(status));
+            run_on(context.pool,
+                   [=, &context] { done(confine_task_scope(context.cgroup_parent, alloc, task, wanted)); });
+        });
+}
+
+}  // namespace drover::agent

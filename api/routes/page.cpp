@@ -1,0 +1,113 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "api/routes/page.h"
+
+#include <zlib.h>
+
+#include "api/exchange.h"
+#include "api/services.h"
+#include "base/strings.h"
+#include "base/uuid.h"
+
+namespace drover::api {
+namespace {
+
+// The editor and the terminal write style elements, which is what the nonce is for. Scripts get none.
+std::string page_policy(std::string_view nonce) {
+    return fmt::format(
+        "default-src 'none'; script-src 'self'; style-src 'self' 'nonce-{}'; img-src 'self'; "
+        "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
+        nonce);
+}
+
+std::string page_file_type(std::string_view name) {
+    if (name.ends_with(".js")) return "text/javascript; charset=utf-8";
+    if (name.ends_with(".css")) return "text/css; charset=utf-8";
+    if (name.ends_with(".svg")) return "image/svg+xml";
+    return "text/plain; charset=utf-8";
+}
+
+// For the rare client that takes no gzip.
+std::optional<std::string> unpack_page_file(std::string_view packed) {
+    constexpr int kGzipOnly = MAX_WBITS + 16;
+    z_stream stream{};
+    if (inflateInit2(&stream, kGzipOnly) != Z_OK) return std::nullopt;
+    std::vector<Bytef> input(packed.begin(), packed.end());
+    std::vector<Bytef> piece(64 << 10);
+    stream.next_in = input.data();
+    stream.avail_in = static_cast<uInt>(input.size());
+    std::string plain;
+    int status = Z_OK;
+    while (status == Z_OK) {
+        stream.next_out = piece.data();
+        stream.avail_out = static_cast<uInt>(piece.size());
+        status = inflate(&stream, Z_NO_FLUSH);
+        plain.append(piece.begin(), piece.end() - stream.avail_out);
+    }
+    inflateEnd(&stream);
+    if (status != Z_STREAM_END) return std::nullopt;
+    return plain;
+}
+
+void send_page_file(const ExchangePtr& exchange, const PageFile& file) {
+    Response response;
+    response.content_type = page_file_type(file.name);
+    response.headers = {
+        {"Cache-Control", file.name.starts_with("assets/") ? "max-age=31536000, immutable" : "no-cache"},
+        {"Vary", "Accept-Encoding"},
+        {"X-Content-Type-Options", "nosniff"}};
+    if (exchange->request.header("accept-encoding").find("gzip") != std::string::npos) {
+        response.headers.emplace_back("Content-Encoding", "gzip");
+        response.body = file.bytes;
+    } else if (auto plain = unpack_page_file(file.bytes)) {
+        response.body = std::move(*plain);
+    } else {
+        return exchange->fail(500, fmt::format("{} of the page is damaged", file.name));
+    }
+    exchange->reply(std::move(response));
+}
+
+void send_page_index(const ExchangePtr& exchange, const PageFile& index) {
+    const auto nonce = replace_all(new_uuid(), "-", "");
+    Response response;
+    response.content_type = "text/html; charset=utf-8";
+    response.headers = {{"Content-Security-Policy", page_policy(nonce)},
+                        {"Cache-Control", "no-store"},
+                        {"Referrer-Policy", "same-origin"},
+                        {"X-Content-Type-Options", "nosniff"}};
+    response.body = replace_all(std::string(index.bytes), kPageNonce, nonce);
+    exchange->reply(std::move(response));
+}
+
+void lead_to_page(const ExchangePtr& exchange) {
+    Response response;
+    response.status = 307;
+    response.content_type.clear();
+    response.headers = {{"Location", "/ui/"}};
+    exchange->reply(std::move(response));
+}
+
+// Any other path is a place in the page, which finds its way there by itself.
+void answer_for_page(const ExchangePtr& exchange) {
+    const auto& request = exchange->request;
+    if (request.method != "GET" && request.method != "HEAD") return exchange->fail(405, "Invalid method");
+    if (request.segments.size() < 2) return lead_to_page(exchange);
+    const auto files = exchange->services.options.page;
+    const auto name = join({request.segments.begin() + 1, request.segments.end()}, "/");
+    const auto index = std::ranges::find(files, std::string_view("index.html"), &PageFile::name);
+    const auto file = std::ranges::find(files, std::string_view(name), &PageFile::name);
+    if (file != files.end() && file != index) return send_page_file(exchange, *file);
+    if (index == files.end() || name.starts_with("assets/")) return exchange->fail(404, "");
+    send_page_index(exchange, *index);
+}
+
+}  // namespace
+
+bool serve_page(const ExchangePtr& exchange) {
+    const auto& segments = exchange->request.segments;
+    const bool root = segments.empty() || (segments.size() == 1 && segments[0].empty());
+    if (exchange->services.options.page.empty() || (!root && segments[0] != "ui")) return false;
+    answer_for_page(exchange);
+    return true;
+}
+
+}  // namespace drover::api

@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+// alloc cp: which way it goes, and the way into an allocation, with one call for each file and directory.
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#include "api/exec_frames.h"
+#include "base/files.h"
+#include "cli/alloc_call.h"
+#include "cli/alloc_download.h"
+#include "cli/alloc_pick.h"
+#include "cli/verbs_comfort.h"
+#include "proto/model/model.pb.h"
+
+namespace drover::cli {
+namespace {
+
+// A file here with a colon in its name is written ./a:b.
+bool is_in_alloc(const std::string& argument) {
+    return argument.find(':') != std::string::npos && argument.find_first_of("/.:") != 0;
+}
+
+class Uploads {
+ public:
+    Uploads(Invocation& in, api::Client& client, std::string alloc_id)
+        : in_(in), client_(client), alloc_id_(std::move(alloc_id)) {}
+
+    Status copy(const std::string& source, std::string destination) {
+        struct stat about {};
+        if (::stat(source.c_str(), &about) != 0) return Error::from_errno(source);
+        if (!S_ISDIR(about.st_mode) && !S_ISREG(about.st_mode))
+            return Error(Code::InvalidArgument, "expected a file or a directory, found a pipe or a device");
+        if (destination.ends_with('/') || is_directory_there(destination))
+            destination = join_path(destination, copied_name(source));
+        return S_ISDIR(about.st_mode) ? directory(source, destination) : file(source, destination);
+    }
+
+ private:
+    // False too for who may not read there: they end a directory's name with a slash.
+    bool is_directory_there(const std::string& path) {
+        model::AllocFileInfo info;
+        return client_.get_message("/v1/client/fs/stat/" + alloc_id_, info, {{"path", path}}) &&
+               info.is_dir();
+    }
+
+    Status directory(const std::string& source, const std::string& destination) {
+        DROVER_TRY(const auto names, list_dir(source));
+        DROVER_CHECK(make_directory(destination));
+        for (const auto& name : names) {
+            const auto from = join_path(source, name), to = join_path(destination, name);
+            struct stat about {};
+            if (::lstat(from.c_str(), &about) != 0) return Error::from_errno(from);
+            if (S_ISDIR(about.st_mode))
+                DROVER_CHECK(directory(from, to));
+            else if (S_ISREG(about.st_mode))
+                DROVER_CHECK(file(from, to).context(name));
+            else
+                in_.io.warn_line(fmt::format("Left out {}: neither a file nor a directory", quoted(from)));
+        }
+        return {};
+    }
+
+    Status make_directory(const std::string& path) {
+        boost::asio::io_context io;
+        DROVER_TRY(const auto call, api::ExecCall::open(client_, alloc_id_, "upload",
+                                                        {{"path", path}, {"directory", "true"}}, io));
+        return run_alloc_call(*call, io);
+    }
+
+    Status file(const std::string& source, const std::string& destination) {
+        const UniqueFd fd(::open(source.c_str(), O_RDONLY | O_CLOEXEC));
+        struct stat about {};
+        if (!fd || ::fstat(fd.get(), &about) != 0) return Error::from_errno(source);
+        const api::QueryParams query = {{"path", destination},
+                                        {"size", std::to_string(about.st_size)},
+                                        {"mode", fmt::format("{:03o}", about.st_mode & 0777u)}};
+        boost::asio::io_context io;
+        DROVER_TRY(const auto call, api::ExecCall::open(client_, alloc_id_, "upload", query, io));
+        Status reading;
+        std::function<void()> send_piece = [&] {
+            std::string piece(api::kExecPieceBytes, '\0');
+            const ssize_t size = ::read(fd.get(), piece.data(), piece.size());
+            if (size < 0) {
+                reading = Error::from_errno(source);
+                return io.stop();
+            }
+            if (size == 0) return call->send({.stdin_closed = true}, nullptr);
+            piece.resize(static_cast<size_t>(size));
+            call->send({.stdin_bytes = std::move(piece)}, send_piece);
+        };
+        send_piece();
+        DROVER_CHECK(run_alloc_call(*call, io));
+        return reading;
+    }
+
+    Invocation& in_;
+    api::Client& client_;
+    const std::string alloc_id_;
+};
+
+}  // namespace
+
+int alloc_copy(Invocation& in) {
+    const auto &source = in.args[0], &destination = in.args[1];
+    const bool out = is_in_alloc(source);
+    if (out == is_in_alloc(destination) || source.empty() || destination.empty())
+        return usage_error(
+            in, fmt::format("Expected one <allocation>:<path> and one path of this machine, found {} and {}",
+                            quoted(source), quoted(destination)));
+    const auto& remote = out ? source : destination;
+    const auto name = remote.substr(0, remote.find(':'));
+    const auto path = remote.size() > name.size() + 1 ? remote.substr(name.size() + 1) : "/";
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    const auto alloc = in.on("job") ? pick_alloc_of_job(in, *client, name) : pick_alloc(in, *client, name);
+    if (!alloc) return kExitError;
+    const auto copied = out ? download_from_alloc(in, *client, alloc->id(), path, destination)
+                            : Uploads(in, *client, alloc->id()).copy(source, path);
+    return copied ? kExitOk : fail(in, "Error copying {}: {}", quoted(source), copied.error().message());
+}
+
+}  // namespace drover::cli

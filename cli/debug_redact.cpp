@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/debug_redact.h"
+
+#include <set>
+
+#include <nlohmann/json.hpp>
+
+#include "base/strings.h"
+
+namespace drover::cli {
+namespace {
+
+using Document = nlohmann::json;
+constexpr std::string_view kLeftOut = "(left out)";
+
+std::set<std::string> name_set(std::string_view names) {
+    const auto all = split(names, ' ');
+    return {all.begin(), all.end()};
+}
+
+bool is_harmless(const std::string& name, ErrorTexts errors) {
+    static const auto kHarmless = name_set(
+        "ID AllocID DeploymentID EvalID FollowupEvalID JobID NodeID ParentID PrevAllocID PrevNodeID "
+        "DeviceIDs BlockedEval NextEval PreviousEval NextAllocation PreviousAllocation "
+        "PreemptedAllocations PreemptedByAllocation PlacedCanaries Name NodeName Node Namespace Region "
+        "Datacenter Datacenters NodeClass NodePool ComputedClass TaskGroup TaskName Type JobType Kind "
+        "Driver Vendor Provider Scheduler Gang Quota QuotaLimitReached QuotaExhausted SchedulerAlgorithm "
+        "Status StatusDescription ClientStatus ClientDescription DesiredStatus DesiredDescription "
+        "SchedulingEligibility State TriggeredBy Subsystem SerfStatus Leader Voters Version "
+        "VersionMetadata APIVersion RaftProtocol ServerName ServerDC ServerRegion Addr HTTPAddr HTTP RPC "
+        "Serf BindAddr Servers IP HostIP CIDR Device Mountpoint CPU Unit Mode Label PortLabel AddressMode "
+        "HostNetwork LTarget RTarget Operand Attribute Hook ChangeMode ChangeSignal KillSignal "
+        "DelayFunction HealthCheck Spec Specs TimeZone DestPath RelativeDest User File Files ConfigPaths "
+        "DataDir PluginDir AllocDir StateDir CgroupParent LogLevel LogFile MaxKillTimeout "
+        "PciBusID PciSwitch LinkGroup Memory "
+        "NetworkInterface Timestamp StartedAt FinishedAt LastRestart Since StableSince UpdateTime "
+        "WaitUntil RequireProgressBy LastContact Address Alias Family @timestamp @level @module @message "
+        "alloc_id eval_id node_id job_id namespace task driver plugin type");
+    static const auto kErrors = name_set(
+        "DisplayMessage Message Reason HealthDescription DriverError DriverMessage SetupError "
+        "DownloadError ValidationError KillError KillReason RestartReason VaultError error reason");
+    return kHarmless.contains(name) || (errors == ErrorTexts::Kept && kErrors.contains(name));
+}
+
+// Only the names stay, whatever they are.
+void hide_values(Document& value) {
+    if (value.is_structured())
+        for (auto& inner : value) hide_values(inner);
+    else if (!value.is_null())
+        value = kLeftOut;
+}
+
+void redact_field(const std::string& name, Document& value, ErrorTexts errors) {
+    // People choose the names in these, so a name says nothing about its value; and a number may be a PIN.
+    static const auto kFreeForm = name_set(
+        "Config Env Meta CanaryMeta Options GetterOptions GetterHeaders Header Headers "
+        "HTTPAPIResponseHeaders Policy Parameters Details Connect Secrets TaggedAddresses");
+    // What fingerprints have found and servers say of themselves.
+    static const auto kFacts = name_set("Attributes Tags");
+    if (kFreeForm.contains(name)) return hide_values(value);
+    if (value.is_array())
+        for (auto& item : value) redact_field(name, item, errors);
+    else if (value.is_object())
+        for (auto field = value.begin(); field != value.end(); ++field) {
+            if (!field->is_string() || !kFacts.contains(name)) redact_field(field.key(), *field, errors);
+        }
+    else if (value.is_string() && !value.get_ref<const std::string&>().empty() && !is_harmless(name, errors))
+        value = kLeftOut;
+}
+
+}  // namespace
+
+Result<std::string> redacted_answer(std::string_view json, ErrorTexts errors) {
+    auto document = Document::parse(json, nullptr, false);
+    if (document.is_discarded()) return Error(Code::DataLoss, "the answer is no JSON");
+    // An agent's figures about itself are texts.
+    const auto stats = document.is_object() ? document.value("stats", Document()) : Document();
+    redact_field("Name", document, errors);  // a text by itself is the name of a server or region
+    if (!stats.is_null()) document["stats"] = stats;
+    return document.dump(2, ' ', false, Document::error_handler_t::replace) + "\n";
+}
+
+std::string redacted_log(std::string_view json_lines, ErrorTexts errors) {
+    std::string out;
+    for (const auto& text : split(json_lines, '\n')) {
+        auto line = Document::parse(text, nullptr, false);
+        if (!line.is_object()) continue;
+        // What a plugin prints is passed on as the message.
+        if (errors == ErrorTexts::LeftOut && line["@module"].dump().starts_with("\"client.driver_mgr."))
+            line["@message"] = kLeftOut;
+        redact_field("", line, errors);
+        out += line.dump(-1, ' ', false, Document::error_handler_t::replace) + "\n";
+    }
+    return out;
+}
+
+}  // namespace drover::cli

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+// __man: the help of every verb as a man page, drover-job-run.1 for `job run`. Run when the package is made.
+#include "base/files.h"
+#include "base/strings.h"
+#include "base/version.h"
+#include "cli/support.h"
+#include "cli/verbs_comfort.h"
+
+namespace drover::cli {
+namespace {
+
+std::string roff_text(std::string_view text) {
+    auto out = replace_all(text, "\\", "\\e");
+    for (const auto& [plain, escaped] :
+         {std::pair{"-", "\\-"}, {"'", "\\(aq"}, {"`", "\\(ga"}, {"~", "\\(ti"}, {"^", "\\(ha"}})
+        out = replace_all(out, plain, escaped);
+    return out.starts_with('.') ? "\\&" + out : out;
+}
+
+std::string man_page_name(std::string_view verb) {
+    return verb.empty() ? "drover" : "drover-" + replace_all(verb, " ", "-");
+}
+
+// A help text is its usage, paragraphs, and under headings that end with a colon either flags or verbs.
+std::string man_sections(std::string_view verb) {
+    enum class Part { Description, Flags, Verbs } part = Part::Description;
+    std::string out;
+    std::string before_text = ".SH DESCRIPTION\n";
+    for (const auto& line : split(help_of(verb), '\n')) {
+        const std::string_view text = trim(line);
+        if (text.empty()) {
+            if (before_text.empty()) before_text = part == Part::Description ? ".PP\n" : ".IP\n";
+        } else if (line.starts_with("Usage: ")) {
+            out += fmt::format(".SH SYNOPSIS\n{}\n", roff_text(text.substr(7)));
+        } else if (line[0] != ' ' && text.ends_with(':')) {
+            part = text.ends_with("ptions:") ? Part::Flags : Part::Verbs;
+            out += fmt::format(".SH {}\n", roff_text(to_upper(text.substr(0, text.size() - 1))));
+        } else if (part == Part::Verbs) {
+            const size_t gap = text.find(' ');
+            auto words = verb.empty() ? std::vector<std::string>() : split(verb, ' ');
+            words.emplace_back(text.substr(0, gap));
+            size_t used = 0;
+            out += fmt::format(".TP\n.B {}\n{}; see \\fB{}\\fR(1).\n", roff_text(words.back()),
+                               roff_text(trim(text.substr(gap))),
+                               roff_text(man_page_name(find_verb(words, used)->name)));
+        } else if (part == Part::Flags && line.starts_with("  -")) {
+            out += fmt::format(".TP\n\\fB{}\\fR\n", roff_text(text));
+            before_text.clear();
+        } else {
+            out += std::exchange(before_text, "") + roff_text(text) + "\n";
+        }
+    }
+    return out;
+}
+
+Status write_man_page(const Invocation& in, std::string_view verb, std::string_view synopsis) {
+    const auto name = man_page_name(verb);
+    // Neither hyphens nor stretched lines: flags and paths are copied from here.
+    auto page =
+        fmt::format(".TH {} 1 \"{}\" \"drover {}\" \"drover manual\"\n.nh\n.ad l\n.SH NAME\n{} \\- {}\n{}",
+                    roff_text(to_upper(name)), in.args[1], kVersion, roff_text(name), roff_text(synopsis),
+                    man_sections(verb));
+    if (!verb.empty()) {
+        const size_t last = verb.rfind(' ');
+        size_t used = 0;
+        const Command* group =
+            last == verb.npos ? nullptr : find_verb(split(verb.substr(0, last), ' '), used);
+        page +=
+            fmt::format(".SH SEE ALSO\n\\fB{}\\fR(1)\n", roff_text(man_page_name(group ? group->name : "")));
+    }
+    return write_file(join_path(in.args[0], name + ".1"), page, 0644);
+}
+
+Status write_man_pages(const Invocation& in) {
+    DROVER_CHECK(make_dirs(in.args[0], 0755));
+    for (const auto& verb : commands())
+        if (!verb.hidden && verb.alias_of.empty()) DROVER_CHECK(write_man_page(in, verb.name, verb.synopsis));
+    return write_man_page(in, "", "Runs workloads on a cluster of machines");
+}
+
+}  // namespace
+
+int man_pages(Invocation& in) {
+    const auto written = write_man_pages(in);
+    return written ? kExitOk : fail(in, "Error writing man pages: {}", written.error().message());
+}
+
+}  // namespace drover::cli

@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "devices/amd/amd_device.h"
+
+#include "devices/testing.h"
+
+namespace drover::devices {
+namespace {
+
+class Amd : public FakeRoot {
+ protected:
+    void add_card(int number, int bus) {
+        put(fmt::format("/sys/class/kfd/kfd/topology/nodes/{}/properties", number),
+            fmt::format(
+                "simd_count 1216\ndrm_render_minor {}\nlocation_id {}\ndomain 0\nhive_id 171\nunique_id {}\n"
+                "gfx_target_version 90402\n",
+                127 + number, bus << 8, number));
+        const auto dir = fmt::format("/sys/class/drm/renderD{}/device/", 127 + number);
+        put(dir + "mem_info_vram_total", "206141652992\n");
+        put(dir + "mem_info_vram_used", "1048576\n");
+        put(fmt::format("/dev/dri/renderD{}", 127 + number), "");
+    }
+    AmdDevice device_{root_};
+};
+
+TEST_F(Amd, CardsOfTheKernelAreDevicesAndBrokenNodesAreNot) {
+    EXPECT_EQ(device_.fingerprint().error().code(), Code::NotFound);
+    put("/sys/class/kfd/kfd/topology/nodes/0/properties", "cpu_cores_count 64\nsimd_count 0\n");
+    put("/sys/class/kfd/kfd/topology/nodes/7/properties", "simd_count 4\ndrm_render_minor \xff\n\n");
+    add_card(1, 0x1b);
+    add_card(2, 0x3d);
+    const auto groups = device_.fingerprint();
+    ASSERT_EQ(groups->size(), 1u);
+    EXPECT_EQ(groups->front().name, "gfx942");
+    EXPECT_EQ(groups->front().sharing.memory_mb, 196592);
+    EXPECT_EQ(groups->front().devices.at(1),
+              (sdk::Device{"GPU-0000000000000002", true, "", "0000:3d:00.0", "xgmi-ab"}));
+    const auto reserved = device_.reserve({"GPU-0000000000000002"});
+    EXPECT_EQ(reserved->env.at("ROCR_VISIBLE_DEVICES"), "GPU-0000000000000002");
+    EXPECT_EQ(reserved->devices.at(1).task_path, "/dev/dri/renderD129");
+    EXPECT_EQ(device_.stats()->front().instances.at("GPU-0000000000000001").summary.denominator, 196592);
+
+    put("/sys/class/drm/renderD128/device/ras/umc_err_count", "ue: 3\nce: 0\n");
+    ASSERT_TRUE(remove_tree(root_ + "/sys/class/kfd/kfd/topology/nodes/2"));
+    const auto later = device_.fingerprint();
+    EXPECT_FALSE(later->front().devices.at(0).healthy);
+    EXPECT_EQ(later->front().devices.at(1).health_description, "the kernel does not list it any more");
+    EXPECT_EQ(device_.reserve({"GPU-0000000000000001"}).error().code(), Code::FailedPrecondition);
+}
+
+TEST_F(Amd, TheLibraryTellsNameAndErrorsWhereItIsThere) {
+    link("/opt/rocm/lib/libamd_smi.so",
+         fmt::format("{}/lib/drover/fake-amd-smi/libamd_smi.so", ::getenv("DROVER_BUILD_DIR")));
+    add_card(1, 5);
+    const auto groups = device_.fingerprint();
+    EXPECT_EQ(groups->front().name, "AMD Instinct MI300X");
+    EXPECT_FALSE(groups->front().devices.at(0).healthy);
+}
+
+}  // namespace
+}  // namespace drover::devices

@@ -1,0 +1,7 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "devices/amd/amd_device.h"
+#include "drover/serve.h"
+
+int main(int argc, char** argv) {
+    return drover::sdk::serve<drover::devices::AmdDevice>(argc, argv);
+}

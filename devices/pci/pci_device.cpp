@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "devices/pci/pci_device.h"
+
+#include <set>
+
+#include "base/strings.h"
+
+namespace drover::devices {
+
+std::optional<sdk::HclSpec> PciDevice::config_schema() const {
+    return pci_schema().spec();
+}
+
+Status PciDevice::set_config(std::string_view msgpack) {
+    DROVER_TRY(PciConfig config, pci_schema().decode(msgpack));
+    std::set<std::string> names;
+    for (size_t i = 0; i < config.rules.size(); ++i) {
+        DROVER_CHECK(check_rule(config.rules[i]).context(fmt::format("rule[{}]", i)));
+        if (!names.insert(config.rules[i].name).second)
+            return make_error(Code::InvalidArgument, "rule[{}]: name: another rule has {:?} already", i,
+                              config.rules[i].name);
+    }
+    const std::lock_guard lock(mutex_);
+    config_ = std::move(config);
+    found_.clear();
+    return {};
+}
+
+void PciDevice::look() {
+    for (auto& [key, match] : found_) {
+        match.device.healthy = false;
+        match.device.health_description = "it is not there any more";
+    }
+    std::map<std::string, std::string> taken;  // RuleMatch::exclusive and nodes -> by whom
+    for (size_t rule = 0; rule < config_.rules.size(); ++rule) {
+        std::set<std::string> seen;
+        for (auto& match : find_matches(config_.rules[rule], root_)) {
+            if (!seen.insert(match.device.id).second) continue;  // by two patterns of this rule
+            std::set<std::string> parts(match.nodes.begin(), match.nodes.end());
+            parts.erase("/dev/vfio/vfio");  // all have it
+            parts.insert(match.exclusive);
+            for (const auto& part : parts) {
+                const auto [first, fresh] = taken.emplace(
+                    part, fmt::format("{} of rule {:?}", match.device.id, config_.rules[rule].name));
+                if (fresh) continue;
+                match.device.healthy = false;
+                match.device.health_description = fmt::format("it overlaps with {}", first->second);
+            }
+            found_[{rule, match.device.id}] = match;
+        }
+    }
+}
+
+Result<std::vector<sdk::DeviceGroup>> PciDevice::fingerprint() {
+    const std::lock_guard lock(mutex_);
+    if (config_.rules.empty()) return make_error(Code::NotFound, "its configuration has no rule");
+    look();
+    std::vector<sdk::DeviceGroup> groups;
+    for (const auto& rule : config_.rules) {
+        const auto name = split(rule.name, '/');
+        auto& group = groups.emplace_back(
+            sdk::DeviceGroup{name[0], name[1], name[2], {}, {}, {.replicas = rule.replicas}});
+        for (const auto& [key, value] : rule.attributes) group.attributes[key] = {value, ""};
+    }
+    for (const auto& [key, match] : found_) groups[key.first].devices.push_back(match.device);
+    std::erase_if(groups, [](const sdk::DeviceGroup& group) { return group.devices.empty(); });
+    return groups;
+}
+
+Result<sdk::DeviceReservation> PciDevice::reserve(const std::vector<std::string>& device_ids) {
+    const std::lock_guard lock(mutex_);
+    look();
+    sdk::DeviceReservation out;
+    for (const auto& id : device_ids) {
+        const auto found =
+            std::ranges::find_if(found_, [&id](const auto& one) { return one.first.second == id; });
+        if (found == found_.end()) return make_error(Code::NotFound, "there is no device {:?}", id);
+        const auto& match = found->second;
+        if (!match.device.healthy)
+            return make_error(Code::FailedPrecondition, "{}: {}", id, match.device.health_description);
+        auto type = to_upper(split(config_.rules[found->first.first].name, '/')[1]);
+        std::ranges::replace_if(
+            type, [](unsigned char c) { return !std::isalnum(c); }, '_');
+        out.env["DROVER_DEVICES_" + type] = join(device_ids, ",");
+        for (const auto& path : match.nodes)
+            if (const sdk::DeviceNode node{path, root_ + path, "rw"};
+                std::ranges::count(out.devices, node) == 0)
+                out.devices.push_back(node);
+    }
+    return out;
+}
+
+}  // namespace drover::devices

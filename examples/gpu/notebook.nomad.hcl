@@ -1,0 +1,35 @@
+# SPDX-License-Identifier: Apache-2.0
+# A notebook that wants a small MIG instance, and otherwise 16 GiB of whatever there is.
+job "notebook" {
+  priority = 30
+
+  group "notebook" {
+    network {
+      port "http" {}
+    }
+
+    task "jupyter" {
+      driver = "exec"
+
+      # Put your own here: jupyter lab --port $NOMAD_PORT_http
+      config {
+        command = "/bin/sh"
+        args    = ["-c", "echo notebook on $CUDA_VISIBLE_DEVICES; exec sleep 86400"]
+      }
+
+      resources {
+        device "nvidia/gpu" {
+          constraint {
+            attribute = "${device.model}"
+            operator  = "regexp"
+            value     = "MIG"
+          }
+
+          otherwise "nvidia/gpu" {
+            memory = "16 GiB"
+          }
+        }
+      }
+    }
+  }
+}

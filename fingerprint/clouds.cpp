@@ -1,0 +1,171 @@
+// SPDX-License-Identifier: Apache-2.0
+// What a cloud's metadata service says of this machine, under Nomad's keys. A service is asked only where the
+// firmware (DMI) names its cloud: elsewhere its address may be anybody's.
+#include <nlohmann/json.hpp>
+
+#include "base/clock.h"
+#include "base/strings.h"
+#include "fingerprint/detector.h"
+#include "http/client.h"
+
+namespace drover::fingerprint {
+namespace {
+
+bool firmware_says(const Input& input, const char* file, std::string_view text) {
+    return input.clouds == Clouds::Ask &&
+           to_lower(read_line(input, fmt::format("/sys/class/dmi/id/{}", file))).find(text) !=
+               std::string::npos;
+}
+
+class Metadata {
+ public:
+    // `variable` names another address in the environment. Keys that begin with "unique." keep that in front.
+    Metadata(model::Node& node, std::string cloud, const char* variable, const char* path,
+             http::Headers first_headers = {})
+        : headers(std::move(first_headers)), node_(node), cloud_(std::move(cloud)) {
+        const char* other = std::getenv(variable);
+        base_ = other && *other ? other : fmt::format("http://169.254.169.254/{}", path);
+        if (!base_.ends_with('/')) base_ += '/';
+    }
+
+    // Empty when the service has no such thing. After the first failure nothing more is asked.
+    std::string get(const std::string& path, const char* method = "GET") {
+        constexpr uint64_t kAnswerBytesMax = 1 << 20;
+        if (!status) return "";
+        http::Request request;
+        request.method = method;
+        request.url = base_ + path;
+        request.headers = headers;
+        const auto answer = client_.call(std::move(request), until_ - mono_now(), kAnswerBytesMax);
+        if (!answer) status = make_error(Code::Unavailable, "{}: {}", base_, answer.error().message());
+        return answer && answer->status == 200 ? std::string(trim(answer->body)) : "";
+    }
+    nlohmann::json get_json(const std::string& path) {
+        return nlohmann::json::parse(get(path), nullptr, false);
+    }
+
+    std::string set(std::string_view key, const std::string& value, std::string_view kind = "") {
+        constexpr size_t kValueBytesMax = 1024;  // what is longer is a script or a list of keys
+        constexpr int kAttributesMax = 512;
+        constexpr std::string_view kUnique = "unique.";
+        const bool unique = key.starts_with(kUnique);
+        if (!value.empty() && value.size() <= kValueBytesMax && ++count_ <= kAttributesMax)
+            set_attribute(node_,
+                          valid_utf8(fmt::format("{}platform.{}.{}{}", unique ? kUnique : "", cloud_, kind,
+                                                 key.substr(unique ? kUnique.size() : 0))),
+                          valid_utf8(value));
+        return value;
+    }
+    void link(const char* name, const std::string& id) {
+        if (!id.empty()) (*node_.mutable_links())[name] = valid_utf8(id);
+    }
+
+    http::Headers headers;
+    Status status;
+
+ private:
+    model::Node& node_;
+    const std::string cloud_;
+    std::string base_;
+    const http::Client client_;
+    const int64_t until_ = mono_now() + 5 * kSecond;
+    int count_ = 0;
+};
+
+std::string member_text(const nlohmann::json& object, const char* key) {
+    return object.contains(key) && object[key].is_string() ? object[key].get<std::string>() : "";
+}
+
+std::string last_segment(const std::string& path) {
+    return path.substr(path.rfind('/') + 1);
+}
+
+}  // namespace
+
+Status detect_aws(const Input& input, model::Node& node) {
+    if (!firmware_says(input, "sys_vendor", "amazon") && !firmware_says(input, "bios_version", "amazon"))
+        return {};
+    Metadata aws(node, "aws", "AWS_ENV_URL", "latest/", {{"X-aws-ec2-metadata-token-ttl-seconds", "60"}});
+    const auto token = aws.get("api/token", "PUT");
+    aws.headers.clear();
+    if (!token.empty()) aws.headers.push_back({"X-aws-ec2-metadata-token", token});
+    const auto take = [&aws](const std::string& key, std::string_view unique = "") {
+        return aws.set(fmt::format("{}{}", unique, replace_all(key, "/", ".")), aws.get("meta-data/" + key));
+    };
+    for (const char* key : {"ami-id", "instance-life-cycle", "instance-type"}) take(key);
+    for (const char* key :
+         {"hostname", "local-hostname", "local-ipv4", "public-hostname", "public-ipv4", "mac"})
+        take(key, "unique.");
+    const auto zone = take("placement/availability-zone"), id = take("instance-id", "unique.");
+    if (!id.empty()) aws.link("aws.ec2", zone + "." + id);
+    return aws.status;
+}
+
+Status detect_gce(const Input& input, model::Node& node) {
+    if (!firmware_says(input, "product_name", "google compute engine")) return {};
+    Metadata gce(node, "gce", "GCE_ENV_URL", "computeMetadata/v1/instance/", {{"Metadata-Flavor", "Google"}});
+    gce.link("gce", gce.set("unique.id", gce.get("id")));
+    gce.set("unique.hostname", gce.get("hostname"));
+    for (const char* key : {"cpu-platform", "scheduling/automatic-restart", "scheduling/on-host-maintenance",
+                            "scheduling/preemptible"})
+        gce.set(replace_all(key, "/", "."), gce.get(key));
+    for (const char* key : {"machine-type", "zone"}) gce.set(key, last_segment(gce.get(key)));
+    for (const auto& interface : gce.get_json("network-interfaces/?recursive=true")) {
+        const auto network = last_segment(member_text(interface, "network"));
+        if (network.empty()) continue;
+        gce.set("network." + network, "true");
+        gce.set(fmt::format("unique.network.{}.ip", network), member_text(interface, "ip"));
+        int number = 0;
+        for (const auto& access : interface.value("accessConfigs", nlohmann::json()))
+            gce.set(fmt::format("unique.network.{}.external-ip.{}", network, number++),
+                    member_text(access, "externalIp"));
+    }
+    for (const auto& tag : gce.get_json("tags"))
+        if (tag.is_string()) gce.set(tag.get<std::string>(), "true", "tag.");
+    if (const auto attributes = gce.get_json("attributes/?recursive=true"); attributes.is_object())
+        for (const auto& item : attributes.items())
+            if (item.value().is_string() && item.key().find("script") == std::string::npos &&
+                item.key() != "user-data")
+                gce.set(item.key(), std::string(trim(item.value().get<std::string>())), "attr.");
+    return gce.status;
+}
+
+Status detect_azure(const Input& input, model::Node& node) {
+    if (!firmware_says(input, "chassis_asset_tag", "7783-7084-3265-9085-8269-3286-77")) return {};
+    Metadata azure(node, "azure", "AZURE_ENV_URL", "metadata/instance/", {{"Metadata", "true"}});
+    const auto take = [&azure](const char* key, const std::string& path) {
+        return azure.set(key, azure.get(path + "?api-version=2019-06-04&format=text"));
+    };
+    azure.link("azure", take("unique.id", "compute/vmId"));
+    take("unique.name", "compute/name");
+    take("location", "compute/location");
+    take("resource-group", "compute/resourceGroupName");
+    take("scale-set", "compute/vmScaleSetName");
+    take("vm-size", "compute/vmSize");
+    take("zone", "compute/zone");
+    const std::string first = "network/interface/0/";
+    take("unique.local-ipv4", first + "ipv4/ipAddress/0/privateIpAddress");
+    take("unique.public-ipv4", first + "ipv4/ipAddress/0/publicIpAddress");
+    take("unique.local-ipv6", first + "ipv6/ipAddress/0/privateIpAddress");
+    take("unique.public-ipv6", first + "ipv6/ipAddress/0/publicIpAddress");
+    take("unique.mac", first + "macAddress");
+    for (const auto& tag : azure.get_json("compute/tagsList?api-version=2019-06-04&format=json"))
+        azure.set(member_text(tag, "name"), member_text(tag, "value"), "tag.");
+    return azure.status;
+}
+
+Status detect_digitalocean(const Input& input, model::Node& node) {
+    if (!firmware_says(input, "sys_vendor", "digitalocean")) return {};
+    Metadata ocean(node, "digitalocean", "DO_ENV_URL", "metadata/v1/");
+    ocean.link("digitalocean", ocean.set("unique.id", ocean.get("id")));
+    ocean.set("unique.hostname", ocean.get("hostname"));
+    ocean.set("region", ocean.get("region"));
+    ocean.set("unique.mac", ocean.get("interfaces/public/0/mac"));
+    for (const char* side : {"private", "public"})
+        for (const char* family : {"ipv4", "ipv6"})
+            ocean.set(fmt::format("unique.{}-{}", side, family),
+                      ocean.get(fmt::format("interfaces/{}/0/{}/address", side, family)));
+    return ocean.status;
+}
+
+}  // namespace drover::fingerprint

@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+// Clouds, played by a server on this machine and a folder that stands in for /sys.
+#include <gtest/gtest.h>
+
+#include "base/files.h"
+#include "base/strings.h"
+#include "fingerprint/detector.h"
+#include "http/testing/server.h"
+
+namespace drover::fingerprint {
+namespace {
+
+class Cloud : public testing::Test {
+ protected:
+    Cloud() {
+        char name[] = "/tmp/drover-cloud-XXXXXX";
+        root_ = ::mkdtemp(name);
+        EXPECT_TRUE(make_dirs(root_ + "/sys/class/dmi/id"));
+        for (const char* variable : {"AWS_ENV_URL", "GCE_ENV_URL", "AZURE_ENV_URL", "DO_ENV_URL"})
+            ::setenv(variable, service_.url().c_str(), 1);
+    }
+    ~Cloud() override { EXPECT_TRUE(remove_tree(root_)); }
+
+    void firmware(const char* file, const char* text) {
+        EXPECT_TRUE(write_file(root_ + "/sys/class/dmi/id/" + file, text));
+    }
+    std::string found(Clouds clouds = Clouds::Ask) {
+        const agentconfig::AgentConfig config;
+        model::Node node;
+        for (auto* detect : {detect_aws, detect_gce, detect_azure, detect_digitalocean})
+            if (const auto done = detect({config, "", root_, clouds}, node); !done)
+                return done.error().message();
+        std::set<std::string> lines;
+        for (const auto* map : {&node.attributes(), &node.links()})
+            for (const auto& [key, value] : *map) lines.insert(key + "=" + value);
+        return join({lines.begin(), lines.end()}, " ");
+    }
+
+    std::string root_, header_;  // that every request must have
+    std::map<std::string, std::string> answers_;
+    http::testing::Server service_{[this](http::testing::Peer& peer) {
+        for (std::string request; !(request = peer.read_request()).empty();) {
+            const auto target = split(request, ' ').at(1), path = target.substr(1, target.find('?') - 1);
+            const bool known = answers_.contains(path) &&
+                               (request.starts_with("PUT") || request.find(header_) != request.npos);
+            peer.answer(known ? answers_.at(path) : "", known ? "200 OK" : "404 Not Found");
+        }
+    }};
+};
+
+TEST_F(Cloud, NobodyIsAskedUnlessTheFirmwareNamesItAndTheAgentMay) {
+    firmware("sys_vendor", "Supermicro\n");
+    EXPECT_EQ(found(), "");
+    firmware("sys_vendor", "Amazon EC2\n");
+    EXPECT_EQ(found(Clouds::Skip), "");
+    EXPECT_EQ(service_.connections(), 0);
+    ::setenv("AWS_ENV_URL", "http://127.0.0.1:1", 1);
+    EXPECT_TRUE(found().starts_with("http://127.0.0.1:1/: ")) << found();
+}
+
+TEST_F(Cloud, Aws) {
+    firmware("sys_vendor", "Amazon EC2\n");
+    header_ = "X-aws-ec2-metadata-token: t1";
+    answers_ = {{"api/token", "t1"},
+                {"meta-data/instance-type", "p5.48xlarge"},
+                {"meta-data/instance-id", "i-1"},
+                {"meta-data/placement/availability-zone", "eu-west-1a"}};
+    EXPECT_EQ(found(),
+              "aws.ec2=eu-west-1a.i-1 platform.aws.instance-type=p5.48xlarge "
+              "platform.aws.placement.availability-zone=eu-west-1a unique.platform.aws.instance-id=i-1");
+}
+
+TEST_F(Cloud, Gce) {
+    firmware("product_name", "Google Compute Engine\n");
+    header_ = "Metadata-Flavor: Google";
+    answers_ = {
+        {"id", "7"},
+        {"zone", "projects/1/zones/us-east1-b"},
+        {"tags", R"(["gpu", "unique.x", 3])"},
+        {"attributes/", R"({"team": "ml", "startup-script": "secret"})"},
+        {"network-interfaces/",
+         R"([1, {"network": "a/net", "ip": "192.0.2.1", "accessConfigs": [{"externalIp": "192.0.2.2"}]}])"}};
+    EXPECT_EQ(found(),
+              "gce=7 platform.gce.attr.team=ml platform.gce.network.net=true platform.gce.tag.gpu=true "
+              "platform.gce.zone=us-east1-b unique.platform.gce.id=7 "
+              "unique.platform.gce.network.net.external-ip.0=192.0.2.2 "
+              "unique.platform.gce.network.net.ip=192.0.2.1 unique.platform.gce.tag.x=true");
+}
+
+TEST_F(Cloud, AzureWithAnAnswerThatIsNoJson) {
+    firmware("chassis_asset_tag", "7783-7084-3265-9085-8269-3286-77\n");
+    header_ = "Metadata: true";
+    answers_ = {{"compute/vmId", "v"}, {"compute/vmSize", "ND96"}, {"compute/tagsList", "[{"}};
+    EXPECT_EQ(found(), "azure=v platform.azure.vm-size=ND96 unique.platform.azure.id=v");
+}
+
+TEST_F(Cloud, DigitalOcean) {
+    firmware("sys_vendor", "DigitalOcean\n");
+    answers_ = {{"region", "ams3"}, {"interfaces/public/0/ipv4/address", "192.0.2.3"}};
+    EXPECT_EQ(found(),
+              "platform.digitalocean.region=ams3 unique.platform.digitalocean.public-ipv4=192.0.2.3");
+}
+
+}  // namespace
+}  // namespace drover::fingerprint

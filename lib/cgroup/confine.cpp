@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+// Cgroup::confine(): other cpus for a group that runs already.
+#include <unistd.h>
+
+#include <set>
+
+#include "base/files.h"
+#include "base/strings.h"
+#include "cgroup/cgroup.h"
+#include "cgroup/tree.h"
+
+namespace drover::cgroup {
+namespace {
+
+constexpr int kMoveRoundsMax = 10;
+
+// On v1 no group may have a cpu that its parent lacks: all get `wide` on the way down, and `cpus` on the way
+// up.
+Status set_cpus_below(const std::string& dir, std::string_view wide, std::string_view cpus, int depth) {
+    DROVER_CHECK(set(dir + "/cpuset.cpus", wide));
+    if (depth < kDepthMax)
+        for (const auto& child : subgroups(dir))
+            if (auto done = set_cpus_below(child, wide, cpus, depth + 1); !done && path_exists(child))
+                return done;
+    return set(dir + "/cpuset.cpus", cpus);
+}
+
+}  // namespace
+
+Status Cgroup::confine(const std::string& cpus) {
+    if (version() == Version::V2) {
+        const auto file = dir("") + "/cpuset.cpus";
+        return cpus.empty() && !path_exists(file) ? Status() : set(file, cpus + "\n");
+    }
+    const std::string own = dir("cpuset");
+    const bool had_one = !own.empty() && path_exists(own);
+    if (cpus.empty() && !had_one) return {};
+    if (own.empty())
+        return make_error(Code::FailedPrecondition, "cgroup {}: the cpuset hierarchy is not mounted", path_);
+    const std::string& root = *layout_->hierarchy("cpuset");
+    DROVER_CHECK(make_group_dir(root, path_below(root), "cpuset"));
+    DROVER_TRY(const std::string all, read_file(own.substr(0, own.rfind('/')) + "/cpuset.cpus", 65536));
+    DROVER_CHECK(set_cpus_below(own, trim(all), cpus.empty() ? trim(all) : cpus, 0));
+    // A task that began without limits on cpus is not in this hierarchy, and may fork while it is moved in.
+    std::set<pid_t> moved;
+    for (int round = 0; round < kMoveRoundsMax; ++round) {
+        const size_t before = moved.size();
+        for (const pid_t pid : procs().value_or(std::vector<pid_t>()))
+            if (moved.insert(pid).second) static_cast<void>(set(own + "/cgroup.procs", std::to_string(pid)));
+        if (moved.size() == before) break;
+    }
+    if (moved.empty() && !had_one) ::rmdir(own.c_str());  // the group was removed meanwhile
+    return {};
+}
+
+}  // namespace drover::cgroup

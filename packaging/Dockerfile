@@ -1,0 +1,17 @@
+# SPDX-License-Identifier: Apache-2.0
+# drover's Debian package in an image. From the top of the checkout, after the package is built:
+#   docker build -f packaging/Dockerfile -t drover build/release
+ARG BASE=debian:12-slim
+FROM ${BASE}
+
+COPY drover_*.deb /tmp/
+RUN apt-get update \
+ && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends ca-certificates tini /tmp/drover_*.deb \
+ && rm -rf /tmp/drover_*.deb /var/lib/apt/lists/*
+
+VOLUME /var/lib/drover
+EXPOSE 4646 4647 4648 4648/udp
+STOPSIGNAL SIGINT
+# What the agent starts outlives it by design, and needs a first process that collects what has ended.
+ENTRYPOINT ["tini", "--", "drover"]
+CMD ["agent", "-config", "/etc/drover.d"]

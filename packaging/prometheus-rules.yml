@@ -1,0 +1,66 @@
+# SPDX-License-Identifier: Apache-2.0
+# Alerts for a drover cluster, for `rule_files` of Prometheus. They expect the agents in a scrape job named "drover".
+groups:
+- name: drover
+  rules:
+  - alert: DroverAgentDown
+    expr: up{job="drover"} == 0
+    for: 2m
+    labels: {severity: critical}
+    annotations: {summary: "The agent at {{ $labels.instance }} does not answer."}
+  - alert: DroverNoLeader
+    expr: max(nomad_raft_leading) == 0
+    for: 1m
+    labels: {severity: critical}
+    annotations: {summary: "No server leads: tasks go on, but nothing is placed."}
+  - alert: DroverLeaderChanges
+    expr: sum(increase(nomad_raft_state_leader[15m])) > 3
+    labels: {severity: warning}
+    annotations: {summary: "The leader changes again and again. Look at the servers' disks and network."}
+  - alert: DroverServerUnhealthy
+    expr: nomad_nomad_autopilot_healthy == 0
+    for: 5m
+    labels: {severity: warning}
+    annotations: {summary: "A server is gone or behind. See `drover operator autopilot health`."}
+  - alert: DroverNodesDown
+    expr: max(nomad_nomad_nodes{status="down"}) > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations: {summary: "Nodes that are down: {{ $value }}. See `drover node status`."}
+  - alert: DroverJobWaits
+    expr: max by (namespace, exported_job, task_group) (nomad_nomad_job_summary_queued) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations: {summary: "Job {{ $labels.exported_job }} finds no room. `drover job status` says why."}
+  - alert: DroverSchedulerBehind
+    expr: nomad_nomad_broker_wait_time{quantile="0.9"} > 10000
+    for: 10m
+    labels: {severity: warning}
+    annotations: {summary: "Evaluations wait for more than ten seconds until a scheduler takes them."}
+  - alert: DroverTaskRestarts
+    expr: sum by (namespace, exported_job, task) (increase(nomad_client_allocs_restart[15m])) > 5
+    labels: {severity: warning}
+    annotations: {summary: "Task {{ $labels.task }} of {{ $labels.exported_job }} is restarted again and again."}
+  - alert: DroverTaskOutOfMemory
+    expr: sum by (namespace, exported_job, task) (increase(nomad_client_allocs_oom_killed[15m])) > 0
+    labels: {severity: warning}
+    annotations: {summary: "Task {{ $labels.task }} of {{ $labels.exported_job }} was killed for its memory."}
+  - alert: DroverPluginDown
+    expr: nomad_client_plugin_up == 0
+    for: 5m
+    labels: {severity: warning}
+    annotations: {summary: "Plugin {{ $labels.plugin }} on {{ $labels.host }} does not run. See `drover plugin status`."}
+  - alert: DroverPluginRestarts
+    expr: increase(nomad_client_plugin_restarts[15m]) > 3
+    labels: {severity: warning}
+    annotations: {summary: "Plugin {{ $labels.plugin }} on {{ $labels.host }} is started again and again."}
+  - alert: DroverLogsBlocked
+    expr: nomad_client_logs_blocked_streams > 0 or nomad_client_logs_collector_up == 0
+    for: 1m
+    labels: {severity: critical}
+    annotations: {summary: "Output cannot be written on {{ $labels.host }}: tasks that print will stand still."}
+  - alert: DroverDiskFull
+    expr: nomad_client_host_disk_used_percent > 90
+    for: 10m
+    labels: {severity: warning}
+    annotations: {summary: "{{ $labels.disk }} on {{ $labels.host }} is more than 90% full."}

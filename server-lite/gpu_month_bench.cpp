@@ -1,0 +1,259 @@
+// SPDX-License-Identifier: Apache-2.0
+// A simulated month of GPU requests on 32 machines of eight, placed by drover's scheduler, by Nomad's rule
+// and by first fit. Prints the table of docs/numbers.md, and draws how long requests for eight GPUs wait.
+//
+//     drover-bench-gpu-month [MONTHS [PICTURE.svg]]
+//
+// Single months differ more than the rules do, so several are taken together, each with a seed of its own.
+// The requests have the shape that studies of public traces describe (Microsoft's Philly, SenseTime's Helios,
+// Alibaba's PAI): most ask for one GPU, lives spread from seconds to days, larger ones live longer, and more
+// come by day.
+#include <cmath>
+#include <list>
+#include <numbers>
+
+#include "base/files.h"
+#include "base/strings.h"
+#include "proto/raft/command.pb.h"
+#include "server-lite/fsm/apply.h"
+#include "server-lite/scheduler/place.h"
+#include "server-lite/sim/machine.h"
+#include "server-lite/testing.h"
+
+using namespace drover;
+using namespace drover::server;
+
+namespace {
+
+constexpr int kNodes = 32, kGpus = 8;
+constexpr model::Comparable kNode{.cpu = 96 * 2500, .memory_mb = 1'000'000};
+constexpr double kDay = 24 * 60, kMonth = 30 * kDay;  // minutes
+constexpr double kLoad = 0.85;                        // of all GPU time, that is asked for
+constexpr double kPatience = 12 * 60;                 // then a request is given up
+
+struct Request {
+    double arrives, lives;
+    int gpus;
+    model::Comparable need;
+};
+
+std::vector<Request> month_of_requests(uint64_t seed) {
+    Seeded seeded(seed);
+    const auto uniform = [&] { return (static_cast<double>(seeded.below(1ull << 53)) + 0.5) / 0x1p53; };
+    const auto wave = [](double turns) { return std::cos(2 * std::numbers::pi * turns); };
+    std::vector<Request> out;
+    for (double asked = 0; asked < kLoad * kNodes * kGpus * kMonth;) {
+        const double arrives = uniform() * kMonth, size = uniform();
+        if (uniform() > 0.75 + 0.25 * wave(arrives / kDay)) continue;
+        const int gpus = size < 0.7 ? 1 : size < 0.8 ? 2 : size < 0.9 ? 4 : 8;
+        const double radius = std::sqrt(-2 * std::log(uniform())), normal = radius * wave(uniform());
+        const double lives = std::min(7 * kDay, 20 * std::sqrt(gpus) * std::exp(1.8 * normal));
+        // From a quarter to all of the processors and memory that belong to so many GPUs.
+        const auto part = [&](int64_t whole) {
+            return static_cast<int64_t>((0.25 + 0.75 * uniform()) * gpus / kGpus *
+                                        static_cast<double>(whole));
+        };
+        out.push_back({arrives, lives, gpus, {.cpu = part(kNode.cpu), .memory_mb = part(kNode.memory_mb)}});
+        asked += gpus * lives;
+    }
+    std::ranges::sort(out, {}, &Request::arrives);
+    return out;
+}
+
+struct Machine {
+    int gpus = 0;
+    model::Comparable used;
+
+    model::Comparable with(const Request& request) const {
+        auto out = used;
+        out.add(request.need);
+        return out;
+    }
+    bool has_room(const Request& request) const {
+        return gpus + request.gpus <= kGpus && kNode.exhausted_by(with(request)).empty();
+    }
+};
+using Machines = std::array<Machine, kNodes>;
+
+// Asked only when some machine has room.
+struct Rule {
+    virtual ~Rule() = default;
+    virtual size_t place(const Request& request, const Machines& machines, double now) = 0;
+    virtual void ended(const Request&) {}
+};
+
+struct FirstFit : Rule {
+    size_t place(const Request& request, const Machines& machines, double) override {
+        return static_cast<size_t>(
+            std::ranges::find_if(machines, [&](const Machine& one) { return one.has_room(request); }) -
+            machines.begin());
+    }
+};
+
+// The fullest by processors and memory of log2(nodes) that have room, taken by chance; GPUs do not count in
+// the score. That is for service jobs: for batch jobs Nomad looks at two.
+struct NomadsRule : Rule {
+    size_t place(const Request& request, const Machines& machines, double) override {
+        std::vector<size_t> fitting;
+        for (size_t at = 0; at < kNodes; ++at)
+            if (machines[at].has_room(request)) fitting.push_back(at);
+        for (size_t i = fitting.size(); i > 1; --i) std::swap(fitting[i - 1], fitting[seeded.below(i)]);
+        fitting.resize(std::min(fitting.size(), static_cast<size_t>(std::ceil(std::log2(kNodes)))));
+        return std::ranges::max(
+            fitting, {}, [&](size_t at) { return model::score_binpack(kNode, machines[at].with(request)); });
+    }
+    Seeded seeded{1};
+};
+
+class DroversRule : public Rule {
+ public:
+    DroversRule() {
+        for (int i = 0; i < kNodes; ++i) {
+            cmd::Command command;
+            auto& node = *command.mutable_node_upsert()->mutable_node() =
+                sim::simulated_node(system_runtime(), "", 96, 2500, kNode.memory_mb);
+            node.set_id(std::to_string(i));
+            sim::add_simulated_driver(node, "mock");
+            sim::add_simulated_gpus(node, kGpus);
+            Changes unused;
+            DROVER_ASSERT(apply_command(state_, state_.index + 1, std::move(command), unused).has_value());
+        }
+        job_.set_node_pool("default");
+        job_.set_datacenters(0, "*");
+        resources().add_devices()->set_name("nvidia/gpu");
+    }
+
+    size_t place(const Request& request, const Machines&, double now) override {
+        const int64_t now_ns = 1 + static_cast<int64_t>(now * kMinute);
+        resources().set_cpu(request.need.cpu);
+        resources().set_memory_mb(request.need.memory_mb);
+        resources().mutable_devices(0)->set_count(static_cast<uint64_t>(request.gpus));
+        model::AllocationMetric metric;
+        const auto option =
+            Placer(state_, job_, seeded_, false, now_ns).select({&job_.task_groups(0), {}, "", ""}, metric);
+        DROVER_ASSERT(option.has_value());
+        auto& alloc = running_[&request];
+        alloc.set_create_time(now_ns);
+        alloc.set_node_id(option->node->id());
+        *alloc.mutable_allocated_resources() = option->resources;
+        count(alloc, add_usage);
+        return parse_uint(alloc.node_id()).value_or(0);
+    }
+    void ended(const Request& request) override {
+        count(running_.extract(&request).mapped(), subtract_usage);
+    }
+
+ private:
+    model::Resources& resources() {
+        return *job_.mutable_task_groups(0)->mutable_tasks(0)->mutable_resources();
+    }
+    void count(const model::Allocation& alloc, void (*change)(NodeUsage&, const model::Allocation&)) {
+        auto usage = state_.usage_of(alloc.node_id());
+        change(usage, alloc);
+        state_.usage.set(alloc.node_id(), std::make_shared<const NodeUsage>(std::move(usage)));
+    }
+
+    State state_;
+    model::Job job_ = testing::service_job("month", 1);
+    Seeded seeded_{1};
+    std::map<const Request*, model::Allocation> running_;
+};
+
+struct Waits {
+    std::vector<double> all, of_eight;  // sorted; kPatience for those that were given up
+};
+
+// Whatever waits is placed as soon as it fits, the oldest first.
+void play(const std::vector<Request>& requests, Rule&& rule, Waits& out) {
+    Machines machines;
+    std::multimap<double, std::pair<const Request*, size_t>> ends;
+    std::list<const Request*> waiting;
+    for (auto next = requests.begin(); next != requests.end() || !waiting.empty();) {
+        const bool arrives = next != requests.end() && (ends.empty() || next->arrives < ends.begin()->first);
+        const double now = arrives ? next->arrives : ends.begin()->first;
+        if (arrives) {
+            waiting.push_back(&*next++);
+        } else {
+            const auto [request, at] = ends.extract(ends.begin()).mapped();
+            machines[at].gpus -= request->gpus;
+            machines[at].used.subtract(request->need);
+            rule.ended(*request);
+        }
+        waiting.remove_if([&](const Request* request) {
+            const double waited = std::min(kPatience, now - request->arrives);
+            if (waited < kPatience) {
+                if (std::ranges::none_of(machines,
+                                         [&](const Machine& one) { return one.has_room(*request); }))
+                    return false;
+                const size_t at = rule.place(*request, machines, now);
+                machines[at] = {machines[at].gpus + request->gpus, machines[at].with(*request)};
+                ends.emplace(now + request->lives, std::pair(request, at));
+            }
+            out.all.push_back(waited);
+            if (request->gpus == kGpus) out.of_eight.push_back(waited);
+            return true;
+        });
+    }
+    std::ranges::sort(out.all);
+    std::ranges::sort(out.of_eight);
+}
+
+std::string curve(const std::vector<double>& waits, const char* name, const char* colour, int row) {
+    std::string points;
+    for (double minutes = 0; minutes <= kPatience; minutes += 5) {
+        const auto placed =
+            std::ranges::lower_bound(waits, std::min(kPatience, minutes + 1e-9)) - waits.begin();
+        points += fmt::format("{:.0f},{:.1f} ", 60 + minutes * 0.75,
+                              280 - 240 * static_cast<double>(placed) / static_cast<double>(waits.size()));
+    }
+    return fmt::format(
+        "<polyline fill='none' stroke='{0}' stroke-width='2' points='{1}'/>\n<text x='480' y='{2}' "
+        "fill='{0}'>{3}</text>\n",
+        colour, points, 225 + 20 * row, name);
+}
+
+std::string picture(const std::string& curves) {
+    std::string grid;
+    for (int step = 0; step <= 4; ++step)
+        grid += fmt::format(
+            "<path d='M60 {0}H600' stroke='#ddd'/><text x='52' y='{1}' text-anchor='end'>{2} %</text>"
+            "<text x='{3}' y='300' text-anchor='middle'>{4} h</text>\n",
+            280 - 60 * step, 284 - 60 * step, 25 * step, 60 + 135 * step, 3 * step);
+    return fmt::format(
+        "<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 630 315' font-family='sans-serif' "
+        "font-size='13'>\n"
+        "<rect width='630' height='315' fill='white'/>\n"
+        "<text x='60' y='22'>Requests for eight GPUs that are placed within so many "
+        "hours</text>\n{}{}</svg>\n",
+        grid, curves);
+}
+
+}  // namespace
+
+int main(int argc, char** argv) {
+    const auto months = argc > 1 ? parse_uint(argv[1]) : 10;
+    if (months < 1 || argc > 3)
+        return fmt::print(stderr, "usage: drover-bench-gpu-month [MONTHS [PICTURE.svg]]\n"), 2;
+    Waits drovers, nomads, first;
+    for (uint64_t seed = 1; seed <= months; ++seed) {
+        const auto requests = month_of_requests(seed);
+        play(requests, DroversRule(), drovers);
+        play(requests, NomadsRule(), nomads);
+        play(requests, FirstFit(), first);
+    }
+    fmt::print("{} requests, {} of them for eight GPUs\n\n", first.all.size(), first.of_eight.size());
+    fmt::print("| rule | for eight: placed | at once | 95th percentile of all waits |\n|---|---|---|---|\n");
+    std::string curves;
+    int row = 0;
+    for (const auto& [name, colour, waits] :
+         {std::tuple("drover", "#0072b2", drovers), std::tuple("Nomad's rule", "#d55e00", nomads),
+          std::tuple("first fit", "#666", first)}) {
+        fmt::print("| {} | {} | {} | {:.0f} min |\n", name,
+                   std::ssize(waits.of_eight) - std::ranges::count(waits.of_eight, kPatience),
+                   std::ranges::count(waits.of_eight, 0), waits.all[waits.all.size() * 95 / 100]);
+        curves += curve(waits.of_eight, name, colour, row++);
+    }
+    if (const auto written = argc > 2 ? write_file(argv[2], picture(curves), 0644) : Status(); !written)
+        return fmt::print(stderr, "{}\n", written.error().message()), 1;
+    return 0;
+}

@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/leader/journeys.h"
+
+#include "model/status.h"
+#include "server-lite/leader/term.h"
+#include "server-lite/telemetry/trace_sender.h"
+
+namespace drover::server {
+namespace {
+constexpr size_t kOriginsMax = 4096;
+constexpr int kOriginStepsMax = 64;
+}  // namespace
+
+void Journeys::changed(const Effects& effects) {
+    auto& core = term_.core;
+    for (const auto& record : effects.placed) {
+        const auto& alloc = *record->alloc;
+        core.measures.took(Measures::Latency::Placement,
+                           alloc.create_time() - origin_of(*effects.state, alloc).asked);
+    }
+    std::vector<Journey> journeys;
+    for (const auto& record : effects.begun) {
+        const auto& alloc = *record->alloc;
+        const auto& origin = origin_of(*effects.state, alloc);
+        if (alloc.client_status() != model::kAllocClientFailed)
+            core.measures.took(Measures::Latency::Start, alloc.modify_time() - origin.asked);
+        if (core.traces) journeys.push_back({record, origin});
+    }
+    if (!journeys.empty()) core.traces->send(std::move(journeys));
+}
+
+// Goes back from the evaluation that placed it, through those that waited for room, as far as they are kept.
+const Origin& Journeys::origin_of(const State& state, const model::Allocation& alloc) {
+    if (const auto known = origins_.find(alloc.eval_id()); known != origins_.end()) return known->second;
+    Origin origin{alloc.create_time(), 0, ""};
+    auto eval = state.eval(alloc.eval_id());
+    for (int step = 0; eval && step < kOriginStepsMax; ++step) {
+        origin.asked = std::max(eval->create_time(), eval->wait_until());
+        origin.trigger = eval->triggered_by();
+        if (origin.trigger != model::kTriggerQueuedAllocs && origin.trigger != model::kTriggerMaxPlans) break;
+        origin.blocked = eval->create_time();
+        if (const auto known = origins_.find(eval->previous_eval()); known != origins_.end()) {
+            const auto& earlier = known->second;
+            origin = {earlier.asked, earlier.blocked != 0 ? earlier.blocked : origin.blocked,
+                      earlier.trigger};
+            break;
+        }
+        eval = state.eval(eval->previous_eval());
+    }
+    if (origins_.size() >= kOriginsMax) origins_.clear();
+    return origins_[alloc.eval_id()] = std::move(origin);
+}
+
+}  // namespace drover::server

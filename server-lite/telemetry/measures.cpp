@@ -1,0 +1,112 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/telemetry/measures.h"
+
+#include <algorithm>
+#include <cmath>
+
+#include "base/clock.h"
+#include "model/status.h"
+#include "ports/metrics.h"
+#include "server-lite/runtime/runtime.h"
+
+namespace drover::server {
+namespace {
+
+constexpr size_t kTimerSamplesMax = 1024;
+
+// In the order of their enums.
+constexpr std::array kTimerNames = {"nomad.broker.wait_time",
+                                    "nomad.broker.process_time",
+                                    "nomad.broker.response_time",
+                                    "nomad.worker.invoke_scheduler_service",
+                                    "nomad.worker.invoke_scheduler_batch",
+                                    "nomad.worker.invoke_scheduler_system",
+                                    "nomad.worker.invoke_scheduler_sysbatch",
+                                    "nomad.plan.submit",
+                                    "nomad.plan.evaluate",
+                                    "nomad.plan.apply",
+                                    "raft.commitTime",
+                                    "raft.leader.lastContact"};
+constexpr std::array kLatencyNames = {"nomad.placement.latency_seconds", "nomad.start.latency_seconds"};
+constexpr std::array kCountNames = {"raft.state.leader", "nomad.plan.node_rejected", "nomad.traces.sent",
+                                    "nomad.traces.dropped"};
+static_assert(kTimerNames.size() == static_cast<size_t>(Measures::Timer::End));
+static_assert(kLatencyNames.size() == static_cast<size_t>(Measures::Latency::End));
+static_assert(kCountNames.size() == static_cast<size_t>(Measures::Count::End));
+
+}  // namespace
+
+Measures::Timer Measures::scheduling(std::string_view job_type) {
+    if (job_type == model::kJobTypeBatch) return Timer::ScheduleBatch;
+    if (job_type == model::kJobTypeSystem) return Timer::ScheduleSystem;
+    return job_type == model::kJobTypeSysBatch ? Timer::ScheduleSysBatch : Timer::ScheduleService;
+}
+
+void Measures::took(Timer timer, int64_t ns) {
+    const Sample sample{runtime_.mono_now(), std::max<int64_t>(ns, 0)};
+    const std::lock_guard lock(mutex_);
+    auto& summary = summaries_[static_cast<size_t>(timer)];
+    if (summary.newest.size() < kTimerSamplesMax) summary.newest.emplace_back();
+    summary.newest[summary.count++ % kTimerSamplesMax] = sample;
+    summary.sum_ms += static_cast<double>(sample.ns) / kMillisecond;
+}
+
+void Measures::since(Timer timer, int64_t mono) {
+    took(timer, runtime_.mono_now() - mono);
+}
+
+void Measures::took(Latency latency, int64_t ns) {
+    const double seconds = static_cast<double>(std::max<int64_t>(ns, 0)) / kSecond;
+    const auto bucket = std::ranges::lower_bound(kBoundsSeconds, seconds) - kBoundsSeconds.begin();
+    const std::lock_guard lock(mutex_);
+    auto& histogram = histograms_[static_cast<size_t>(latency)];
+    ++histogram.within[static_cast<size_t>(bucket)];
+    histogram.sum_seconds += seconds;
+}
+
+void Measures::write(cluster::MetricsResponse& out) const {
+    for (size_t i = 0; i < summaries_.size(); ++i) write_summary(i, out);
+    for (size_t i = 0; i < histograms_.size(); ++i) write_histogram(i, out);
+    for (size_t i = 0; i < counts_.size(); ++i)
+        ports::add_counter(out, kCountNames[i], {}, counts_[i].load());
+    const std::lock_guard lock(mutex_);
+    ports::add_counter(out, "raft.apply", {}, summaries_[static_cast<size_t>(Timer::Commit)].count);
+}
+
+void Measures::write_summary(size_t index, cluster::MetricsResponse& out) const {
+    std::unique_lock lock(mutex_);
+    auto summary = summaries_[index];
+    lock.unlock();
+    const int64_t oldest = runtime_.mono_now() - kMinute;
+    auto& samples = summary.newest;
+    std::erase_if(samples, [oldest](const Sample& sample) { return sample.at < oldest; });
+    std::ranges::sort(samples, {}, &Sample::ns);
+    const std::string name = kTimerNames[index];
+    for (const size_t percent : {50u, 90u, 99u}) {
+        const double ms =
+            samples.empty()
+                ? std::nan("")
+                : static_cast<double>(samples[(samples.size() * percent + 99) / 100 - 1].ns) / kMillisecond;
+        ports::add_gauge(out, name, {{"quantile", fmt::format("{}", static_cast<double>(percent) / 100)}},
+                         ms);
+    }
+    ports::add_counter(out, name + ".sum", {}, summary.sum_ms);
+    ports::add_counter(out, name + ".count", {}, summary.count);
+}
+
+void Measures::write_histogram(size_t index, cluster::MetricsResponse& out) const {
+    std::unique_lock lock(mutex_);
+    const auto histogram = histograms_[index];
+    lock.unlock();
+    const std::string name = kLatencyNames[index];
+    uint64_t total = 0;
+    for (size_t i = 0; i < histogram.within.size(); ++i) {
+        total += histogram.within[i];
+        const auto bound = i < kBoundsSeconds.size() ? fmt::format("{}", kBoundsSeconds[i]) : "+Inf";
+        ports::add_counter(out, name + ".bucket", {{"le", bound}}, total);
+    }
+    ports::add_counter(out, name + ".sum", {}, histogram.sum_seconds);
+    ports::add_counter(out, name + ".count", {}, total);
+}
+
+}  // namespace drover::server

@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+// Measures: how long a server's work took and how often things happened, since its process began. Whoever
+// does the work tells; Cluster.Metrics reads. Thread-safe, and of a fixed size.
+#pragma once
+#include <array>
+#include <atomic>
+#include <cstdint>
+#include <mutex>
+#include <string_view>
+#include <vector>
+
+namespace drover::cluster {
+class MetricsResponse;
+}
+
+namespace drover::server {
+
+class Runtime;
+
+class Measures {
+ public:
+    // Shown as summaries in milliseconds, with the quantiles of the last minute.
+    enum class Timer {
+        BrokerWait,
+        BrokerProcess,
+        BrokerResponse,
+        ScheduleService,
+        ScheduleBatch,
+        ScheduleSystem,
+        ScheduleSysBatch,
+        PlanSubmit,
+        PlanEvaluate,
+        PlanApply,
+        Commit,
+        LastContact,
+        End
+    };
+    // Shown as histograms in seconds, which can be added up over servers and over time.
+    enum class Latency { Placement, Start, End };
+    enum class Count { Terms, NodesRejected, TracesSent, TracesDropped, End };
+
+    explicit Measures(Runtime& runtime) : runtime_(runtime) {}
+    static Timer scheduling(std::string_view job_type);
+
+    void took(Timer timer, int64_t ns);
+    void since(Timer timer, int64_t mono);
+    void took(Latency latency, int64_t ns);
+    void add(Count count, uint64_t more = 1) { counts_[static_cast<size_t>(count)] += more; }
+
+    void write(cluster::MetricsResponse& out) const;
+
+ private:
+    static constexpr std::array kBoundsSeconds = {0.005, 0.01, 0.025, 0.05, 0.1,  0.25,  0.5,   1.0,
+                                                  2.5,   5.0,  10.0,  30.0, 60.0, 300.0, 900.0, 3600.0};
+    struct Sample {
+        int64_t at = 0, ns = 0;
+    };
+    struct Summary {
+        uint64_t count = 0;
+        double sum_ms = 0;
+        std::vector<Sample> newest;  // a ring
+    };
+    struct Histogram {
+        std::array<uint64_t, kBoundsSeconds.size() + 1> within{};  // each above the bound before it
+        double sum_seconds = 0;
+    };
+    void write_summary(size_t index, cluster::MetricsResponse& out) const;
+    void write_histogram(size_t index, cluster::MetricsResponse& out) const;
+
+    Runtime& runtime_;
+    mutable std::mutex mutex_;
+    std::array<Summary, static_cast<size_t>(Timer::End)> summaries_;
+    std::array<Histogram, static_cast<size_t>(Latency::End)> histograms_;
+    std::array<std::atomic<uint64_t>, static_cast<size_t>(Count::End)> counts_{};
+};
+
+}  // namespace drover::server

@@ -1,0 +1,168 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The real plugin, agent, scheduler and command line over GPUs. `AnyMachine` holds for every NVIDIA card, and runs on
+this machine's where it has one; all else needs machines/, which stand in for NVIDIA's library and for the topology."""
+import os
+import re
+import shutil
+import sys
+import unittest
+from typing import Any
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
+from drover import BUILD, Agent, job, task, wait_for  # noqa: E402
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+EXAMPLES = os.path.join(HERE, "..", "..", "examples", "gpu")
+PLUGINS = os.path.join(BUILD, "lib", "drover", "plugins")
+AT_ONCE = {"Attempts": 2, "Interval": 3600 * 10**9, "Delay": 5 * 10**9, "DelayFunction": "constant", "Unlimited": False}
+
+
+class Machines(unittest.TestCase):
+    real = False
+
+    def machine(self, plugin: str = "", **options: Any) -> Any:
+        block = f'plugin "nvidia" {{\n config {{\n fingerprint_period = "200ms"\n {plugin}\n }}\n}}'
+        agent = Agent(block, **options)
+        self.addCleanup(agent.destroy)
+        if not self.real:
+            agent.env.update(LD_LIBRARY_PATH=os.path.join(BUILD, "lib", "drover", "fake-nvml"),
+                             DROVER_FAKE_GPUS=shutil.copy(os.path.join(HERE, "machines", "eight-h200.txt"), agent.dir),
+                             HWLOC_XMLFILE=os.path.join(HERE, "machines", "eight-gpus.xml"))
+        agent.start(ready=False)
+        node = wait_for("its id", lambda: agent.get("/v1/agent/self")["stats"]["client"]["node_id"])
+        agent.node = f"/v1/node/{node}"
+        wait_for("its GPUs", lambda: agent.get(agent.node + "/devices") and agent.get(agent.node)["Status"] == "ready")
+        return agent
+
+    def change(self, agent: Any, pattern: str, new: str) -> None:
+        """Of the file that describes its GPUs."""
+        path = agent.env["DROVER_FAKE_GPUS"]
+        with open(path) as old, open(path + ".new", "w") as changed:
+            text, count = re.subn(pattern, new, old.read())
+            changed.write(text)
+        self.assertGreater(count, 0)
+        os.rename(path + ".new", path)
+
+    @staticmethod
+    def ask(agent: Any, name: str, count: int = 1, resources: Any = None, **device: Any) -> None:
+        wants = {"MemoryMB": 16, "Devices": [{"Name": "nvidia/gpu", **device}], **(resources or {"CPU": 1})}
+        asks = task(command="/bin/sh", args=("-c", "echo $CUDA_VISIBLE_DEVICES $$; exec sleep 3600"), Resources=wants)
+        agent.run_job(job(name, [asks], count=count, ReschedulePolicy=AT_ONCE))
+
+    @staticmethod
+    def said(agent: Any, alloc: Any, name: str = "") -> str:
+        name = name or next(iter(alloc["TaskStates"]))
+        text = wait_for("its output", lambda: agent.cli("alloc", "logs", alloc["ID"], name, ok=False).stdout)
+        return str(text).strip()
+
+    @staticmethod
+    def why(agent: Any, name: str) -> str:
+        wait_for("it waits", lambda: any(e["Status"] == "blocked" for e in agent.get(f"/v1/job/{name}/evaluations")))
+        return str(agent.cli("job", "status", name).stdout)
+
+
+class AnyMachine(Machines):
+    def test_two_tasks_share_a_card_and_everybody_sees_it(self) -> None:
+        agent = self.machine()
+        self.ask(agent, "halves", count=2, Memory="1 GiB")
+        allocs = agent.wait_running("halves", 2)
+        cards = {self.said(agent, alloc).split()[0] for alloc in allocs}
+        self.assertEqual(len(cards), 1)
+        held, = [use for use in agent.get(agent.node + "/devices") if use["Holders"]]
+        self.assertEqual(({held["Device"]["ID"]}, [h["MemoryMB"] for h in held["Holders"]]), (cards, [1024, 1024]))
+        self.assertEqual(agent.cli("node", "status", "-self").stdout.count("1.0 GiB (not enforced)"), 2)
+        self.assertIn("1.0 GiB (not enforced)", agent.cli("alloc", "status", allocs[0]["ID"]).stdout)
+
+    def test_the_plugin_keeps_the_rules(self) -> None:
+        report = self.machine().cli("plugin", "check", "-run", "device/", os.path.join(PLUGINS, "drover-device-nvidia"))
+        for check in ("health", "locality", "shares"):
+            self.assertRegex(report.stdout, rf"(?m)^pass  device/{check} .*\d+ devices")
+
+
+@unittest.skipUnless(os.path.exists("/dev/nvidiactl"), "no NVIDIA card here")
+class ThisMachine(AnyMachine):
+    real = True
+
+
+class EightH200(Machines):
+    def test_the_examples(self) -> None:
+        first = self.machine()
+        self.machine(server=False, servers=[f"127.0.0.1:{first.rpc}"])
+        for name in ("training", "inference", "notebook"):
+            first.cli("job", "run", "-detach", os.path.join(EXAMPLES, name + ".nomad.hcl"))
+            first.wait_running(name, 1)
+        workers = sorted(first.wait_running("training", 2), key=lambda alloc: str(alloc["Name"]))
+        port = first.get("/v1/allocation/" + workers[0]["ID"])["AllocatedResources"]["Shared"]["Ports"][0]
+        self.assertEqual([self.said(first, alloc) for alloc in workers],
+                         [f"rank {rank} of 2 meets at {port['HostIP']}:{port['Value']} with GPU-0,GPU-1,GPU-2,GPU-3"
+                          for rank in (0, 1)])
+        models, = first.wait_running("inference", 1)
+        served = {self.said(first, models, name) for name in ("chat", "embeddings")}
+        self.assertRegex(" and ".join(served), r"^serving with 20480 MiB of MIG-[67]-2$")
+        self.assertRegex(self.said(first, first.wait_running("notebook", 1)[0]), r"notebook on MIG-[67]-[01]$")
+        drawn = first.cli("node", "status", "-self", "-topology").stdout
+        self.assertRegex(drawn, r"socket 0\n.*NUMA node 0, 1.0 TiB, distances 10 21\n(.*\n)+.*PCI switch 0000:10:01.0\n"
+                                r".*gpu 0000:11:00.0  nvidia/gpu/NVIDIA H200\[GPU-0\], nvlink0  ← training/train ")
+
+        # A replacement has the rank of the one that it replaces, and the other is told where it is.
+        first.cli("alloc", "stop", "-detach", workers[0]["ID"])
+        new, = wait_for("another", lambda: [a for a in first.wait_running("training", 2) if a["ID"] != workers[0]["ID"]
+                                            and a["Name"] == workers[0]["Name"]])
+        gangs = [first.get("/v1/allocation/" + alloc["ID"])["Gang"] for alloc in (new, workers[1])]
+        self.assertEqual(([gang["Rank"] for gang in gangs], gangs[0]["Members"]), ([0, 1], gangs[1]["Members"]))
+
+    def test_a_gpu_that_fails_moves_its_task_and_gets_no_other(self) -> None:
+        agent = self.machine()
+        self.ask(agent, "whole", Name="nvidia/gpu/NVIDIA H200")
+        self.ask(agent, "slice", Name="nvidia/gpu/NVIDIA H200 MIG 4g.71gb")
+        whole, part = (agent.wait_running(name, 1)[0] for name in ("whole", "slice"))
+        gpu, instance = (self.said(agent, alloc).split()[0] for alloc in (whole, part))
+        self.change(agent, f"uuid={gpu} ", f"uuid={gpu} xid=79 ")
+        self.change(agent, f"uuid={instance} ", "uuid=MIG-new ")
+        for name, lost, why in (("whole", gpu, "the driver has reported Xid 79"), ("slice", instance, "it is gone")):
+            failed, = agent.wait_status(name, "failed")
+            events = {event["Type"]: event["DisplayMessage"] for event in failed["TaskStates"]["t"]["Events"]}
+            self.assertIn(f"[{lost}]: {why}", events["Device Failed"])
+            self.assertNotEqual(self.said(agent, agent.wait_running(name, 1)[0]).split()[0], lost)
+        self.assertIn("unhealthy: the driver has reported Xid 79", agent.cli("node", "status", "-self").stdout)
+
+    def test_a_task_sees_its_own_use_of_a_shared_card(self) -> None:
+        agent = self.machine('replicas = 2\n shared_gpu_ids = ["GPU-5"]')
+        self.ask(agent, "replicas", count=3, Name="nvidia/gpu/NVIDIA H200 shared")
+        allocs = agent.wait_running("replicas", 2)
+        self.assertIn("1 asked, 0 free on 1 node", self.why(agent, "replicas"))
+        pids = [self.said(agent, alloc).split()[1] for alloc in allocs]
+        self.change(agent, "uuid=GPU-5 ", f"uuid=GPU-5 processes={pids[0]}:700,{pids[1]}:900 ")
+
+        def summary(alloc: Any) -> tuple[int, int]:
+            groups = agent.get(f"/v1/client/allocation/{alloc['ID']}/stats")["ResourceUsage"]["DeviceStats"]
+            shown = groups[0]["InstanceStats"]["GPU-5"]["Summary"] if groups else {}
+            return shown.get("IntNumeratorVal", 0), shown.get("IntDenominatorVal", 0)
+        wait_for("each its own", lambda: [summary(alloc) for alloc in allocs] == [(700, 71885), (900, 71885)])
+
+    def test_what_cannot_be_placed_says_why(self) -> None:
+        agent = self.machine()
+        self.ask(agent, "six", 1, {"Cores": 1, "NUMA": {"Affinity": "require", "Devices": ["nvidia/gpu"]}}, Count=6)
+        self.assertRegex(self.why(agent, "six"),
+                         r"6 asked, 4 free on 1 node \(node \S+ has 6 free, but 2 on another NUMA node\)")
+        with open(os.path.join(EXAMPLES, "..", "gpu.nomad.hcl")) as example:
+            text = example.read()
+        done = agent.cli("job", "plan", agent.job_file(text.replace('"16 GiB"', '"16 GHz"')), ok=False)
+        self.assertIn('is in MiB, which cannot be compared with "16 GHz"', done.stdout + done.stderr)
+        text = text.replace('"nvidia/gpu" {', '"gpu" {\nmemory = 10')
+        done = agent.cli("job", "validate", agent.job_file(text), ok=False)
+        self.assertIn('memory is "10": write a size with its unit', done.stderr)
+
+
+class PciRules(unittest.TestCase):
+    def test_a_character_device_reaches_the_task(self) -> None:
+        rule = 'plugin "pci" {\n config {\n rule {\n name = "linux/log/kmsg"\n paths = ["/dev/kms?"]\n }\n }\n}'
+        with Agent(rule) as agent:
+            asks = task(driver="exec", command="/bin/sh", args=("-c", 'test -c "$DROVER_DEVICES_LOG"'),
+                        Resources={"CPU": 1, "MemoryMB": 32, "Devices": [{"Name": "log"}]})
+            agent.run_job(job("log", [asks], kind="batch"))
+            agent.wait_status("log", "complete")
+
+
+if __name__ == "__main__":
+    unittest.main()

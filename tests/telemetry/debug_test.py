@@ -1,0 +1,186 @@
+# SPDX-License-Identifier: Apache-2.0
+"""`operator debug` on a cluster with a secret planted wherever people put them: the archive tells of the cluster and
+has none of them."""
+import base64
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tarfile
+import unittest
+from typing import Any
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
+from drover import BUILD, Agent, wait_for  # noqa: E402
+
+GOSSIP = base64.b64encode(b"a key for gossip, of 32 letters.").decode()
+CONFIG = f"""
+acl {{ enabled = true }}
+server {{ encrypt = "{GOSSIP}" }}
+client {{
+  meta {{ Name = "planted-node-meta" }}
+}}
+http_api_response_headers {{ X-Key = "planted-header" }}
+plugin "mock" {{
+  config {{ set_config_error = "planted-plugin-config" }}
+}}
+"""
+JOB = """
+job "shop" {
+  meta { Name = "planted-meta" }
+  group "g" {
+    network {
+      port "http" {}
+    }
+    service {
+      name     = "shop"
+      provider = "nomad"
+      port     = "http"
+      tags     = ["auth=planted-tag"]
+    }
+    task "t" {
+      driver = "raw_exec"
+      config {
+        command = "/bin/sh"
+        args    = ["-c", "echo planted-output; cat secrets/db; sleep 3600"]
+      }
+      env {
+        PASSWORD = "planted-env"
+        ID       = "planted-env-with-a-harmless-name"
+      }
+      template {
+        destination = "secrets/db"
+        data        = "planted-template {{ with nomadVar \\"nomad/jobs\\" }}{{ .password }}{{ end }}"
+      }
+    }
+  }
+}
+"""
+# Their errors quote the value of a variable, and an address with a password.
+FAILING = """
+job "fails/often" {
+  type = "batch"
+  reschedule { attempts = 0 }
+  group "command" {
+    restart { attempts = 0 }
+    task "t" {
+      driver = "raw_exec"
+      config { command = "/no/${FROM_VARIABLE}" }
+      template {
+        destination = "secrets/env"
+        env         = true
+        data        = "FROM_VARIABLE={{ with nomadVar \\"nomad/jobs\\" }}{{ .password }}{{ end }}"
+      }
+    }
+  }
+  group "download" {
+    restart { attempts = 0 }
+    task "t" {
+      driver = "raw_exec"
+      config { command = "/bin/true" }
+      artifact {
+        source = "http://me:planted-url@127.0.0.1:PORT/file?key=planted-query"
+        headers { Name = "planted-artifact-header" }
+      }
+    }
+  }
+}
+"""
+
+
+def unpacked(path: str) -> dict[str, str]:
+    with tarfile.open(path, "r:gz") as archive:
+        return {member.name.removeprefix("drover-debug/"): file.read().decode()
+                for member in archive if (file := archive.extractfile(member))}
+
+
+class Debug(unittest.TestCase):
+    agent: Any
+    root: str
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.agent = agent = Agent(CONFIG)
+        cls.addClassCleanup(agent.destroy)
+        os.makedirs(os.path.join(agent.data_dir, "plugins"))
+        shutil.copy(os.path.join(BUILD, "lib/drover/test-plugins/drover-device-mock"), agent.data_dir + "/plugins")
+        agent.start(ready=False)
+        cls.root = wait_for("bootstrap", lambda: agent.put("/v1/acl/bootstrap"))["SecretID"]
+        cls.cli("var", "put", "nomad/jobs", "password=planted-variable")
+        cls.cli("job", "run", "-detach", agent.job_file(JOB))
+        cls.cli("job", "run", "-detach", agent.job_file(FAILING.replace("PORT", str(agent.http))))
+        wait_for("one runs, two have failed", lambda: sorted(
+            alloc["ClientStatus"] for alloc in json.loads(cls.cli("operator", "api", "/v1/allocations").stdout)
+        ) == ["failed", "failed", "running"], every=0.1)
+
+    @classmethod
+    def cli(cls, *args: str, token: str = "", ok: bool = True) -> Any:
+        return cls.agent.cli(*args, env={"NOMAD_TOKEN": token or cls.root}, ok=ok)
+
+    def output(self) -> str:
+        return os.path.join(self.agent.dir, self.id() + ".tar.gz")
+
+    def test_the_archive_tells_of_the_cluster_and_has_no_secret(self) -> None:
+        def collected_with_trouble_in_the_log() -> Any:
+            if os.path.exists(self.output()):
+                os.unlink(self.output())
+            env = dict(self.agent.env, NOMAD_ADDR=self.agent.address, NOMAD_TOKEN=self.root)
+            with subprocess.Popen([self.agent.program, "operator", "debug", "-duration=2s", "-output", self.output()],
+                                  env=env) as debug:
+                while debug.poll() is None:
+                    self.cli("plugin", "restart", "mock", ok=False)
+            self.assertEqual(debug.returncode, 0)
+            files = unpacked(self.output())
+            return files if "(left out)" in files["agent/log.jsonl"] else None
+        files = wait_for("an archive", collected_with_trouble_in_the_log)
+        self.assertIn("planted-plugin-config", self.agent.log())
+        self.assertEqual(os.stat(self.output()).st_mode & 0o777, 0o600)
+        with open(os.path.join(self.agent.data_dir, "client", "secret-id")) as f:
+            node_secret = f.read().strip()
+        for name, text in files.items():
+            for secret in "planted", GOSSIP, self.root, node_secret:
+                self.assertNotIn(secret, name + text, name)
+
+        self.assertNotIn("Not collected", files["README.txt"])
+        shop = json.loads(files["jobs/default/shop.json"])["TaskGroups"][0]["Tasks"][0]
+        self.assertEqual((shop["Driver"], shop["Resources"]["CPU"], shop["Env"]["PASSWORD"]),
+                         ("raw_exec", 100, "(left out)"))
+        self.assertIn("jobs/default/fails%2Foften.json", files)
+        self.assertIn('"Driver Failure"', files["allocations.json"])
+        node, = json.loads(files["nodes.json"])
+        self.assertEqual(json.loads(files[f"nodes/{node['ID']}/node.json"])["Attributes"]["kernel.name"], "linux")
+        self.assertIn('"raw_exec"', files[f"nodes/{node['ID']}/plugins.json"])
+        self.assertEqual(json.loads(files["cluster/leader.json"]), f"127.0.0.1:{self.agent.rpc}")
+        self.assertEqual(json.loads(files["agent/self.json"])["stats"]["raft"]["state"], "Leader")
+        self.assertIn("nomad.raft.appliedIndex", files["agent/metrics-after.json"])
+
+    def test_texts_of_errors_are_kept_on_request_and_nothing_else(self) -> None:
+        self.cli("operator", "debug", "-duration=0s", "-error-texts", "-max-jobs=1", "-output", self.output())
+        files = unpacked(self.output())
+        self.assertIn("/no/planted-variable", files["allocations.json"])
+        self.assertIn("1 of 2 are beyond -max-jobs", files["README.txt"])
+        jobs, = (text for name, text in files.items() if name.startswith("jobs/"))
+        self.assertNotIn("planted", jobs)
+
+    def test_what_a_token_may_not_read_is_named_as_missing(self) -> None:
+        self.cli("acl", "policy", "apply", "agent", self.agent.job_file('agent { policy = "read" }', "policy.hcl"))
+        token = json.loads(self.cli("acl", "token", "create", "-policy=agent", "-json").stdout)["SecretID"]
+        done = self.cli("operator", "debug", "-duration=0s", "-output", self.output(), token=token)
+        files = unpacked(self.output())
+        for text in done.stderr, files["README.txt"]:
+            self.assertRegex(text, "Not collected: nodes.json: .*403")
+        self.assertNotIn("shop", "".join(files.values()))
+
+    def test_a_failure_leaves_no_file_and_replaces_none(self) -> None:
+        done = self.agent.cli("operator", "debug", "-output", self.output(), ok=False)
+        self.assertEqual((done.returncode, os.path.exists(self.output())), (1, False))
+        self.assertIn("Permission denied", done.stderr)
+        mine = self.agent.job_file("mine", "mine.txt")
+        self.assertIn("exists", self.cli("operator", "debug", "-output", mine, ok=False).stderr)
+        with open(mine) as f:
+            self.assertEqual(f.read(), "mine")
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)

@@ -1,0 +1,294 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The metrics of real agents with real tasks, as Debian's Prometheus reads them; the dashboard and the alerts of
+packaging/ on that Prometheus; and the calls by which `nomad_sd_configs` finds services."""
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import unittest
+import urllib.parse
+import urllib.request
+from typing import Any
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path.insert(0, os.path.join(HERE, "..", "support"))
+from drover import BUILD, Agent, free_ports, job, task, wait_for  # noqa: E402
+
+PACKAGING = os.path.join(HERE, "..", "..", "packaging")
+RULES = os.path.join(PACKAGING, "prometheus-rules.yml")
+PUBLISH = """
+telemetry {
+  prometheus_metrics         = true
+  publish_node_metrics       = true
+  publish_allocation_metrics = true
+}
+"""
+DEVICE = """
+plugin "mock" {
+  config {
+    group {
+      name = "x1"
+      ids  = ["d0"]
+    }
+  }
+}
+"""
+ONCE = {"RestartPolicy": {"Attempts": 0, "Mode": "fail"}, "ReschedulePolicy": {"Attempts": 0, "Unlimited": False}}
+
+
+def ask(agent: Any, path: str, token: str = "", body: Any = None) -> Any:
+    request = urllib.request.Request(agent.address + path, method="PUT" if body else "GET",
+                                     data=json.dumps(body).encode() if body else None,
+                                     headers={"Authorization": f"Bearer {token}"} if token else {})
+    with urllib.request.urlopen(request, timeout=60) as answer:
+        return json.loads(answer.read() or "null")
+
+
+def figures(agent: Any, name: str, token: str = "", **labels: str) -> list[float]:
+    metrics = ask(agent, "/v1/metrics", token)
+    return [one.get("Value", one.get("Count")) for kind in ("Gauges", "Counters", "Samples") for one in metrics[kind]
+            if one["Name"] == "nomad." + name and labels.items() <= one["Labels"].items()]
+
+
+def shell(script: str, **more: Any) -> Any:
+    return task(command="/bin/sh", args=("-c", script), **more)
+
+
+class Scraped(unittest.TestCase):
+    agent: Any
+    port: int
+    web: str
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        if not shutil.which("prometheus"):
+            raise unittest.SkipTest("there is no prometheus on this machine")
+        cls.agent = agent = Agent(PUBLISH + DEVICE)
+        cls.addClassCleanup(agent.destroy)
+        os.makedirs(os.path.join(agent.data_dir, "plugins"))
+        shutil.copy(os.path.join(BUILD, "lib/drover/test-plugins/drover-device-mock"), agent.data_dir + "/plugins")
+        agent.start()
+        cls.port, = free_ports(1)
+        config = agent.job_file(f"""
+global: {{scrape_interval: 1s, scrape_timeout: 1s, evaluation_interval: 1s}}
+rule_files: [{RULES}]
+scrape_configs:
+- job_name: drover
+  metrics_path: /v1/metrics
+  params: {{format: [prometheus]}}
+  static_configs: [{{targets: ["127.0.0.1:{agent.http}"]}}]
+""", "prometheus.yml")
+        prometheus = subprocess.Popen(["prometheus", f"--config.file={config}", f"--storage.tsdb.path={agent.dir}/tsdb",
+                                       f"--web.listen-address=127.0.0.1:{cls.port}", "--log.level=error"])
+        cls.addClassCleanup(prometheus.wait)
+        cls.addClassCleanup(prometheus.kill)
+        agent.run_job(job("web", [shell("while :; do echo busy; sleep 0.1; done", Resources={
+            "CPU": 70, "MemoryMB": 48, "Devices": [{"Name": "gpu", "Count": 1}]})]))
+        agent.run_job(job("nowhere", [task(Resources={"CPU": 1, "MemoryMB": 900000})]))
+        cls.web = agent.wait_running("web", 1)[0]["ID"]
+
+    def prometheus(self, path: str, **query: str) -> Any:
+        url = f"http://127.0.0.1:{self.port}/api/v1/{path}?{urllib.parse.urlencode(query)}"
+        with urllib.request.urlopen(url, timeout=60) as answer:
+            return json.load(answer)["data"]
+
+    def values(self, query: str) -> list[float]:
+        return [float(one["value"][1]) for one in self.prometheus("query", query=query)["result"]]
+
+    def holds(self, *queries: str) -> None:
+        for query in queries:
+            wait_for(query, lambda: self.values(query), every=0.1)
+
+    def test_the_machine_and_its_tasks_are_measured(self) -> None:
+        with open("/proc/meminfo") as f:
+            memory = int(f.readline().split()[1]) * 1024
+        web = f'{{alloc_id="{self.web}",exported_job="web",task_group="g",task="t",namespace="default"}}'
+        self.holds(f'nomad_client_host_memory_total{{node_status="ready",datacenter="dc1"}} == {memory}',
+                   'nomad_client_host_cpu_idle{cpu="cpu0"} <= 100', "nomad_client_host_disk_size > 0",
+                   "nomad_client_uptime > 0", 'nomad_client_host_device_value{stat="temperature"} == 40.5',
+                   'nomad_client_host_device_limit{device_id="d0",stat="summary",unit="MiB"} == 1024',
+                   f"nomad_client_allocs_device_value{web} == 40.5", f"nomad_client_allocs_cpu_allocated{web} == 70",
+                   f"nomad_client_allocs_memory_allocated{web} == 48 * 2^20",
+                   f"nomad_client_allocs_memory_rss{web} > 0",
+                   f"max_over_time(nomad_client_allocs_cpu_total_percent{web}[5m]) > 0",
+                   "process_resident_memory_bytes > 2^20", "0 < time() - process_start_time_seconds + 5 < 3600",
+                   "3 < process_open_fds < process_max_fds", "process_cpu_seconds_total > 0")
+
+    def test_the_server_is_measured(self) -> None:
+        self.holds("nomad_raft_leading == 1", "nomad_raft_state_leader == 1", "nomad_raft_apply > 0",
+                   "nomad_raft_appliedIndex > 0", "nomad_nomad_autopilot_healthy == 1",
+                   'nomad_nomad_nodes{status="ready"} == 1', "nomad_nomad_blocked_evals_total_blocked == 1")
+        for timer in ("raft_commitTime", "nomad_broker_wait_time", "nomad_broker_process_time", "nomad_plan_submit",
+                      "nomad_plan_evaluate", "nomad_plan_apply", "nomad_worker_invoke_scheduler_service"):
+            self.holds(f"nomad_{timer}_count > 0", f"nomad_{timer}_sum > 0", f'nomad_{timer}{{quantile="0.99"}}')
+        for name in ("placement", "start"):
+            self.holds(f"histogram_quantile(0.5, nomad_nomad_{name}_latency_seconds_bucket) > 0")
+        types = {name: about[0]["type"] for name, about in self.prometheus("metadata").items()}
+        self.assertEqual([types["nomad_" + name] for name in (
+            "nomad_plan_apply", "nomad_start_latency_seconds", "client_plugin_restarts", "client_uptime")],
+            ["summary", "histogram", "counter", "gauge"])
+
+    def test_starts_and_ends_are_counted_once(self) -> None:
+        self.agent.run_job(job("done", [shell("true")], kind="batch", count=3))
+        self.agent.run_job(job("fails", [shell("exit 1")], kind="batch", ReschedulePolicy=ONCE["ReschedulePolicy"],
+                               RestartPolicy={"Attempts": 2, "Delay": 10**8, "Interval": 10**12, "Mode": "fail"}))
+        self.agent.wait_status("done", "complete", 3)
+        self.agent.wait_status("fails", "failed")
+        for name, counts in ("done", [3, 0, 3, 0, 0]), ("fails", [3, 2, 0, 1, 0]):
+            self.assertEqual([figures(self.agent, "client.allocs." + kind, job=name)[0]
+                              for kind in ("running", "restart", "complete", "failed", "oom_killed")], counts)
+
+    def test_a_plugin_that_is_killed_counts_as_restarted(self) -> None:
+        self.holds('nomad_client_plugin_restarts{plugin="java"} == 0', 'nomad_client_plugin_up{plugin="java"} == 1')
+        os.kill(self.agent.wait_processes("drover-driver-java", 1)[0], signal.SIGKILL)
+        self.holds('nomad_client_plugin_restarts{plugin="java"} == 1')
+
+    def test_output_for_a_full_disk_is_seen_to_wait(self) -> None:
+        self.holds("nomad_client_logs_blocked_streams == 0", "nomad_client_logs_collector_up == 1")
+        node = Agent(PUBLISH)
+        self.addCleanup(node.destroy)
+        os.makedirs(node.data_dir + "/alloc")
+        if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=128m", "tmpfs", node.data_dir + "/alloc"]).returncode:
+            self.skipTest("nothing can be mounted here")
+        node.start()
+        node.run_job(job("loud", [shell("cat /dev/zero > local/all; yes")]))
+        wait_for("a blocked stream", lambda: sum(figures(node, "client.logs.blocked_streams")) > 0)
+        wait_for("bytes of the node", lambda: sum(figures(node, "client.logs.waiting_bytes")) > 0)
+        wait_for("bytes of the task", lambda: sum(figures(node, "client.allocs.logs.waiting_bytes", job="loud")) > 0)
+
+    def test_every_query_of_the_dashboard_has_an_answer(self) -> None:
+        with open(os.path.join(PACKAGING, "grafana-dashboard.json")) as f:
+            dashboard = json.load(f)
+        queries = [target["expr"] for panel in dashboard["panels"] for target in panel.get("targets", ())]
+        self.assertGreater(len(queries), 20)
+        self.holds(*(re.sub(r"\$(instance|namespace)", ".*", query) for query in queries))
+        for variable in dashboard["templating"]["list"][1:]:
+            metric, label = re.findall(r"\w+", variable["query"])[1:]
+            self.holds(f'{metric}{{{label}!=""}}')
+
+    def test_the_rules_run_on_figures_that_exist(self) -> None:
+        def evaluated() -> Any:
+            rules = [rule for group in self.prometheus("rules")["groups"] for rule in group["rules"]]
+            return rules if all(rule["health"] == "ok" for rule in rules) else None
+        for rule in wait_for("every rule evaluated", evaluated, every=0.1):
+            self.holds(*re.findall(r"\b(?:nomad_\w+|up)\b(?:\{.*?\})?", rule["query"]))
+        self.holds('ALERTS{alertname="DroverJobWaits",exported_job="nowhere"}')
+
+    def test_every_alert_fires_for_its_trouble_and_not_before(self) -> None:
+        """Prometheus' own rule engine on series that are well for 20 minutes, then ill for 20."""
+        rises = "0+1x20"
+        troubles = {
+            "AgentDown": ('up{job="drover"}', 1, "0x20"), "NoLeader": ("nomad_raft_leading", 1, "0x20"),
+            "LeaderChanges": ("nomad_raft_state_leader", 0, rises),
+            "ServerUnhealthy": ("nomad_nomad_autopilot_healthy", 1, "0x20"),
+            "NodesDown": ('nomad_nomad_nodes{status="down"}', 0, "1x20"),
+            "JobWaits": ("nomad_nomad_job_summary_queued", 0, "1x20"),
+            "SchedulerBehind": ('nomad_nomad_broker_wait_time{quantile="0.9"}', 5, "20000x20"),
+            "TaskRestarts": ("nomad_client_allocs_restart", 0, rises),
+            "TaskOutOfMemory": ("nomad_client_allocs_oom_killed", 0, rises),
+            "PluginDown": ("nomad_client_plugin_up", 1, "0x20"),
+            "PluginRestarts": ("nomad_client_plugin_restarts", 0, rises),
+            "LogsBlocked": ("nomad_client_logs_blocked_streams", 0, "1x20"),
+            "DiskFull": ("nomad_client_host_disk_used_percent", 50, "95x20")}
+        with open(RULES) as f:
+            self.assertEqual(set(re.findall(r"alert: Drover(\w+)", f.read())), set(troubles))
+        tests = [{"interval": "1m", "input_series": [{"series": series, "values": f"{well}x20 {ill}"}],
+                  "promql_expr_test": [
+                      {"expr": "ALERTS", "eval_time": "20m", "exp_samples": []},
+                      {"expr": 'count by (alertname) (ALERTS{alertstate="firing"})', "eval_time": "40m",
+                       "exp_samples": [{"labels": f'{{alertname="Drover{name}"}}', "value": 1}]}]}
+                 for name, (series, well, ill) in troubles.items()]
+        path = self.agent.job_file(json.dumps({"rule_files": [RULES], "tests": tests}), "alerts.yml")
+        done = subprocess.run(["promtool", "test", "rules", path], capture_output=True, text=True)
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+
+
+class Asked(unittest.TestCase):
+    def agent(self, config: str, **more: Any) -> Any:
+        agent = Agent(config, **more)
+        self.addCleanup(agent.destroy)
+        return agent.start(ready=False)
+
+    def test_a_client_shows_a_token_what_it_may_read(self) -> None:
+        server = self.agent("acl { enabled = true }", client=False)
+        client = self.agent("acl { enabled = true }" + PUBLISH, server=False, servers=[f"127.0.0.1:{server.rpc}"])
+        root = wait_for("bootstrap", lambda: server.put("/v1/acl/bootstrap"))["SecretID"]
+        ask(server, "/v1/namespace/team", root, {"Name": "team"})
+        tokens = {"nobody": "", "root": root}
+        for name, rules in ("nodes", 'node { policy = "read" }'), ("team", 'namespace "team" { policy = "read" }'):
+            ask(server, f"/v1/acl/policy/{name}", root, {"Name": name, "Rules": rules})
+            tokens[name] = ask(server, "/v1/acl/token", root, {"Type": "client", "Policies": [name]})["SecretID"]
+        for name in "default", "team":
+            ask(server, "/v1/jobs", root, {"Job": dict(job("of-" + name, [task()]), Namespace=name)})
+        wait_for("both", lambda: figures(client, "client.allocs.running", root) == [1, 1])
+        for who, sees in dict(nobody="", root="default team node", nodes="node", team="team").items():
+            text = json.dumps(ask(client, "/v1/metrics", tokens[who]))
+            marks = {"default": '"default"' if who != "nodes" else "of-default", "team": "of-team", "node": "node_id"}
+            self.assertEqual(" ".join(what for what, mark in marks.items() if mark in text), sees, who)
+            self.assertEqual("client.host.memory.total" in text, "node" in sees, who)
+            self.assertNotIn("readable", text)
+        server.kill9()  # nobody can say any more who may
+        self.assertNotIn("nomad.client.", json.dumps(ask(client, "/v1/metrics")))
+
+    def test_what_is_not_asked_for_is_not_published(self) -> None:
+        agent = self.agent("")
+        agent.wait_ready()
+        agent.run_job(job("web", [task()]))
+        agent.wait_running("web", 1)
+        text = json.dumps(agent.get("/v1/metrics"))
+        self.assertEqual([name in text for name in ("client.plugin.up", "client.host.", "client.allocs.")],
+                         [True, False, False])
+
+    def test_an_agent_that_is_started_again_counts_from_nothing(self) -> None:
+        agent = self.agent(PUBLISH)
+        agent.wait_ready()
+        agent.run_job(job("web", [task()]))
+        agent.wait_running("web", 1)
+        wait_for("a plugin", lambda: figures(agent, "client.plugin.up", plugin="java") == [1])
+        agent.kill9()
+        agent.start()
+        wait_for("the task", lambda: figures(agent, "client.allocs.running") == [0])
+        wait_for("the plugin", lambda: figures(agent, "client.plugin.up", plugin="java") == [1])
+        self.assertEqual(figures(agent, "client.plugin.restarts", plugin="java"), [0])
+        os.kill(agent.wait_processes("drover-driver-java", 1)[0], signal.SIGKILL)
+        wait_for("its restart", lambda: figures(agent, "client.plugin.restarts", plugin="java") == [1])
+
+    def test_the_calls_of_nomad_sd_configs(self) -> None:
+        """One by one, since Debian builds its Prometheus without this discovery."""
+        agent = self.agent("")
+        agent.wait_ready()
+        agent.put("/v1/namespace/team", {"Name": "team"})
+        for namespace, count in ("default", 2), ("team", 1):
+            service = {"Name": "web", "Provider": "nomad", "PortLabel": "http", "Tags": ["metrics", namespace]}
+            agent.run_job(dict(job("site", [task()], count=count, Services=[service],
+                                   Networks=[{"DynamicPorts": [{"Label": "http"}]}]), Namespace=namespace))
+        for namespace, count in ("default", 2), ("team", 1):
+            for stale in "&stale=", "":
+                query = f"?namespace={namespace}&region=global{stale}"
+                wait_for("every instance", lambda: len(agent.get("/v1/service/web" + query)) == count)
+                listed, = agent.get("/v1/services" + query)
+                stub, = listed["Services"]
+                self.assertEqual((listed["Namespace"], stub["ServiceName"], set(stub["Tags"])),
+                                 (namespace, "web", {"metrics", namespace}))
+                for one in agent.get("/v1/service/web" + query):
+                    alloc = agent.get(f"/v1/allocation/{one['AllocID']}")
+                    port, = alloc["AllocatedResources"]["Shared"]["Ports"]
+                    expected = {"Address": port["HostIP"], "Port": port["Value"], "Tags": ["metrics", namespace],
+                                "Datacenter": "dc1", "NodeID": alloc["NodeID"], "Namespace": namespace, "JobID": "site",
+                                "ServiceName": "web"}
+                    self.assertEqual({key: one[key] for key in expected}, expected)
+                    self.assertIn(alloc["ID"], one["ID"])
+                # A service may go between the two calls, and Go's client refuses an answer without these headers.
+                self.assertEqual(agent.get("/v1/service/gone" + query), [])
+                for path in "/v1/services", "/v1/service/web":
+                    with urllib.request.urlopen(agent.address + path + query, timeout=60) as answer:
+                        self.assertGreater(int(answer.headers["X-Nomad-Index"]), 0)
+                        self.assertGreaterEqual(int(answer.headers["X-Nomad-LastContact"]), 0)
+                        self.assertEqual(answer.headers["X-Nomad-KnownLeader"], "true")
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)

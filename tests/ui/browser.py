@@ -1,0 +1,177 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Chromium without a window, driven over WebDriver as a person would: it looks for what is written, clicks and types.
+
+Whatever looks for something waits until it is there. Elements are found anew each time, since the page is live.
+"""
+import base64
+import json
+import os
+import shutil
+import signal
+import socket
+import subprocess
+import tempfile
+import time
+import urllib.error
+import urllib.request
+from typing import Any, Callable
+
+TAB, ENTER, CONTROL, ESCAPE, END, DOWN, RIGHT = "\ue004", "\ue007", "\ue009", "\ue00c", "\ue010", "\ue015", "\ue014"
+BACKSPACE = "\ue003"
+PATIENCE = 60
+CONTROLS = "a, button"
+FLAGS = ["--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-proxy-server",
+         "--disable-background-networking", "--disable-component-update",
+         "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
+# Of the open dialog if there is one. What says just that comes before what has it among other words.
+FIND = """const [selector, text] = arguments;
+const all = [...(document.querySelector('dialog[open]') ?? document).querySelectorAll(selector)]
+    .filter((element) => element.checkVisibility() && element.innerText.includes(text));
+const found = all.find((element) => element.innerText.trim() === text) ?? all[0];
+"""
+
+
+class DriverError(Exception):
+    pass
+
+
+class Browser:
+    def __init__(self, width: int = 1280, height: int = 800) -> None:
+        self.dir = tempfile.mkdtemp(prefix="drover-ui-")
+        self.session = ""
+        with socket.socket() as free:
+            free.bind(("127.0.0.1", 0))
+            self.port = free.getsockname()[1]
+        self.driver = subprocess.Popen(["chromedriver", f"--port={self.port}", "--silent"], start_new_session=True,
+                                       env=dict(os.environ, HOME=self.dir, TMPDIR=self.dir))
+        try:
+            self.until("chromedriver answers", lambda: self.call("GET", "/status")["ready"])
+            wishes = {"goog:chromeOptions": {"args": FLAGS}, "goog:loggingPrefs": {"browser": "ALL"}}
+            made = self.call("POST", "/session", {"capabilities": {"alwaysMatch": wishes}})
+            self.session = "/session/" + made["sessionId"]
+            self.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=self.dir)
+            self.devtools("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1,
+                          mobile=False)
+        except BaseException:
+            self.close()
+            raise
+
+    def close(self) -> None:
+        try:
+            if self.session:
+                self.call("DELETE", "")
+        finally:
+            os.killpg(self.driver.pid, signal.SIGKILL)
+            self.driver.wait()
+            shutil.rmtree(self.dir, ignore_errors=True)
+
+    def call(self, method: str, path: str, body: Any = None) -> Any:
+        data = json.dumps(body or {}).encode() if method == "POST" else None
+        request = urllib.request.Request(f"http://127.0.0.1:{self.port}{self.session}{path}", data, method=method)
+        try:
+            with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=180) as answer:
+                return json.load(answer)["value"]
+        except urllib.error.HTTPError as error:
+            raise DriverError(json.load(error)["value"]["message"]) from None
+
+    def devtools(self, command: str, **parameters: Any) -> Any:
+        return self.call("POST", "/goog/cdp/execute", {"cmd": command, "params": parameters})
+
+    def script(self, text: str, *arguments: Any) -> Any:
+        return self.call("POST", "/execute/sync", {"script": text, "args": arguments})
+
+    def until(self, what: str, condition: Callable[[], Any]) -> Any:
+        end = time.monotonic() + PATIENCE
+        while True:
+            try:
+                if last := condition():
+                    return last
+            except (DriverError, OSError) as error:
+                last = error
+            if time.monotonic() > end:
+                page = f"{self.text('body')[:3000]}\n{self.console()}" if self.session else ""
+                raise AssertionError(f"{what}: not within {PATIENCE} s; last: {last!r}\n{page}")
+            time.sleep(0.05)
+
+    # -- looking
+
+    def open(self, address: str) -> None:
+        self.call("POST", "/url", {"url": address})
+        self.until("the page is drawn", lambda: self.count("main"))
+
+    def text(self, selector: str = "main") -> str:
+        return str(self.script(
+            "return [...document.querySelectorAll(arguments[0])].map((e) => e.innerText).join('\\n')", selector))
+
+    def count(self, selector: str) -> int:
+        return int(self.script("return document.querySelectorAll(arguments[0]).length", selector))
+
+    def see(self, *texts: str, within: str = "main") -> None:
+        for text in texts:
+            self.until(f"{text!r} in {within}", lambda: text in self.text(within))
+
+    def miss(self, text: str, within: str = "main") -> None:
+        self.until(f"no {text!r} in {within}", lambda: text not in self.text(within))
+
+    def fetched(self) -> list[dict[str, Any]]:
+        """The requests of this document that have ended: name, encodedBodySize and responseEnd."""
+        return list(self.script("return performance.getEntries().filter((e) => 'encodedBodySize' in e)"
+                                ".map((e) => e.toJSON())"))
+
+    def downloaded(self, name: str, part: str) -> None:
+        def has() -> bool:
+            with open(os.path.join(self.dir, name), encoding="utf-8") as file:
+                return part in file.read()
+        self.until(f"{part!r} in the download {name}", has)
+
+    def console(self) -> list[dict[str, str]]:
+        """What has been written there since the last call."""
+        return list(self.call("POST", "/se/log", {"type": "browser"}))
+
+    def complaints(self) -> list[str]:
+        """Exceptions and breaches of the content security policy since the last call. Not the API's refusals."""
+        return [each["message"] for each in self.console() if each["level"] == "SEVERE" and each["source"] != "network"]
+
+    def picture(self) -> bytes:
+        return base64.b64decode(self.call("GET", "/screenshot"))
+
+    # -- doing
+
+    def click(self, text: str, selector: str = CONTROLS) -> None:
+        def clicked() -> bool:
+            element = self.script(FIND + "return found", selector, text)
+            if element:
+                self.call("POST", f"/element/{next(iter(element.values()))}/click")
+            return bool(element)
+        self.until(f"a click on {selector} {text!r}", clicked)
+
+    def type(self, keys: str, held: str = "") -> None:
+        """To whatever has the focus."""
+        strokes = [{"type": kind, "value": key} for key in keys for kind in ("keyDown", "keyUp")]
+        if held:
+            strokes = [{"type": "keyDown", "value": held}, *strokes, {"type": "keyUp", "value": held}]
+        self.call("POST", "/actions", {"actions": [{"type": "key", "id": "keys", "actions": strokes}]})
+
+    def paste(self, text: str) -> None:
+        """In place of all that the field with the focus holds."""
+        self.type("a", held=CONTROL)
+        self.type(BACKSPACE)
+        self.devtools("Input.insertText", text=text)
+
+    def fill(self, selector: str, text: str) -> None:
+        self.click("", selector)
+        self.paste(text)
+
+    def tab_to(self, text: str, selector: str = CONTROLS) -> None:
+        def reached() -> bool:
+            if self.script(FIND + "return found === document.activeElement", selector, text):
+                return True
+            self.type(TAB)
+            return False
+        self.until(f"{selector} {text!r} is on the page", lambda: self.script(FIND + "return !!found", selector, text))
+        self.until(f"Tab reaches {selector} {text!r}", lambda: any(reached() for _ in range(10)))
+
+    def press(self, text: str, selector: str = CONTROLS) -> None:
+        """What click() does, by the keyboard alone."""
+        self.tab_to(text, selector)
+        self.type(ENTER)

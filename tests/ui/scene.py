@@ -1,0 +1,90 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What the tests of the page and its pictures share: agents, jobs, and a test case with a browser."""
+import contextlib
+import json
+import os
+import shutil
+import sys
+import unittest
+from typing import Any
+
+from browser import Browser
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
+import drover  # noqa: E402
+
+Agent: Any = drover.Agent
+job: Any = drover.job
+task: Any = drover.task
+
+# Would show as a picture, and change the title, if it were ever taken for HTML.
+HTML = "<img src=x onerror=document.title=1><b>bold</b>"
+# No node is taken for down: not on a busy machine, and not when a test has killed its agent.
+PATIENT = '\nserver {\n heartbeat_grace = "1h"\n}\n'
+
+
+def gpus(count: int) -> str:
+    ids = json.dumps([f"gpu-{number}" for number in range(count)])
+    return f'plugin "mock" {{\n config {{\n group {{\n type = "gpu"\n name = "x1"\n ids = {ids}\n }}\n }}\n}}\n'
+
+
+def node(name: str, datacenter: str, rack: str, more: str = "") -> str:
+    return (f'name = "{name}"\ndatacenter = "{datacenter}"\n'
+            f'client {{\n meta {{\n rack = {json.dumps(rack)}\n }}\n {more}\n}}\n')
+
+
+def start(stack: contextlib.ExitStack, extra: str, **more: Any) -> Any:
+    """An agent that may not be ready yet, and goes with the stack."""
+    agent = Agent(extra + (PATIENT if more.get("server", True) else ""), **more)
+    stack.callback(agent.destroy)
+    if 'plugin "mock"' in extra:
+        os.makedirs(f"{agent.data_dir}/plugins")
+        shutil.copy(f"{drover.BUILD}/lib/drover/test-plugins/drover-device-mock", f"{agent.data_dir}/plugins")
+    return agent.start(ready=False)
+
+
+def client_of(server: Any, stack: contextlib.ExitStack, extra: str, **more: Any) -> Any:
+    return start(stack, extra, server=False, servers=[f"127.0.0.1:{server.rpc}"], **more)
+
+
+def wait_for(what: str, condition: Any) -> Any:
+    return drover.wait_for(what, condition, 120, every=0.1)
+
+
+def wait_nodes(server: Any, count: int) -> None:
+    def usable() -> int:
+        return sum(each["Status"] == "ready" and bool(server.driver_healthy(each, "raw_exec"))
+                   for each in server.get("/v1/nodes"))
+    wait_for(f"{count} nodes", lambda: usable() == count)
+
+
+def shell(script: str, name: str = "t", **more: Any) -> Any:
+    return task(name, command="/bin/sh", args=("-c", script), **more)
+
+
+class PageTest(unittest.TestCase):
+    """One browser for all tests of a class. None of them may end with an exception or a breach of the policy in it."""
+    stack: contextlib.ExitStack
+    browser: Browser
+    agent: Any
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.stack = contextlib.ExitStack()
+        cls.addClassCleanup(cls.stack.close)
+        cls.browser = Browser()
+        cls.stack.callback(cls.browser.close)
+
+    def tearDown(self) -> None:
+        self.assertEqual(self.browser.complaints(), [])
+
+    def visit(self, path: str) -> Browser:
+        self.browser.open(self.agent.address + path)
+        return self.browser
+
+
+def main() -> None:
+    if os.geteuid() != 0 or not shutil.which("chromedriver") or not shutil.which("npm"):
+        print("needs root, chromedriver, and npm for a build with the page")
+        sys.exit(77)
+    unittest.main(verbosity=2)

@@ -1,0 +1,115 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The page under access control. It is served by a server alone, so logs, graphs and the terminal are passed on."""
+import json
+import urllib.request
+from typing import Any
+
+from browser import ENTER, Browser
+from scene import PageTest, client_of, job, main, node, shell, start, wait_for
+
+ACL = "acl {\n enabled = true\n}\n"
+
+
+class Tokens(PageTest):
+    root: str
+    alloc: str
+
+    @classmethod
+    def api(cls, method: str, path: str, body: Any = None) -> Any:
+        data = json.dumps(body).encode() if body else None
+        request = urllib.request.Request(cls.agent.address + path, data, {"X-Nomad-Token": cls.root}, method=method)
+        with urllib.request.urlopen(request, timeout=60) as answer:
+            return json.loads(answer.read() or "null")
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        super().setUpClass()
+        cls.agent = start(cls.stack, ACL, client=False)
+        client_of(cls.agent, cls.stack, ACL + node("alpha", "dc1", "r1"))
+        wait_for("a leader", lambda: cls.agent.get("/v1/status/leader"))
+        cls.root = wait_for("the first token", lambda: cls.agent.put("/v1/acl/bootstrap"))["SecretID"]
+        cls.api("PUT", "/v1/namespace", {"Name": "shop"})
+        for name, namespace in (("till", "shop"), ("payroll", "default")):
+            text = job(name, [shell("echo ka-ching; exec sleep 3600")], Update={"MaxParallel": 0})
+            cls.api("PUT", f"/v1/jobs?namespace={namespace}", {"Job": dict(text, Namespace=namespace)})
+        cls.alloc = wait_for("the till runs", lambda: [
+            alloc["ID"] for alloc in cls.api("GET", "/v1/allocations?namespace=shop")
+            if alloc["ClientStatus"] == "running"])[0]
+
+    def token(self, name: str, rules: str) -> str:
+        self.api("PUT", f"/v1/acl/policy/{name}", {"Name": name, "Rules": rules})
+        return str(self.api("PUT", "/v1/acl/token", {"Name": name, "Type": "client", "Policies": [name]})["SecretID"])
+
+    def sign_in(self, secret: str) -> Browser:
+        page = self.visit("/ui/tokens")
+        page.fill("input[type=password]", secret)
+        page.type(ENTER)
+        page.see("Your token")
+        self.addCleanup(page.script, "localStorage.clear()")
+        return page
+
+    def test_nobody_sees_nothing(self) -> None:
+        page = self.visit("/ui/")
+        page.see("A token is needed to read nodes")
+        page.click("Sign in")
+        page.fill("input[type=password]", "8e0f2a4c-0000-4000-8000-000000000001")
+        page.type(ENTER)
+        page.see("That token was not taken")
+
+    def test_a_token_that_may_read_one_namespace(self) -> None:
+        page = self.sign_in(self.token("reader", 'namespace "shop" {\n capabilities = ["list-jobs", "read-job"]\n}'))
+        for name, what in (("Cluster", "nodes"), ("Nodes", "nodes"), ("Servers", "servers"), ("Plugins", "plugins")):
+            page.click(name, ".side a")
+            page.see(name, f"Your token may not read {what}")
+        page.click("Jobs")
+        page.see("till")
+        self.assertNotIn("payroll", page.text())
+        page.click("till")
+        page.click("Stop")
+        page.click("Stop", "dialog button")
+        page.see("Your token may not do that", within=".toast")
+        page.click("till.g[0]")
+        page.see("of 16 MiB")
+        page.click("Logs")
+        page.see("Your token may not read this log")
+        page.click("Terminal")
+        page.click("Open")
+        page.see("No terminal")
+        page.click("Tokens")
+        page.click("Sign out")
+        page.click("Jobs")
+        page.see("A token is needed")
+
+    def test_without_events_blocking_queries_keep_it_live(self) -> None:
+        rules = 'namespace "shop" {\n variables {\n path "*" {\n capabilities = ["list"]\n }\n }\n}'
+        page = self.sign_in(self.token("lister", rules))
+        page.see("No events", within="#link")
+        page.click("Variables")
+        page.see("No variables")
+        self.api("PUT", "/v1/var/prices?namespace=shop", {"Items": {"tea": "2"}})
+        page.click("prices")
+        page.see("Your token may not read this variable")
+
+    def test_a_management_token_has_logs_a_terminal_and_all_tokens(self) -> None:
+        page = self.sign_in(self.root)
+        self.api("PUT", "/v1/acl/policy/some", {"Name": "some", "Rules": 'node {\n policy = "read"\n}'})
+        page.click("Create")
+        page.fill("[name=Name]", "visitor")
+        page.fill("[name=policies]", "some")
+        page.type(ENTER)
+        page.see("The secret of visitor")
+        page.see("visitor", within="tbody")
+        page.click("Revoke")
+        page.see("Revoke visitor?", within="dialog")
+        page.click("Revoke", "dialog button")
+        page.miss("visitor", within="tbody")
+        self.visit(f"/ui/allocations/{self.alloc}/logs").see("ka-ching")
+        page.click("Terminal")
+        page.click("Open")
+        page.until("the terminal has the keys", lambda: page.count(".xterm.focus"))
+        page.type("echo in $NOMAD_JOB_NAME; exit 3" + ENTER)
+        page.see("in till", "exit code 3")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+// Requests to /v1 of the agent that served the page, with the token that the reader has given.
+import { signal } from './signal.js';
+
+export const token = signal(localStorage.getItem('drover.token') ?? '');
+token.on((secret) => (secret ? localStorage.setItem('drover.token', secret) : localStorage.removeItem('drover.token')));
+addEventListener('storage', () => token.set(localStorage.getItem('drover.token') ?? ''));
+
+export class Refusal extends Error {
+  constructor(status, text) {
+    super(text.trim() || `HTTP ${status}`);
+    this.status = status;
+  }
+}
+
+// Whether asking again may help by itself.
+export const passing = (error) => !error.status || error.status >= 500 || error.status === 429;
+
+// A template tag that escapes what is put in: v1`job/${id}?namespace=${namespace}`.
+export const v1 = (texts, ...values) => `/v1/${String.raw({ raw: texts }, ...values.map(encodeURIComponent))}`;
+
+export async function request(path, { method, body, abort, secret = token.get(), also } = {}) {
+  const headers = secret ? { 'X-Nomad-Token': secret } : {};
+  const response = await fetch(path, { method, headers, body: JSON.stringify(body), signal: abort, cache: 'no-store' });
+  if (!response.ok && response.status !== also) throw new Refusal(response.status, await response.text());
+  return response;
+}
+
+export async function json(path, options) {
+  const text = await (await request(path, options)).text();
+  return text ? JSON.parse(text) : null;
+}
+
+export const put = (path, body = {}) => json(path, { method: 'PUT', body });
+export const remove = (path) => json(path, { method: 'DELETE' });
+
+export async function* pieces(response) {
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  for (let piece = await reader.read(); !piece.done; piece = await reader.read()) yield piece.value;
+}
+
+export async function* records(response) {
+  let rest = '';
+  for await (const piece of pieces(response)) {
+    const lines = piece.split('\n');
+    lines[0] = rest + lines[0];
+    rest = lines.pop();
+    for (const line of lines) yield JSON.parse(line);
+  }
+}
+
+// A plain link would go without the token.
+export async function download(path, name) {
+  const bytes = await (await request(path)).blob();
+  const href = URL.createObjectURL(new Blob([bytes], { type: 'application/octet-stream' }));
+  Object.assign(document.createElement('a'), { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}

@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: Apache-2.0
+// What the API's objects mean: sums, states and words. No requests and no drawing.
+export const entries = (map) => Object.entries(map ?? {}).sort(([a], [b]) => compare(a, b));
+export const sum = (list, of) => list.reduce((total, item) => total + (of(item) ?? 0), 0);
+export const compare = new Intl.Collator('en', { numeric: true }).compare;
+export const short = (id) => id?.slice(0, 8);
+
+const NUMBER = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });
+export const number = (value) => NUMBER.format(value ?? 0);
+export const count = (n, noun) => `${number(n)} ${noun}${n === 1 ? '' : 's'}`;
+export const percent = (part, whole) =>
+  part && part < whole / 100 ? '<1%' : `${Math.round((100 * part) / whole || 0)}%`;
+
+function scaled(value, step, units) {
+  let unit = 0;
+  for (; value >= step && unit < units.length - 1; unit++) value /= step;
+  return `${number(value)} ${units[unit]}`;
+}
+export const bytes = (value) => scaled(value, 1024, ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']);
+export const megabytes = (value) => bytes(value * 2 ** 20);
+export const megahertz = (value) => scaled(value, 1000, ['MHz', 'GHz', 'THz']);
+
+// Milliseconds of a time as the API has it, in nanoseconds or as text; 0 for none.
+export const moment = (time) => Math.max(0, (typeof time === 'string' ? Date.parse(time) : time / 1e6) || 0);
+
+export function duration(ms) {
+  const [size, unit] = [
+    [864e5, 'd'],
+    [36e5, 'h'],
+    [6e4, 'min'],
+  ].find(([length]) => ms >= length) ?? [1e3, 's'];
+  return `${Math.floor(ms / size)} ${unit}`;
+}
+
+export function groupBy(list, key) {
+  const groups = new Map();
+  for (const item of list) {
+    const name = key(item);
+    groups.get(name)?.push(item) ?? groups.set(name, [item]);
+  }
+  return groups;
+}
+
+// Each word of the search has to be somewhere in the text.
+export function matcher(search) {
+  const words = search.toLowerCase().split(/\s+/).filter(Boolean);
+  return (...texts) => !words.length || words.every((word) => texts.join(' ').toLowerCase().includes(word));
+}
+
+const TONES = {
+  good: 'running ready healthy successful alive passing success eligible leader',
+  busy: 'pending starting initializing reattaching deploying scheduled',
+  warn: 'blocked queued waiting degraded draining paused ineligible unknown disconnected warning backing_off',
+  bad: 'failed lost down unhealthy critical failure expired',
+};
+const TONE_OF = new Map(Object.entries(TONES).flatMap(([tone, all]) => all.split(' ').map((word) => [word, tone])));
+export const tone = (status) => TONE_OF.get(status?.replace(' ', '_')) ?? 'quiet';
+
+export const ended = (alloc) => ['complete', 'failed', 'lost'].includes(alloc.ClientStatus);
+export const holding = (alloc) => !ended(alloc);
+
+export function nodeState(node) {
+  if (node.Status !== 'ready') return node.Status;
+  if (node.Drain) return 'draining';
+  return node.SchedulingEligibility === 'eligible' ? 'ready' : 'ineligible';
+}
+
+export function jobCounts(job) {
+  const groups = Object.values(job.JobSummary?.Summary ?? {});
+  const of = (field) => [field.toLowerCase(), sum(groups, (group) => group[field])];
+  return Object.fromEntries(['Running', 'Starting', 'Queued', 'Unknown', 'Failed', 'Lost', 'Complete'].map(of));
+}
+
+// Failed and lost are counts of all time: they say something only when nothing runs in their place.
+export function jobHealth(job) {
+  const now = jobCounts(job);
+  if (job.Stop) return 'stopped';
+  if (job.Periodic) return 'scheduled';
+  if (job.ParameterizedJob) return 'on demand';
+  if (now.queued || now.unknown) return now.running ? 'degraded' : 'waiting';
+  if (now.starting) return 'starting';
+  const broken = (group) => !group.Running && !group.Complete && group.Failed + group.Lost > 0;
+  if (Object.values(job.JobSummary?.Summary ?? {}).some(broken)) return now.running ? 'degraded' : 'failed';
+  if (now.running) return 'running';
+  return job.Status === 'dead' ? 'complete' : job.Status;
+}
+
+export const tasksOf = (alloc) => Object.values(alloc.AllocatedResources?.Tasks ?? {});
+
+// Each device that an allocation has: {id, type, share, memory, enforced}.
+export const devicesOf = (alloc) =>
+  tasksOf(alloc).flatMap((task) =>
+    (task.Devices ?? []).flatMap((given) =>
+      (given.DeviceIDs ?? []).map((id) => ({
+        id,
+        type: given.Type,
+        share: given.Share || 1,
+        memory: given.MemoryMB,
+        enforced: given.Enforced,
+      })),
+    ),
+  );
+
+// As the scheduler counts: tasks that run before or after the main ones need no room beside them.
+function peak(alloc, of) {
+  const phases = { always: 0, prestart: 0, main: 0, poststop: 0 };
+  for (const [name, task] of Object.entries(alloc.AllocatedResources?.Tasks ?? {})) {
+    const life = alloc.AllocatedResources.TaskLifecycles?.[name];
+    const own = life?.Hook === 'prestart' || life?.Hook === 'poststop' ? life.Hook : 'main';
+    phases[own === 'prestart' && life.Sidecar ? 'always' : own] += of(task) ?? 0;
+  }
+  return phases.always + Math.max(phases.prestart, phases.main, phases.poststop);
+}
+
+const taken = new WeakMap();
+export function takes(alloc) {
+  if (!taken.has(alloc)) {
+    taken.set(alloc, {
+      cpu: peak(alloc, (task) => task.Cpu?.CpuShares),
+      memory: peak(alloc, (task) => task.Memory?.MemoryMB),
+      gpu: sum(devicesOf(alloc), (device) => (device.type === 'gpu' ? device.share : 0)),
+    });
+  }
+  return taken.get(alloc);
+}
+
+export const nodeDevices = (node) =>
+  (node.NodeResources?.Devices ?? []).flatMap((group) =>
+    (group.Instances ?? []).map((instance) => ({ ...instance, group })),
+  );
+export const gpusOf = (node) => nodeDevices(node).filter((device) => device.group.Type === 'gpu');
+
+export const capacity = (node) => ({
+  cpu: (node.NodeResources?.Cpu?.CpuShares ?? 0) - (node.ReservedResources?.Cpu?.CpuShares ?? 0),
+  memory: (node.NodeResources?.Memory?.MemoryMB ?? 0) - (node.ReservedResources?.Memory?.MemoryMB ?? 0),
+  gpu: gpusOf(node).length,
+});
+
+export const RESOURCES = [
+  { key: 'cpu', name: 'CPU', text: megahertz },
+  { key: 'memory', name: 'Memory', text: megabytes },
+  { key: 'gpu', name: 'GPUs', text: number },
+];
+
+// Device id -> [{alloc, share, ...}].
+export const holders = (allocs) =>
+  groupBy(
+    allocs.flatMap((alloc) => devicesOf(alloc).map((device) => ({ ...device, alloc }))),
+    (held) => held.id,
+  );
+
+export const jobKey = (alloc) => `${alloc.JobID}@${alloc.Namespace}`;
+
+// The eight jobs that take most get a colour each. Those go by name, so that a change of rank repaints nothing.
+export function jobColours(allocs) {
+  const weight = (list) => sum(list, (alloc) => takes(alloc).memory + takes(alloc).cpu + 1e4 * takes(alloc).gpu);
+  const jobs = [...groupBy(allocs, jobKey)].map(([key, list]) => ({ key, allocs: list, weight: weight(list) }));
+  jobs.sort((a, b) => b.weight - a.weight || compare(a.key, b.key));
+  const first = jobs
+    .slice(0, 8)
+    .map((job) => job.key)
+    .sort(compare);
+  const colours = new Map(first.map((key, at) => [key, `var(--job-${at})`]));
+  return { jobs, colour: (key) => colours.get(key) ?? 'var(--job-other)' };
+}

@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+// The nodes with what runs on them, for the pages that show how full they are.
+import { useMemo, useRef, useState } from 'preact/hooks';
+import { json, v1 } from './api.js';
+import { topics, useAllocs, useLinked, useQuery } from './live.js';
+import { capacity, groupBy, holding, sum, takes } from './model.js';
+import { useWork } from './signal.js';
+import { onEvent } from './stream.js';
+
+const ALL_ALLOCS = '/v1/allocations?namespace=*&resources=true&task_states=false';
+
+export function load(node, allocs) {
+  const used = (key) => [key, sum(allocs, (alloc) => takes(alloc)[key])];
+  return { ...node, allocs, whole: capacity(node), used: Object.fromEntries(['cpu', 'memory', 'gpu'].map(used)) };
+}
+
+// `nodes.data` has each node with `allocs`, `used` and `whole`; `running` is all that holds a place.
+export function useLoadedNodes() {
+  const nodes = useQuery('/v1/nodes?resources=true', topics('Node'));
+  const allocs = useAllocs(ALL_ALLOCS);
+  const running = useMemo(() => (allocs.data ?? []).filter(holding), [allocs.data]);
+  const data = useMemo(() => {
+    const byNode = groupBy(running, (alloc) => alloc.NodeID);
+    return nodes.data?.map((node) => load(node, byNode.get(node.ID) ?? []));
+  }, [nodes.data, running]);
+  return { nodes: { ...nodes, data }, allocs, running };
+}
+
+const known = new Map(); // node id -> {rack, index}
+const learn = (node) => known.set(node.ID, { rack: node.Meta?.rack ?? '', index: node.ModifyIndex });
+
+// The list of nodes has no meta, so each node is asked once for its rack; after that its events tell.
+export function useRacks(nodes) {
+  const [, redraw] = useState();
+  const drawn = useRef(0);
+  useLinked((abort) => onEvent((event) => event.Topic === 'Node' && learn(event.Payload.Node), abort), []);
+  useWork(
+    async (abort) => {
+      const missing = (nodes ?? []).filter((node) => !(known.get(node.ID)?.index >= node.ModifyIndex));
+      const ask = async () => {
+        while (missing.length && !abort.aborted) {
+          await json(v1`node/${missing.shift().ID}`, { abort }).then(learn, () => {});
+          if (Date.now() - drawn.current < 500) continue;
+          drawn.current = Date.now();
+          redraw({});
+        }
+      };
+      await Promise.all([ask(), ask()]);
+      redraw({});
+    },
+    [nodes?.map((node) => node.ModifyIndex).join()],
+  );
+  return (node) => known.get(node.ID)?.rack ?? '';
+}

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+// The tab's one event stream. A browser has six connections to an agent for all its tabs, so a tab that nobody sees
+// gives its own back, and catches up when it is looked at again.
+import { records, request, token } from './api.js';
+import { pause, signal } from './signal.js';
+
+// `state` is connecting, live, refused (this token gets no events), troubled (the agent answers with an error, which is
+// the `reason`), away (it does not answer) or hidden.
+// Each new value means that events may have been missed: whoever follows reads anew.
+export const link = signal({ state: 'connecting' });
+
+const SILENCE_MS_MAX = 75_000; // the agent says something every 30 s
+const listeners = new Set();
+
+export function onEvent(listener, abort) {
+  listeners.add(listener);
+  abort.addEventListener('abort', () => listeners.delete(listener));
+}
+
+// Without an index the stream begins with the last hundred changes, which may be thousands of allocations. Any index
+// that has been reached will do instead, since all lists are read after the stream has begun.
+async function reachedIndex(abort) {
+  const indexOf = (response) => Number(response.headers.get('X-Nomad-Index'));
+  const ask = (list) => request(`/v1/${list}?namespace=*&prefix=00000000`, { abort }).then(indexOf, () => 0);
+  return Math.max(...(await Promise.all(['allocations', 'nodes'].map(ask))));
+}
+
+async function listen(abort) {
+  const connection = new AbortController();
+  const cut = () => connection.abort();
+  let silence = setTimeout(cut, SILENCE_MS_MAX);
+  abort.addEventListener('abort', cut);
+  try {
+    const index = await reachedIndex(connection.signal);
+    const response = await request(`/v1/event/stream?namespace=*&index=${index && index + 1}`, {
+      abort: connection.signal,
+    });
+    link.set({ state: 'live' });
+    for await (const { Events } of records(response)) {
+      clearTimeout(silence);
+      silence = setTimeout(cut, SILENCE_MS_MAX);
+      for (const event of Events ?? []) for (const listener of listeners) listener(event);
+    }
+  } finally {
+    clearTimeout(silence);
+    abort.removeEventListener('abort', cut);
+    cut();
+  }
+}
+
+async function follow(abort) {
+  for (let delay = 250; !abort.aborted; delay = Math.min(2 * delay, 4000)) {
+    const error = await listen(abort).catch((thrown) => thrown);
+    if (abort.aborted) return;
+    if (error?.status === 403) return link.set({ state: 'refused' });
+    if (link.get().state === 'live') delay = 250;
+    const next = error?.status ? { state: 'troubled', reason: error.message } : { state: 'away' };
+    if (link.get().state !== next.state) link.set(next);
+    await pause(delay, abort);
+  }
+}
+
+export function startStream() {
+  let controller;
+  const restart = () => {
+    controller?.abort();
+    controller = new AbortController();
+    link.set({ state: document.hidden ? 'hidden' : 'connecting' });
+    if (!document.hidden) follow(controller.signal);
+  };
+  token.on(restart);
+  document.addEventListener('visibilitychange', restart);
+  restart();
+}

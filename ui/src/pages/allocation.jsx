@@ -1,0 +1,190 @@
+// SPDX-License-Identifier: Apache-2.0
+// All allocations, and one of them: its tasks, what they use, and the ways into them.
+import { useMemo } from 'preact/hooks';
+import { put, v1 } from '../data/api.js';
+import { useAllocs, useQuery } from '../data/live.js';
+import { count, devicesOf, ended, entries, megabytes, megahertz, short, takes } from '../data/model.js';
+import { to, useParam } from '../data/route.js';
+import { Action } from '../parts/action.jsx';
+import { AllocTable } from '../parts/allocs.jsx';
+import {
+  Ago,
+  AllocLink,
+  Card,
+  Choice,
+  Empty,
+  Facts,
+  Head,
+  JobLink,
+  Loaded,
+  NodeLink,
+  Search,
+  Status,
+  Tabs,
+  Tags,
+  lazy,
+} from '../parts/basics.jsx';
+import { Files } from '../parts/files.jsx';
+import { Logs } from '../parts/logs.jsx';
+import { Table } from '../parts/table.jsx';
+import { Events } from '../parts/timeline.jsx';
+
+const Graphs = lazy(() => import('../parts/graphs.jsx'));
+const Terminal = lazy(() => import('../parts/terminal.jsx'));
+
+export const ALLOC_TABS = ['logs', 'files', 'terminal'];
+
+export function Allocations() {
+  const query = useAllocs('/v1/allocations?namespace=*&task_states=false');
+  const [search, setSearch] = useParam('q');
+  return (
+    <>
+      <Head title="Allocations">
+        {query.data && <span class="dim">{count(query.data.length, 'allocation')}</span>}
+        <Search label="Search allocations" value={search} onInput={setSearch} />
+      </Head>
+      <Loaded query={query} what="allocations">
+        {(list) => <AllocTable allocs={list} search={search} without={['Version']} tall />}
+      </Loaded>
+    </>
+  );
+}
+
+const restart = (alloc, task = '') => put(v1`client/allocation/${alloc.ID}/restart`, { TaskName: task });
+
+function tasksOf(alloc) {
+  const group = alloc.Job?.TaskGroups.find(({ Name }) => Name === alloc.TaskGroup);
+  return (group?.Tasks ?? []).map((task) => ({
+    ...task,
+    state: alloc.TaskStates?.[task.Name] ?? { State: 'pending' },
+    given: alloc.AllocatedResources?.Tasks?.[task.Name],
+  }));
+}
+
+function Tasks({ alloc }) {
+  const columns = [
+    {
+      name: 'Task',
+      by: (task) => task.Name,
+      cell: (task) => <a href={`${to.alloc(alloc.ID)}/logs?task=${encodeURIComponent(task.Name)}`}>{task.Name}</a>,
+    },
+    { name: 'State', cell: ({ state }) => <Status of={state.Failed ? 'failed' : state.State} /> },
+    {
+      name: 'Driver',
+      cell: (task) => (
+        <>
+          {task.Driver} <Tags of={task.Lifecycle && [task.Lifecycle.Hook]} />
+        </>
+      ),
+    },
+    {
+      name: 'Given',
+      width: '22%',
+      cell: ({ given }) => given && `${megahertz(given.Cpu.CpuShares)}, ${megabytes(given.Memory.MemoryMB)}`,
+    },
+    { name: 'Restarts', cell: ({ state }) => state.Restarts ?? 0 },
+    { name: 'Started', cell: ({ state }) => <Ago time={state.StartedAt} /> },
+    {
+      name: '',
+      width: '100px',
+      cell: ({ Name, state }) =>
+        state.State === 'running' && (
+          <Action ask={`Restart task ${Name}?`} run={() => restart(alloc, Name)} done="Restarted.">
+            Restart
+          </Action>
+        ),
+    },
+  ];
+  return (
+    <Card title="Tasks" kind="flush">
+      <Table label="Tasks" columns={columns} rows={tasksOf(alloc)} />
+    </Card>
+  );
+}
+
+function Overview({ alloc }) {
+  const allocs = useMemo(() => [alloc], [alloc]);
+  const ports = alloc.AllocatedResources?.Shared?.Ports?.map((port) => `${port.Label} ${port.HostIP}:${port.Value}`);
+  const devices = devicesOf(alloc).map(({ id, share }) => (share < 1 ? `${Math.round(100 * share)}% of ${id}` : id));
+  const cores = entries(alloc.AllocatedResources?.Tasks).flatMap(([, task]) => task.Cpu.ReservedCores ?? []);
+  return (
+    <>
+      <Facts
+        of={{
+          ID: <span class="mono">{short(alloc.ID)}</span>,
+          Node: <NodeLink of={alloc} />,
+          Version: alloc.Job?.Version,
+          Created: <Ago time={alloc.CreateTime} />,
+          Ports: ports?.join(', '),
+          Cores: cores.join(', '),
+          Devices: devices.join(', '),
+          Replaces: alloc.PreviousAllocation && <AllocLink id={alloc.PreviousAllocation} />,
+          'Replaced by': alloc.NextAllocation && <AllocLink id={alloc.NextAllocation} />,
+          'Why it stops': alloc.DesiredDescription,
+        }}
+      />
+      {alloc.ClientStatus === 'running' && <Graphs id={alloc.ID} given={takes(alloc)} />}
+      <Tasks alloc={alloc} />
+      <Events allocs={allocs} />
+    </>
+  );
+}
+
+function OfTask({ alloc, tab }) {
+  const tasks = tasksOf(alloc);
+  const [name, pick] = useParam('task', (tasks.find((task) => !task.Lifecycle) ?? tasks[0])?.Name);
+  const state = tasks.find((task) => task.Name === name)?.state;
+  const chooser = <Choice label="Task" of={tasks.map((task) => task.Name)} value={name} onPick={pick} />;
+  if (!state)
+    return (
+      <>
+        {chooser}
+        <Empty>There is no such task.</Empty>
+      </>
+    );
+  const Part = tab === 'logs' ? Logs : Terminal;
+  return (
+    <Part key={`${tab} ${name}`} id={alloc.ID} task={name} state={state}>
+      {chooser}
+    </Part>
+  );
+}
+
+export function Allocation({ id, tab }) {
+  const query = useQuery(v1`allocation/${id}`, (event) => event.Key === id);
+  const alloc = query.data;
+  const Part = { '': Overview, files: Files }[tab] ?? OfTask;
+  return (
+    <>
+      <Head
+        title={alloc?.Name ?? short(id)}
+        status={alloc?.ClientStatus}
+        above={
+          <>
+            <a href="/ui/jobs">Jobs</a> / {alloc && <JobLink of={alloc} />}
+          </>
+        }
+      >
+        {alloc && !ended(alloc) && (
+          <>
+            <Action ask="Restart its running tasks?" run={() => restart(alloc)} done="Restarted.">
+              Restart
+            </Action>
+            <Action
+              kind="danger"
+              ask="Stop it? The scheduler places another."
+              done="It is being stopped."
+              run={() => put(v1`allocation/${id}/stop?namespace=${alloc.Namespace}`)}
+            >
+              Stop
+            </Action>
+          </>
+        )}
+      </Head>
+      <Tabs base={to.alloc(id)} names={ALLOC_TABS} current={tab} />
+      <Loaded query={query} what="this allocation">
+        {() => <Part alloc={alloc} tab={tab} />}
+      </Loaded>
+    </>
+  );
+}

@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+// The scheduler's decisions, and why something waits.
+import { v1 } from '../data/api.js';
+import { topics, useQuery } from '../data/live.js';
+import { entries, matcher, moment, short } from '../data/model.js';
+import { to, useParam } from '../data/route.js';
+import { Ago, Card, Choice, Facts, Head, JobLink, Loaded, Search, Status } from '../parts/basics.jsx';
+import { Failures } from '../parts/failures.jsx';
+import { Table } from '../parts/table.jsx';
+
+const LISTED_MAX = 2000;
+const WAITING = 'Status == "blocked" or Status == "pending"';
+
+function why(evaluation) {
+  const { Status: status, QueuePlace, QueueLength, QuotaLimitReached, FailedTGAllocs, WaitUntil } = evaluation;
+  const lacks = entries(FailedTGAllocs)
+    .flatMap(([, metrics]) => metrics.Shortages ?? [])
+    .map((each) => each.What);
+  const what = lacks.length ? `: ${[...new Set(lacks)].join(', ')}` : '';
+  if (QueuePlace) return `Number ${QueuePlace} of ${QueueLength} in the queue${what}`;
+  if (status === 'blocked') return QuotaLimitReached ? `Waits for quota ${QuotaLimitReached}` : `Waits for room${what}`;
+  if (status === 'pending' && moment(WaitUntil)) return `Waits until ${new Date(WaitUntil).toLocaleString()}`;
+  if (status === 'pending') return 'Waits for a scheduler';
+  return FailedTGAllocs ? `Not all found a place${what}` : (evaluation.StatusDescription ?? '');
+}
+
+// What waits comes before all else, then the newest.
+const urgency = (each) => each.CreateIndex + (['blocked', 'pending'].includes(each.Status) ? 2 ** 50 : 0);
+
+const COLUMNS = [
+  {
+    name: 'Evaluation',
+    by: (each) => each.ID,
+    cell: (each) => <span class="mono">{short(each.ID)}</span>,
+    width: '120px',
+  },
+  { name: 'Job', by: (each) => each.JobID },
+  { name: 'Status', by: urgency, cell: (each) => <Status of={each.Status} />, width: '120px' },
+  { name: 'Because of', by: (each) => each.TriggeredBy },
+  { name: 'Outcome', by: why, width: '30%' },
+  { name: 'Created', by: (each) => each.CreateIndex, cell: (each) => <Ago time={each.CreateTime} />, width: '120px' },
+];
+
+export const EvalTable = ({ evals, empty }) => (
+  <Table
+    label="Evaluations"
+    columns={COLUMNS}
+    rows={evals}
+    href={(each) => to.eval(each.ID)}
+    order="-Status"
+    tall
+    empty={empty}
+  />
+);
+
+const useEval = (id) => useQuery(id && v1`evaluation/${id}`, (event) => event.Key === id);
+const evalLink = (id) =>
+  id && (
+    <a class="mono" href={to.eval(id)}>
+      {short(id)}
+    </a>
+  );
+
+// One that is blocked may leave the reasons to the one that made it.
+function Explained({ of, onClose }) {
+  const before = useEval(of.Status === 'blocked' && !of.FailedTGAllocs && of.PreviousEval).data;
+  const failures = of.FailedTGAllocs ?? before?.FailedTGAllocs;
+  return (
+    <Card
+      title={`Evaluation ${short(of.ID)}`}
+      kind={failures ? 'warn' : ''}
+      tools={
+        <>
+          <Status of={of.Status} />
+          <button onClick={onClose}>Close</button>
+        </>
+      }
+    >
+      <p>{why(of)}</p>
+      <Facts
+        of={{
+          Job: <JobLink of={of} />,
+          'Because of': of.TriggeredBy,
+          Priority: of.Priority,
+          Created: <Ago time={of.CreateTime} />,
+          Before: evalLink(of.PreviousEval),
+          'Goes on in': evalLink(of.BlockedEval ?? of.NextEval),
+        }}
+      />
+      <Failures of={failures} />
+    </Card>
+  );
+}
+
+export function Evaluations() {
+  const [search, setSearch] = useParam('q');
+  const [which, setWhich] = useParam('show', 'all');
+  const [current, setCurrent] = useParam('currentEval');
+  const filter = which === 'all' ? '' : WAITING;
+  const query = useQuery(
+    v1`evaluations?namespace=*&reverse=true&per_page=${LISTED_MAX}&filter=${filter}`,
+    topics('Evaluation'),
+  );
+  const one = useEval(current);
+  const fits = matcher(search);
+  return (
+    <>
+      <Head title="Evaluations">
+        <Choice label="Which" of={['all', 'waiting']} value={which} onPick={setWhich} />
+        <Search label="Search evaluations" value={search} onInput={setSearch} />
+      </Head>
+      {current && (
+        <Loaded query={one} what="this evaluation">
+          {(of) => <Explained of={of} onClose={() => setCurrent('')} />}
+        </Loaded>
+      )}
+      <Loaded query={query} what="evaluations">
+        {(list) => (
+          <>
+            <EvalTable
+              evals={list.filter((each) => fits(each.ID, each.JobID, each.Status, each.TriggeredBy))}
+              empty={filter && !search ? 'Nothing waits.' : null}
+            />
+            {list.length === LISTED_MAX && (
+              <p class="dim">These are the newest {LISTED_MAX}. A job's page has all of its own.</p>
+            )}
+          </>
+        )}
+      </Loaded>
+    </>
+  );
+}

@@ -1,0 +1,244 @@
+// SPDX-License-Identifier: Apache-2.0
+// One job: its groups, what keeps it from running, and its past.
+import { put, remove, v1 } from '../data/api.js';
+import { ofJob, useAllocs, useQuery } from '../data/live.js';
+import { entries, groupBy, holding, jobHealth, megabytes, megahertz, sum } from '../data/model.js';
+import { go, to, useParam } from '../data/route.js';
+import { Action, Field } from '../parts/action.jsx';
+import { AllocTable } from '../parts/allocs.jsx';
+import { Ago, Card, Counts, Empty, Facts, Head, Loaded, Search, Tabs, Tags } from '../parts/basics.jsx';
+import { Deployment, underWay } from '../parts/deployment.jsx';
+import { Diff } from '../parts/diff.jsx';
+import { Failures } from '../parts/failures.jsx';
+import { Timeline } from '../parts/timeline.jsx';
+import { EvalTable } from './evaluations.jsx';
+import { JobTable } from './jobs.jsx';
+
+export const JOB_TABS = ['timeline', 'versions', 'deployments', 'evaluations', 'definition'];
+
+const pathOf = (job, part = '') => `${v1`job/${job.ID}`}${part}?namespace=${encodeURIComponent(job.Namespace)}`;
+const usePart = (job, part, ...names) => useQuery(pathOf(job, part), ofJob(job.ID, job.Namespace, 'Job', ...names));
+const newest = (list) => (list ?? []).toSorted((a, b) => b.CreateIndex - a.CreateIndex);
+
+// An allocation's event does not say which version it is of: after a plan the list is read anew.
+function useJobAllocs(job) {
+  const own = ofJob(job.ID, job.Namespace, 'Job', 'Allocation');
+  return useAllocs(
+    pathOf(job, '/allocations'),
+    (alloc) => alloc.JobID === job.ID && alloc.Namespace === job.Namespace,
+    (event) => own(event) && ['PlanResult', 'JobDeregistered'].includes(event.Type),
+  );
+}
+
+function Group({ job, group, allocs, queued }) {
+  const counted = job.Type.endsWith('batch') ? allocs : allocs.filter(holding);
+  const counts = Object.fromEntries(
+    [...groupBy(counted, (alloc) => alloc.ClientStatus)].map(([s, l]) => [s, l.length]),
+  );
+  const scale = ({ count }) => put(pathOf(job, '/scale'), { Count: Number(count), Target: { Group: group.Name } });
+  const asked = (field) => sum(group.Tasks, (task) => task.Resources?.[field]);
+  return (
+    <div class="group">
+      <div>
+        <b>{group.Name}</b>
+        <div class="dim">
+          {!job.Type.startsWith('sys') && `${group.Count} × `}
+          {asked('Cores') ? `${asked('Cores')} cores` : megahertz(asked('CPU'))}, {megabytes(asked('MemoryMB'))}
+        </div>
+      </div>
+      <div>
+        <Tags of={group.Tasks.map((task) => `${task.Name} · ${task.Driver}`)} />
+      </div>
+      <Counts of={{ running: 0, ...counts, queued }} whole={job.Stop ? 0 : group.Count} />
+      {!job.Type.startsWith('sys') && (
+        <Action
+          ask={`How many of ${group.Name}?`}
+          run={scale}
+          done="Scaled."
+          fields={<Field label="Count" name="count" type="number" min="0" required defaultValue={group.Count} />}
+        >
+          Scale
+        </Action>
+      )}
+    </div>
+  );
+}
+
+function Runs({ job }) {
+  const query = useQuery(v1`jobs?namespace=${job.Namespace}&prefix=${`${job.ID}/`}`);
+  return (
+    <Card title="Runs" kind="flush">
+      <JobTable jobs={query.data ?? []} order="-Submitted" empty="None yet." />
+    </Card>
+  );
+}
+
+function Overview({ job, summary }) {
+  const allocs = useJobAllocs(job);
+  const deployment = usePart(job, '/deployment', 'Deployment').data;
+  const evals = newest(usePart(job, '/evaluations', 'Evaluation').data);
+  const [search, setSearch] = useParam('q');
+  const queued = (name) => summary?.Summary?.[name]?.Queued ?? 0;
+  const failed = job.TaskGroups.some(({ Name }) => queued(Name)) && evals.find((each) => each.FailedTGAllocs);
+  const byGroup = groupBy(allocs.data ?? [], (alloc) => alloc.TaskGroup);
+  return (
+    <>
+      <Facts
+        of={{
+          Type: job.Type,
+          Version: job.Version,
+          Priority: job.Priority,
+          Datacenters: job.Datacenters?.join(', '),
+          Pool: job.NodePool,
+          Schedule: job.Periodic?.Spec || job.Periodic?.Specs?.join(', '),
+          Parent: job.ParentID && <a href={to.job(job.ParentID, job.Namespace)}>{job.ParentID}</a>,
+          Submitted: <Ago time={job.SubmitTime} />,
+          About: job.UI?.Description,
+        }}
+      />
+      {failed && !job.Stop && (
+        <Card title="Why it waits" kind="warn" tools={<a href={to.eval(failed.ID)}>The evaluation</a>}>
+          <Failures of={Object.fromEntries(entries(failed.FailedTGAllocs).filter(([name]) => queued(name)))} />
+        </Card>
+      )}
+      {deployment && (underWay(deployment) || deployment.Status === 'failed') && <Deployment of={deployment} />}
+      <Card title="Groups">
+        {job.TaskGroups.map((group) => (
+          <Group job={job} group={group} allocs={byGroup.get(group.Name) ?? []} queued={queued(group.Name)} />
+        ))}
+      </Card>
+      {!job.ParentID && (job.Periodic || job.ParameterizedJob) ? (
+        <Runs job={job} />
+      ) : (
+        <Card title="Allocations" kind="flush" tools={<Search label="Search" value={search} onInput={setSearch} />}>
+          <Loaded query={allocs} what="allocations">
+            {(list) => <AllocTable allocs={list} search={search} />}
+          </Loaded>
+        </Card>
+      )}
+    </>
+  );
+}
+
+function Versions({ job }) {
+  const query = useQuery(`${pathOf(job, '/versions')}&diffs=true`, ofJob(job.ID, job.Namespace, 'Job', 'Deployment'));
+  const revert = (to) =>
+    put(pathOf(job, '/revert'), { JobID: job.ID, JobVersion: to, EnforcePriorVersion: job.Version });
+  return (
+    <Loaded query={query} what="versions">
+      {({ Versions: all, Diffs }) =>
+        all.map(({ Version, Stable, SubmitTime, VersionTag }, at) => (
+          <Card
+            key={Version}
+            title={`Version ${Version}`}
+            tools={
+              <>
+                <Tags of={[!at && 'current', Stable && 'stable', VersionTag?.Name].filter(Boolean)} />
+                <span class="dim">
+                  <Ago time={SubmitTime} />
+                </span>
+                {at > 0 && (
+                  <Action ask={`Go back to version ${Version}?`} run={() => revert(Version)} done="Reverted.">
+                    Revert
+                  </Action>
+                )}
+              </>
+            }
+          >
+            {Diffs?.[at] ? <Diff of={Diffs[at]} /> : <p class="dim">The oldest that is kept.</p>}
+          </Card>
+        ))
+      }
+    </Loaded>
+  );
+}
+
+const PARTS = {
+  '': Overview,
+  versions: Versions,
+  timeline: ({ job }) => (
+    <Loaded query={useJobAllocs(job)} what="allocations">
+      {(list) => <Timeline allocs={list} />}
+    </Loaded>
+  ),
+  deployments: ({ job }) => (
+    <Loaded query={usePart(job, '/deployments', 'Deployment')} what="deployments">
+      {(list) =>
+        list?.length ? newest(list).map((each) => <Deployment key={each.ID} of={each} />) : <Empty>None.</Empty>
+      }
+    </Loaded>
+  ),
+  evaluations: ({ job }) => (
+    <Loaded query={usePart(job, '/evaluations', 'Evaluation')} what="evaluations">
+      {(list) => <EvalTable evals={list ?? []} />}
+    </Loaded>
+  ),
+  definition: ({ job }) => (
+    <pre class="text" tabIndex={0}>
+      {JSON.stringify(job, (_, value) => value ?? undefined, 2)}
+    </pre>
+  ),
+};
+
+function Buttons({ job }) {
+  const purge = () => remove(`${pathOf(job)}&purge=true`).then(() => go('/ui/jobs'));
+  const start = () =>
+    put(pathOf(job), { Job: { ...job, Stop: false }, EnforceIndex: true, JobModifyIndex: job.JobModifyIndex });
+  return (
+    <>
+      <a class="button" href={to.edit(job.ID, job.Namespace)}>
+        Edit
+      </a>
+      {job.Periodic && !job.Stop && (
+        <Action run={() => put(pathOf(job, '/periodic/force'))} done="Launched.">
+          Run now
+        </Action>
+      )}
+      {job.Stop && (
+        <Action run={start} done="Started.">
+          Start
+        </Action>
+      )}
+      {job.Stop ? (
+        <Action kind="danger" ask={`Forget ${job.ID} with all its versions?`} run={purge} done="Purged.">
+          Purge
+        </Action>
+      ) : (
+        <Action kind="danger" ask={`Stop ${job.ID}?`} run={() => remove(pathOf(job))} done="Stopped.">
+          Stop
+        </Action>
+      )}
+    </>
+  );
+}
+
+export function Job({ id, namespace, tab }) {
+  const name = { ID: id, Namespace: namespace };
+  const query = usePart(name, '');
+  const summary = usePart(name, '/summary', 'Allocation', 'Evaluation').data;
+  const job = query.data;
+  const health =
+    job &&
+    summary &&
+    jobHealth({ ...job, JobSummary: summary, ...(job.ParentID && { Periodic: null, ParameterizedJob: null }) });
+  const Part = PARTS[tab];
+  return (
+    <>
+      <Head
+        title={id}
+        above={
+          <>
+            <a href="/ui/jobs">Jobs</a> / {namespace}
+          </>
+        }
+        status={health}
+      >
+        {job && <Buttons job={job} />}
+      </Head>
+      <Tabs base={to.job(id, namespace)} names={JOB_TABS} current={tab} />
+      <Loaded query={query} what="this job">
+        {() => <Part job={job} summary={summary} />}
+      </Loaded>
+    </>
+  );
+}

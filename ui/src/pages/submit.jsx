@@ -1,0 +1,201 @@
+// SPDX-License-Identifier: Apache-2.0
+// A job file with its plan beside it. What is run is what was planned: a change of the text asks for a new plan, and a
+// job that somebody else has changed meanwhile is refused.
+import { useRef, useState } from 'preact/hooks';
+import { json, put, token, v1 } from '../data/api.js';
+import { entries } from '../data/model.js';
+import { go, to } from '../data/route.js';
+import { useWork } from '../data/signal.js';
+import { Action } from '../parts/action.jsx';
+import { Card, Empty, Head, Loaded, lazy } from '../parts/basics.jsx';
+import { Diff } from '../parts/diff.jsx';
+import { Failures } from '../parts/failures.jsx';
+
+const Editor = lazy(() => import('../parts/editor.jsx'));
+
+const EXAMPLE = `job "example" {
+  group "clock" {
+    count = 1
+
+    task "tick" {
+      driver = "exec"
+
+      config {
+        command = "/bin/sh"
+        args    = ["-c", "while date; do sleep 1; done"]
+      }
+
+      resources {
+        cpu    = 50
+        memory = 32
+      }
+    }
+  }
+}
+`;
+
+const EFFECTS = {
+  Place: 'to create',
+  Canary: 'to try as canary',
+  DestructiveUpdate: 'to replace',
+  InPlaceUpdate: 'to update in place',
+  Migrate: 'to move',
+  Stop: 'to stop',
+  Preemptions: 'of others to preempt',
+  Ignore: 'unchanged',
+};
+
+// A flag of the command line is text, unless it is written as a list or an object.
+const assignment = ([name, value]) =>
+  `${name} = ${/^\s*[[{]/.test(value) ? value : JSON.stringify(value).replace(/([$%])\{/g, '$1$1{')}`;
+
+// The file that the job was submitted as; where there is none, the job as JSON.
+async function sourceOf(id, namespace) {
+  const job = await json(v1`job/${id}?namespace=${namespace}`);
+  const file = await json(v1`job/${id}/submission?namespace=${namespace}&version=${job.Version}`).catch((error) => {
+    if (error.status !== 404) throw error;
+  });
+  const flags = entries(file?.VariableFlags);
+  const lines = (file?.Variables ?? '')
+    .split('\n')
+    .filter((line) => !flags.some(([name]) => line.split('=')[0].trim() === name));
+  return {
+    text: file?.Source || JSON.stringify(job, (_, value) => value ?? undefined, 2),
+    variables: [...lines, ...flags.map(assignment)].join('\n').trim(),
+  };
+}
+
+async function makePlan({ text, variables }, namespace = 'default') {
+  const isJson = text.trimStart().startsWith('{');
+  const read = isJson
+    ? JSON.parse(text)
+    : await put(v1`jobs/parse?namespace=${namespace}`, { JobHCL: text, Variables: variables });
+  const job = read.Job ?? read;
+  job.ID ||= job.Name;
+  job.Namespace ||= namespace;
+  const answer = await put(v1`job/${job.ID}/plan?namespace=${job.Namespace}`, { Job: job, Diff: true });
+  return { job, answer, submission: { Source: text, Format: isJson ? 'json' : 'hcl2', Variables: variables } };
+}
+
+async function run({ job, answer, submission }) {
+  await put(v1`jobs?namespace=${job.Namespace}`, {
+    Job: job,
+    Submission: submission,
+    EnforceIndex: true,
+    JobModifyIndex: answer.JobModifyIndex,
+  });
+  go(to.job(job.ID, job.Namespace));
+}
+
+const Plan = ({ job, answer }) => (
+  <>
+    <p>
+      {answer.Diff?.Type === 'Added' ? 'A new job' : 'The job'} <b>{job.ID}</b> in {job.Namespace}.{' '}
+      {!answer.FailedTGAllocs && <span class="status good">There is room for all of it</span>}
+    </p>
+    {entries(answer.Annotations?.DesiredTGUpdates).map(([group, updates]) => (
+      <p>
+        <b>{group}</b>:{' '}
+        {Object.entries(EFFECTS)
+          .filter(([key]) => updates[key])
+          .map(([key, words]) => `${updates[key]} ${words}`)
+          .join(', ') || 'nothing to do'}
+      </p>
+    ))}
+    {answer.FailedTGAllocs && (
+      <div class="notice warn">
+        <Failures of={answer.FailedTGAllocs} />
+      </div>
+    )}
+    {answer.Warnings && <pre class="notice warn">{answer.Warnings}</pre>}
+    <Diff of={answer.Diff} />
+  </>
+);
+
+function Desk({ source, namespace }) {
+  const [file, setFile] = useState(source);
+  const [result, setResult] = useState();
+  const [jump, setJump] = useState();
+  const asked = useRef();
+  const plan = async () => {
+    asked.current = file;
+    const made = await makePlan(file, namespace).catch((error) => ({ error }));
+    if (asked.current === file) setResult({ ...made, file });
+  };
+  const fresh = result?.file === file;
+  const ready = fresh && !result.error;
+  const line = Number(result?.error?.message.match(/input\.hcl:(\d+)/)?.[1]);
+  const tools = (
+    <>
+      <Action run={plan} kind={ready ? '' : 'primary'}>
+        Plan
+      </Action>
+      <Action kind={ready ? 'primary' : ''} disabled={!ready} run={() => run(result)} done="Submitted.">
+        Run
+      </Action>
+    </>
+  );
+  return (
+    <div class="pair desk">
+      <Card kind="flush">
+        <Editor
+          initial={source.text}
+          onChange={(text) => setFile((old) => ({ ...old, text }))}
+          onPlan={plan}
+          jump={jump}
+        />
+        <textarea
+          class="mono"
+          rows={2}
+          aria-label="Variables"
+          placeholder={'Values of its variables: name = "value"'}
+          value={file.variables}
+          onInput={(event) => setFile({ ...file, variables: event.target.value })}
+        />
+      </Card>
+      <Card title="Plan" tools={tools}>
+        {!result && (
+          <Empty>
+            Plan says what would change, and changes nothing. <kbd>Ctrl Enter</kbd>
+          </Empty>
+        )}
+        {result && !fresh && <p class="notice">The file has changed since this plan.</p>}
+        {result?.error && (
+          <pre class="notice bad" role="alert">
+            {result.error.message}
+          </pre>
+        )}
+        {line > 0 && (
+          <div>
+            <button onClick={() => setJump({ line })}>Go to line {line}</button>
+          </div>
+        )}
+        {result?.answer && <Plan {...result} />}
+      </Card>
+    </div>
+  );
+}
+
+export function Submit({ id, namespace }) {
+  const [query, setQuery] = useState(id ? {} : { data: { text: EXAMPLE, variables: '' } });
+  useWork(
+    () =>
+      id &&
+      sourceOf(id, namespace).then(
+        (data) => setQuery({ data }),
+        (error) => setQuery({ error }),
+      ),
+    [token.use()],
+  );
+  return (
+    <>
+      <Head
+        title={id ? `Change ${id}` : 'Run a job'}
+        above={id && <a href={to.job(id, namespace)}>Back to the job</a>}
+      />
+      <Loaded query={query} what="this job">
+        {(source) => <Desk source={source} namespace={namespace} />}
+      </Loaded>
+    </>
+  );
+}

@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+// Buttons that change something: they ask first where it hurts, and say what came of it.
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { signal } from '../data/signal.js';
+
+const message = signal(null);
+
+export function Toast() {
+  const now = message.use();
+  return (
+    <div class="toasts" aria-live="polite">
+      {now && (
+        <p class={`toast ${now.tone}`}>
+          {now.text}
+          <button onClick={() => message.set(null)}>Close</button>
+        </p>
+      )}
+    </div>
+  );
+}
+
+export function say(text, tone = 'good') {
+  const now = { text, tone };
+  message.set(now);
+  if (tone === 'good') setTimeout(() => message.get() === now && message.set(null), 4000);
+}
+
+export function Dialog({ title, onClose, children }) {
+  const dialog = useRef();
+  useLayoutEffect(() => dialog.current.showModal(), []);
+  return (
+    <dialog ref={dialog} aria-label={title} onClose={onClose}>
+      <h2>{title}</h2>
+      {children}
+    </dialog>
+  );
+}
+
+const CELL_CHARS_MAX = 40;
+
+// Text in a cell that may be too narrow for it: a long one opens.
+export function Long({ text }) {
+  const [open, setOpen] = useState(false);
+  if (!(text?.length > CELL_CHARS_MAX)) return text;
+  return (
+    <>
+      <button class="long" title={text} onClick={() => setOpen(true)}>
+        {text}
+      </button>
+      {open && (
+        <Dialog title="In full" onClose={() => setOpen(false)}>
+          <pre>{text}</pre>
+          <div class="row end">
+            <button onClick={(event) => event.target.closest('dialog').close()}>Close</button>
+          </div>
+        </Dialog>
+      )}
+    </>
+  );
+}
+
+// `run` gets the values of `fields`, which are inputs shown with the question `ask`.
+export function Action({ run, ask, fields, done, disabled, kind = '', children }) {
+  const [asking, setAsking] = useState(false);
+  const [busy, setBusy] = useState(false);
+  const perform = async (values) => {
+    if (busy) return;
+    setBusy(true);
+    try {
+      await run(values);
+      if (done) say(done);
+    } catch (error) {
+      say(error.status === 403 ? 'Your token may not do that.' : error.message, 'bad');
+    }
+    setBusy(false);
+  };
+  const close = (event) => event.target.closest('dialog').close();
+  const submit = (event) => {
+    event.preventDefault();
+    perform(Object.fromEntries(new FormData(event.target)));
+    close(event);
+  };
+  return (
+    <>
+      <button class={kind} disabled={disabled} aria-busy={busy} onClick={() => (ask ? setAsking(true) : perform())}>
+        {children}
+      </button>
+      {asking && (
+        <Dialog title={ask} onClose={() => setAsking(false)}>
+          <form onSubmit={submit}>
+            {fields}
+            <div class="row end">
+              <button type="button" onClick={close}>
+                Cancel
+              </button>
+              <button class={kind === 'danger' ? 'primary danger' : 'primary'}>{children}</button>
+            </div>
+          </form>
+        </Dialog>
+      )}
+    </>
+  );
+}
+
+export const Field = ({ label, ...input }) => (
+  <label class="field">
+    <span>{label}</span>
+    <input {...input} />
+  </label>
+);
+export const Check = ({ label, ...input }) => (
+  <label class="row">
+    <input type="checkbox" {...input} />
+    {label}
+  </label>
+);

@@ -1,0 +1,203 @@
+// SPDX-License-Identifier: Apache-2.0
+// The small things that every page is made of.
+import { useEffect, useState } from 'preact/hooks';
+import { token } from '../data/api.js';
+import { duration, moment, number, percent, short, tone } from '../data/model.js';
+import { to } from '../data/route.js';
+import { signal } from '../data/signal.js';
+
+export const Status = ({ of }) => <span class={`status ${tone(of)}`}>{of}</span>;
+export const Empty = ({ children }) => <p class="empty">{children}</p>;
+export const Tags = ({ of }) => (of ?? []).map((tag) => <span class="tag">{tag}</span>);
+export const JobLink = ({ of }) => <a href={to.job(of.JobID, of.Namespace)}>{of.JobID}</a>;
+export const NodeLink = ({ of }) => <a href={to.node(of.NodeID)}>{of.NodeName || short(of.NodeID)}</a>;
+export const AllocLink = ({ id }) => (
+  <a class="mono" href={to.alloc(id)}>
+    {short(id)}
+  </a>
+);
+export const Swatch = ({ colour }) => <i class="swatch" style={{ background: colour }} />;
+
+export const clock = signal(Date.now());
+setInterval(() => clock.set(Date.now()), 5000);
+
+export function Ago({ time }) {
+  clock.use();
+  const at = moment(time);
+  if (!at) return <span class="dim">–</span>;
+  const past = Date.now() - at;
+  const text = past < -1000 ? `in ${duration(-past)}` : past < 5000 ? 'just now' : `${duration(past)} ago`;
+  return <time title={new Date(at).toLocaleString()}>{text}</time>;
+}
+
+export function Head({ title, above, status, children }) {
+  useEffect(() => {
+    document.title = `${title} · drover`;
+  }, [title]);
+  return (
+    <header class="head">
+      <div>
+        {above && <div class="above">{above}</div>}
+        <div class="row">
+          <h1>{title}</h1>
+          {status && <Status of={status} />}
+        </div>
+      </div>
+      <div class="row">{children}</div>
+    </header>
+  );
+}
+
+export const Card = ({ title, tools, kind = '', children }) => (
+  <section class={`card ${kind}`}>
+    {title && (
+      <header>
+        <h2>{title}</h2>
+        <div class="row">{tools}</div>
+      </header>
+    )}
+    {children}
+  </section>
+);
+
+// Pairs without a value are left out.
+export const Facts = ({ of }) => (
+  <dl class="facts">
+    {Object.entries(of).map(
+      ([name, value]) =>
+        (value || value === 0) && (
+          <div>
+            <dt>{name}</dt>
+            <dd>{value}</dd>
+          </div>
+        ),
+    )}
+  </dl>
+);
+
+export const Tabs = ({ base, names, current }) => (
+  <nav class="tabs" aria-label="Parts">
+    {['', ...names].map((name) => (
+      <a href={name ? `${base}/${name}` : base} aria-current={name === current ? 'page' : null}>
+        {name || 'overview'}
+      </a>
+    ))}
+  </nav>
+);
+
+export const Search = ({ value, onInput, label }) => (
+  <input
+    type="search"
+    placeholder={`${label}  ( / )`}
+    aria-label={label}
+    value={value}
+    onInput={(event) => onInput(event.target.value)}
+  />
+);
+
+export const Choice = ({ label, of, value, onPick }) => (
+  <div class="choice" role="group" aria-label={label}>
+    {of.map((name) => (
+      <button type="button" aria-pressed={name === value} onClick={() => onPick(name)}>
+        {name}
+      </button>
+    ))}
+  </div>
+);
+
+// One element however many `parts` ([amount, colour]) it has: a cluster has thousands of these.
+export function Bar({ parts, whole, label }) {
+  let at = 0;
+  const stops = parts
+    .filter(([amount]) => amount > 0)
+    .map(([amount, colour]) => {
+      const from = at;
+      at += (100 * amount) / whole;
+      return `${colour} ${from}% ${at}%`;
+    });
+  const background = `linear-gradient(90deg, ${[...stops, `var(--track) ${at}% 100%`].join()})`;
+  return <span class="bar" role="img" aria-label={label} title={label} style={{ background }} />;
+}
+
+// Of counts by status: {running: 3, failed: 1}.
+export function Counts({ of, whole = 0 }) {
+  const some = Object.entries(of).filter(([, amount]) => amount > 0);
+  const all = some.reduce((total, [, amount]) => total + amount, 0);
+  const text = some.map(([status, amount]) => `${number(amount)} ${status}`).join(', ') || 'none';
+  const parts = some.map(([status, amount]) => [amount, `var(--${tone(status)}-fill)`]);
+  return (
+    <span class="counts">
+      <Bar parts={parts} whole={Math.max(all, whole)} label={text} />
+      <span>{text}</span>
+    </span>
+  );
+}
+
+export function Gauge({ resource, used, whole, parts = [[used, 'var(--accent)']] }) {
+  const text = `${resource.text(used)} of ${resource.text(whole)}`;
+  return (
+    <div class="gauge">
+      <span class="dim">{resource.name}</span>
+      <b>{percent(used, whole)}</b>
+      <Bar parts={parts} whole={whole} label={`${resource.name}: ${text}`} />
+      <small>{text}</small>
+    </div>
+  );
+}
+
+export function Problem({ error, what }) {
+  if (error.status === 403) {
+    return (
+      <p class="notice warn" role="status">
+        {token.get() ? `Your token may not read ${what}.` : `A token is needed to read ${what}.`}{' '}
+        <a href="/ui/tokens">{token.get() ? 'Use another' : 'Sign in'}</a>
+      </p>
+    );
+  }
+  return (
+    <p class="notice bad" role="alert">
+      Cannot read {what}: {error.message}
+    </p>
+  );
+}
+
+// Draws children(data) once there is an answer, and until then why there is none.
+export function Loaded({ query, what, children }) {
+  if (query.data !== undefined) return children(query.data);
+  return query.error ? (
+    <Problem error={query.error} what={what} />
+  ) : (
+    <p class="empty" aria-busy="true">
+      Loading…
+    </p>
+  );
+}
+
+// A component whose code is fetched when it is first shown.
+export function lazy(load) {
+  return function Lazy(props) {
+    const [{ Part, error }, set] = useState({});
+    useEffect(() => {
+      load().then(
+        (module) => set({ Part: module.default }),
+        (thrown) => set({ error: thrown }),
+      );
+    }, []);
+    if (error)
+      return (
+        <p class="notice bad" role="alert">
+          This part did not load. Please reload the page.
+        </p>
+      );
+    return Part ? (
+      <Part {...props} />
+    ) : (
+      <p class="empty" aria-busy="true">
+        Loading…
+      </p>
+    );
+  };
+}
+
+// For the libraries that write style elements.
+export const nonce = document.querySelector('link[nonce]').nonce;

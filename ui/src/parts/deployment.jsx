@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+// How far a version of a job has been rolled out, and what an operator can do about it.
+import { put, v1 } from '../data/api.js';
+import { entries, moment } from '../data/model.js';
+import { Action } from './action.jsx';
+import { Ago, Card, Counts, Status } from './basics.jsx';
+
+export const underWay = (deployment) => !['successful', 'failed', 'cancelled'].includes(deployment.Status);
+
+function Progress({ name, state, active }) {
+  const { DesiredTotal, PlacedAllocs, HealthyAllocs: healthy, UnhealthyAllocs: unhealthy, DesiredCanaries } = state;
+  const starting = active ? PlacedAllocs - healthy - unhealthy : 0;
+  return (
+    <div class="group">
+      <div>
+        <b>{name}</b>
+        <div class="dim">
+          {healthy} of {DesiredTotal} healthy
+        </div>
+      </div>
+      <div class="dim">
+        {DesiredCanaries > 0 && (
+          <div>
+            Canaries: {state.PlacedCanaries?.length ?? 0} of {DesiredCanaries}
+            {state.Promoted && ', promoted'}
+          </div>
+        )}
+        {active && healthy < PlacedAllocs && moment(state.RequireProgressBy) > 0 && (
+          <div>
+            Progress is due <Ago time={state.RequireProgressBy} />
+          </div>
+        )}
+      </div>
+      <Counts of={{ healthy, starting, unhealthy }} whole={DesiredTotal} />
+    </div>
+  );
+}
+
+export function Deployment({ of }) {
+  const tell = (what, body) => () =>
+    put(v1`deployment/${what}/${of.ID}?namespace=${of.Namespace}`, { DeploymentID: of.ID, ...body });
+  const canaries = Object.values(of.TaskGroups ?? {}).some((group) => group.DesiredCanaries && !group.Promoted);
+  const paused = of.Status === 'paused';
+  const buttons = underWay(of) && (
+    <>
+      {canaries && (
+        <Action kind="primary" run={tell('promote', { All: true })} done="Promoted.">
+          Promote
+        </Action>
+      )}
+      <Action run={tell('pause', { Pause: !paused })}>{paused ? 'Resume' : 'Pause'}</Action>
+      <Action kind="danger" ask="Give this deployment up?" run={tell('fail')}>
+        Fail
+      </Action>
+    </>
+  );
+  return (
+    <Card
+      title={`Deployment of version ${of.JobVersion}`}
+      tools={
+        <>
+          <Status of={of.Status} />
+          {buttons}
+        </>
+      }
+      kind={underWay(of) ? 'busy' : ''}
+    >
+      <p class="dim">
+        {of.StatusDescription} · <Ago time={of.ModifyTime} />
+      </p>
+      {entries(of.TaskGroups).map(([name, state]) => (
+        <Progress name={name} state={state} active={underWay(of)} />
+      ))}
+    </Card>
+  );
+}

@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+// The difference between two versions of a job, as the API gives it: a tree of which only the changed twigs are shown.
+import { Empty } from './basics.jsx';
+
+const SIGNS = { Added: '+', Deleted: '−', Edited: '~' };
+const changed = (list) => (list ?? []).filter((part) => part.Type !== 'None');
+const Notes = ({ of }) => of.Annotations?.map((note) => <em> {note}</em>);
+
+const FieldChange = ({ of }) => (
+  <li class={of.Type}>
+    <i>{SIGNS[of.Type]}</i>
+    {of.Name}: {of.Type !== 'Added' && <del>{of.Old || '""'}</del>}
+    {of.Type === 'Edited' && ' → '}
+    {of.Type !== 'Deleted' && <ins>{of.New || '""'}</ins>}
+    <Notes of={of} />
+  </li>
+);
+
+function Changes({ of }) {
+  const blocks = [
+    ['', of.Objects],
+    ['group ', of.TaskGroups],
+    ['task ', of.Tasks],
+  ];
+  return (
+    <ul>
+      {changed(of.Fields).map((field) => (
+        <FieldChange of={field} />
+      ))}
+      {blocks.map(([kind, list]) =>
+        changed(list).map((part) => (
+          <li class={part.Type}>
+            <i>{SIGNS[part.Type]}</i>
+            <b>
+              {kind}
+              {part.Name}
+            </b>
+            <Notes of={part} />
+            <Changes of={part} />
+          </li>
+        )),
+      )}
+    </ul>
+  );
+}
+
+export const Diff = ({ of }) =>
+  !of || of.Type === 'None' ? (
+    <Empty>Nothing differs.</Empty>
+  ) : (
+    <div class="diff">
+      <Changes of={of} />
+    </div>
+  );

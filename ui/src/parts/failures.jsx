@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+// Why groups of a job found no place, in words and numbers: of an evaluation, or of a plan.
+import { count, entries, number } from '../data/model.js';
+import { to } from '../data/route.js';
+import { Bar } from './basics.jsx';
+
+function Shortage({ of }) {
+  const amount = (value) => `${number(value)} ${of.Unit ?? ''}`.trim();
+  const best = <a href={to.node(of.NodeID)}>{of.Nodes === 1 ? 'the one node' : `the best of ${of.Nodes} nodes`}</a>;
+  const parts = [
+    [of.Free, 'var(--warn-fill)'],
+    [of.Preemptible, 'var(--busy-fill)'],
+  ];
+  return (
+    <li>
+      <b>{of.What}</b>
+      {of.Asked > 0 && (
+        <>
+          : {amount(of.Asked)} asked, {amount(of.Free)} free on {of.NodeID ? best : count(of.Nodes, 'node')}
+          {of.Preemptible > 0 && `; preemption would free ${amount(of.Preemptible)} more there`}
+          <Bar parts={parts} whole={of.Asked} label={`${amount(of.Free)} of ${amount(of.Asked)}`} />
+        </>
+      )}
+      {!of.Asked && of.Nodes > 0 && ` rules out ${count(of.Nodes, 'node')}`}
+      {of.Found?.map((found) => (
+        <div class="dim">
+          {of.What.startsWith('${') && 'found '}
+          {found}
+        </div>
+      ))}
+    </li>
+  );
+}
+
+function reasons(metrics) {
+  const told = (what) => metrics.Shortages?.some((shortage) => shortage.What === what);
+  return [
+    !metrics.NodesEvaluated && !metrics.Shortages?.length && 'No node is ready and eligible for it.',
+    ...entries(metrics.NodesAvailable).map(([name, nodes]) => !nodes && `Datacenter ${name} has no node for it.`),
+    ...entries(metrics.ConstraintFiltered).map(
+      ([rule, nodes]) => !told(rule) && `${count(nodes, 'node')} ruled out by ${rule}`,
+    ),
+    ...entries(metrics.DimensionExhausted).map(([what, nodes]) => !told(what) && `${count(nodes, 'node')}: ${what}`),
+    ...(metrics.QuotaExhausted ?? []).map((limit) => `The quota is used up: ${limit}`),
+  ].filter(Boolean);
+}
+
+export const Failures = ({ of }) =>
+  entries(of).map(([group, metrics]) => (
+    <div class="failure">
+      <h3>
+        {count((metrics.CoalescedFailures ?? 0) + 1, 'allocation')} of group {group} cannot be placed
+      </h3>
+      <p class="dim">
+        {count(metrics.NodesEvaluated ?? 0, 'node')} looked at: {number(metrics.NodesFiltered)} ruled out,{' '}
+        {number(metrics.NodesExhausted)} without room.
+      </p>
+      <ul>
+        {metrics.Shortages?.map((shortage) => (
+          <Shortage of={shortage} />
+        ))}
+        {reasons(metrics).map((reason) => (
+          <li>{reason}</li>
+        ))}
+      </ul>
+    </div>
+  ));

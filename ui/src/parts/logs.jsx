@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: Apache-2.0
+// The end of a task's output, and what it writes from now on.
+import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { download, passing, pieces, request, v1 } from '../data/api.js';
+import { useLinked } from '../data/live.js';
+import { count, number, short } from '../data/model.js';
+import { useParam } from '../data/route.js';
+import { pause } from '../data/signal.js';
+import { Action } from './action.jsx';
+import { Choice, Empty, Problem, Search } from './basics.jsx';
+import { useWindow } from './table.jsx';
+
+const TAIL_BYTES = 1 << 20;
+const LINES_MAX = 50_000;
+const LINE_CHARS_MAX = 4000; // a longer one is broken
+const LINE_PX = 20; // as in the style sheet
+const ESCAPES = /\x1b\[[0-9;?]*[A-Za-z]|\r/g;
+
+// Adds a piece to `lines`, whose last is the one that has not ended yet.
+function append(lines, piece) {
+  for (const line of (lines.pop() + piece).split('\n')) {
+    const plain = line.replace(ESCAPES, '');
+    for (let at = 0; at === 0 || at < plain.length; at += LINE_CHARS_MAX)
+      lines.push(plain.slice(at, at + LINE_CHARS_MAX));
+  }
+}
+
+// After an interruption the end is read anew, so no line is shown twice. While `held`, the oldest lines stay, up to
+// twice the limit: the reader may be looking at them.
+function useLines(path, state, held) {
+  const [answer, setAnswer] = useState({});
+  useLinked(
+    async (abort) => {
+      while (!abort.aborted) {
+        const lines = [''];
+        let timer;
+        const draw = () => {
+          timer = null;
+          if (!abort.aborted) setAnswer({ path, lines: lines.slice(0, lines.at(-1) ? undefined : -1) });
+        };
+        try {
+          const response = await request(`${path}&follow=true&origin=end&offset=${TAIL_BYTES}`, { abort });
+          timer = setTimeout(draw, 100);
+          for await (const piece of pieces(response)) {
+            append(lines, piece);
+            lines.splice(0, lines.length - (held.current ? 2 : 1) * LINES_MAX);
+            timer ??= setTimeout(draw, 100);
+          }
+          if (state.State === 'dead') return;
+        } catch (error) {
+          if (error.status) setAnswer({ path, error });
+          if (!passing(error)) return;
+        }
+        await pause(2000, abort);
+      }
+    },
+    [path, state.State],
+  );
+  return answer.path === path ? answer : {};
+}
+
+function Marked({ line, word }) {
+  if (!word) return line;
+  const parts = line.split(new RegExp(`(${word.replace(/[^\w\s]/g, '\\$&')})`, 'i'));
+  return parts.map((part, at) => (at % 2 ? <mark>{part}</mark> : part));
+}
+
+export function Logs({ id, task, state, children }) {
+  const [type, setType] = useParam('type', 'stdout');
+  const [search, setSearch] = useParam('q');
+  const [follow, setFollow] = useState(true);
+  const held = useRef();
+  held.current = !follow;
+  const path = v1`client/fs/logs/${id}?task=${task}&type=${type}&plain=true`;
+  const { lines, error } = useLines(path, state, held);
+  const found = useMemo(
+    () => (lines ?? []).filter((line) => !search || line.toLowerCase().includes(search.toLowerCase())),
+    [lines, search],
+  );
+  const { scroller, shown, above, below } = useWindow(found.length, LINE_PX);
+  const top = useRef(0);
+  useLayoutEffect(() => {
+    if (follow) scroller.current.scrollTop = scroller.current.scrollHeight;
+  }, [found, follow]);
+  const onScroll = ({ target: box }) => {
+    const atEnd = box.scrollHeight - box.scrollTop - box.clientHeight < LINE_PX;
+    if (box.scrollTop < top.current && !atEnd) setFollow(false);
+    if (box.scrollTop > top.current && atEnd) setFollow(true);
+    top.current = box.scrollTop;
+  };
+  return (
+    <>
+      <div class="row">
+        {children}
+        <Choice label="Output" of={['stdout', 'stderr']} value={type} onPick={setType} />
+        <Search label="Search the log" value={search} onInput={setSearch} />
+        <span class="dim grow">
+          {search && `${number(found.length)} of `}
+          {count(lines?.length ?? 0, 'line')}
+        </span>
+        <button aria-pressed={follow} onClick={() => setFollow(!follow)}>
+          Follow
+        </button>
+        <Action run={() => download(`${path}&origin=start`, `${task}-${short(id)}.${type}.log`)}>Download</Action>
+      </div>
+      {error && <Problem error={error} what="this log" />}
+      <div
+        class="console log"
+        ref={scroller}
+        tabIndex={0}
+        role="log"
+        aria-label="Log"
+        aria-live="off"
+        onScroll={onScroll}
+      >
+        <div style={{ paddingTop: above, paddingBottom: below }}>
+          {shown.map((at) => (
+            <div key={at} class="line">
+              <Marked line={found[at]} word={search} />
+            </div>
+          ))}
+        </div>
+        {lines && !found.length && <Empty>{search ? 'No line matches.' : 'Nothing has been written.'}</Empty>}
+      </div>
+    </>
+  );
+}

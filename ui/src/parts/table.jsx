@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: Apache-2.0
+// Lists of any length: only the rows in sight are in the document. A table is one stop for the Tab key; the arrows go
+// through its rows.
+import { Virtualizer, elementScroll, observeElementOffset, observeElementRect } from '@tanstack/virtual-core';
+import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { compare } from '../data/model.js';
+import { go } from '../data/route.js';
+import { Empty } from './basics.jsx';
+
+const ROW_PX = 38; // as in the style sheet
+
+export function useWindow(count, rowPx, more = {}) {
+  const scroller = useRef();
+  const [, redraw] = useState();
+  const options = {
+    count,
+    estimateSize: () => rowPx,
+    overscan: 12,
+    getScrollElement: () => scroller.current,
+    initialRect: { width: 0, height: innerHeight },
+    onChange: () => redraw({}),
+    observeElementRect,
+    observeElementOffset,
+    scrollToFn: elementScroll,
+    ...more,
+  };
+  const virtual = useMemo(() => new Virtualizer(options), []);
+  virtual.setOptions(options);
+  useLayoutEffect(() => virtual._didMount(), []);
+  useLayoutEffect(() => virtual._willUpdate());
+  const shown = virtual.getVirtualItems().map((item) => item.index);
+  const [first, last] = [shown[0] ?? 0, shown.at(-1) ?? -1];
+  return { scroller, shown, above: `${first * rowPx}px`, below: `${(count - 1 - last) * rowPx}px` };
+}
+
+function sorted(rows, column, sign) {
+  if (!column) return rows;
+  const keyed = rows.map((row) => [column.by(row) ?? '', row]);
+  keyed.sort(([a], [b]) => sign * (typeof a === 'number' && typeof b === 'number' ? a - b : compare(a, b)));
+  return keyed.map(([, row]) => row);
+}
+
+// A column is {name, by, cell, width}: `by` gives what it is sorted by, and what is shown when there is no `cell`.
+// `href` makes the row a link; `order` is a column's name, with "-" before it for the largest first.
+export function Table({ label, columns, rows, href, order: firstOrder = '', empty, tall }) {
+  const [order, setOrder] = useState(firstOrder);
+  const [cursor, setCursor] = useState(0);
+  const wanted = useRef(false); // the row at the cursor gets the focus as soon as it is drawn
+  const sortedBy = order.replace(/^-/, '');
+  const list = useMemo(
+    () =>
+      sorted(
+        rows,
+        columns.find((column) => column.by && column.name === sortedBy),
+        order[0] === '-' ? -1 : 1,
+      ),
+    [rows, order],
+  );
+  const { scroller, shown, above, below } = useWindow(list.length, ROW_PX);
+  const stop = shown.includes(cursor) ? cursor : shown[0];
+
+  useLayoutEffect(() => {
+    const link = wanted.current && scroller.current.querySelector(`[aria-rowindex="${cursor + 2}"] a`);
+    if (!link) return;
+    wanted.current = false;
+    link.focus({ preventScroll: true });
+    link.scrollIntoView({ block: 'nearest' });
+  });
+  const onKeyDown = (event) => {
+    const step = { ArrowDown: 1, j: 1, ArrowUp: -1, k: -1, PageDown: 15, PageUp: -15, End: 1e9, Home: -1e9 }[event.key];
+    if (!step || !href || event.target.closest('dialog')) return;
+    event.preventDefault();
+    const next = Math.max(0, Math.min(list.length - 1, cursor + step));
+    const box = scroller.current;
+    box.scrollTop = Math.max((next + 2) * ROW_PX - box.clientHeight, Math.min(box.scrollTop, next * ROW_PX));
+    wanted.current = next !== cursor;
+    setCursor(next);
+  };
+  const open = (event, row) => !event.target.closest('a, button, dialog') && !`${getSelection()}` && go(href(row));
+  const cell = (column, row) => (column.cell ?? column.by)(row);
+
+  return (
+    <div class={`table ${tall ? 'tall' : ''}`} ref={scroller} tabIndex={href ? -1 : null}>
+      <table aria-label={label} aria-rowcount={list.length + 1} hidden={!list.length}>
+        <thead>
+          <tr>
+            {columns.map(({ name, by, width }) => (
+              <th
+                style={{ width }}
+                aria-sort={name !== sortedBy ? null : order[0] === '-' ? 'descending' : 'ascending'}
+              >
+                {by ? <button onClick={() => setOrder(order === name ? `-${name}` : name)}>{name}</button> : name}
+              </th>
+            ))}
+          </tr>
+        </thead>
+        <tbody onKeyDown={onKeyDown}>
+          <tr key="above" aria-hidden="true" style={{ height: above }} />
+          {shown.map((at) => (
+            <tr
+              key={at}
+              aria-rowindex={at + 2}
+              class={href ? 'link' : ''}
+              onClick={href && ((event) => open(event, list[at]))}
+            >
+              {columns.map((column, place) => (
+                <td>
+                  {href && !place ? (
+                    <a href={href(list[at])} tabIndex={at === stop ? 0 : -1} onFocus={() => setCursor(at)}>
+                      {cell(column, list[at])}
+                    </a>
+                  ) : (
+                    cell(column, list[at])
+                  )}
+                </td>
+              ))}
+            </tr>
+          ))}
+          <tr key="below" aria-hidden="true" style={{ height: below }} />
+        </tbody>
+      </table>
+      {!list.length && <Empty>{empty ?? `No ${label.toLowerCase()}.`}</Empty>}
+    </div>
+  );
+}
