@@ -9,7 +9,7 @@ drover_room(NAME etcd ROOM server-lite PCH FULL
 drover_room(NAME server-lite PCH FULL SUBS etcd gossip
   SRCS
     autopilot.cpp core.cpp server.cpp
-    access/callers.cpp access/home.cpp access/judge.cpp
+    access/callers.cpp access/home.cpp access/judge.cpp access/onlooker.cpp
     backup/archive.cpp backup/offline.cpp backup/transfers.cpp
     broker/batch_queue.cpp broker/blocked_evals.cpp broker/client_updates.cpp broker/eval_broker.cpp broker/plan_check.cpp
     fsm/apply.cpp fsm/apply_access.cpp fsm/apply_allocs.cpp fsm/apply_deployments.cpp fsm/apply_launches.cpp fsm/apply_login.cpp fsm/apply_namespaces.cpp fsm/apply_nodes.cpp fsm/apply_scaling.cpp fsm/apply_services.cpp fsm/apply_variables.cpp fsm/apply_volumes.cpp fsm/fsm.cpp fsm/snapshot.cpp fsm/state_writer.cpp

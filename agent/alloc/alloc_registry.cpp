@@ -143,8 +143,9 @@ void AllocRegistry::add(model::Allocation alloc, uint64_t index) {
         const auto found = entries_.find(other);
         return found == entries_.end() || found->second.terminal;
     });
-    const bool follows = !before.empty(), replaces = before.contains(alloc.previous_allocation());
-    const std::string first = replaces ? alloc.previous_allocation() : follows ? *before.begin() : "";
+    const bool follows = !before.empty();
+    const std::string replaced =
+        before.contains(alloc.previous_allocation()) ? alloc.previous_allocation() : "";
     if (model::terminal(alloc) && !may_run && !(follows && !model::client_terminal(alloc))) {
         ignored_[id] = index;
         if (!model::client_terminal(alloc)) {
@@ -172,10 +173,14 @@ void AllocRegistry::add(model::Allocation alloc, uint64_t index) {
     if (follows) {
         for (const auto& other : before) waiters_.emplace(other, id);
         entry.waits_for = std::move(before);
-        run_on(entry.runner->strand(), [runner = entry.runner, other = short_id(first), replaces] {
-            runner->show_wait(fmt::format("Waiting for allocation {}, which this one {}, to end", other,
-                                          replaces ? "replaces" : "preempts"));
-        });
+        // One that it preempts is not named: it may be of a namespace that the reader of this event cannot
+        // see.
+        auto text = replaced.empty()
+                        ? "Waiting for the allocations that this one preempts to end"
+                        : fmt::format("Waiting for allocation {}, which this one replaces, to end",
+                                      short_id(replaced));
+        run_on(entry.runner->strand(),
+               [runner = entry.runner, text = std::move(text)] { runner->show_wait(text); });
     } else {
         begin(entry.runner, entry.orphans);
     }

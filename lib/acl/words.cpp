@@ -177,7 +177,8 @@ std::optional<Need> Need::parse(std::string_view text) {
     Need out;
     std::optional<Scope> scope;
     for (const auto& word : split(text, '|')) {
-        if (word == "open" || word == "server") {  // the cluster's port has looked at its certificate
+        // For the last two, the cluster's port has looked at the caller's certificate.
+        if (word == "open" || word == "server" || word == "federation") {
             out.open = true;
         } else if (word == "management") {
             out.management = true;

@@ -260,7 +260,10 @@ Status ClusterTls::judge(const grpc::ServerContextBase& call, For whom) const {
     const bool elsewhere = std::any_of(names.begin(), names.end(), [](const std::string& name) {
         return starts_with(name, "server.") && ends_with(name, ".nomad");
     });
-    if (elsewhere || has(names, client)) return {};
+    if (elsewhere) return {};
+    if (whom == For::Federation)
+        return refuse(fmt::format("the certificate is for {}; expected that of a server", shown(names)));
+    if (has(names, client)) return {};
     return refuse(fmt::format("the certificate is for {}; expected {} or {}", shown(names), client, server));
 }
 

@@ -61,7 +61,7 @@ class ClusterTls {
     std::shared_ptr<grpc::ServerCredentials> credentials() const;  // null: plaintext is all there is
     bool takes_plaintext() const { return !speaks_ || upgrade_; }
     bool checks_names() const { return checks_names_; }
-    enum class For { Anybody, Servers };  // those of this region
+    enum class For { Anybody, Federation, Servers };  // the servers of any region; those of this one
     // First of all for each call. What is refused is a line of the log here too.
     grpc::Status admit(const grpc::ServerContextBase& call, For whom) const;
 

@@ -196,14 +196,21 @@ size_t BatchQueue::count(const std::function<bool(const model::Evaluation&)>& wh
         std::ranges::count_if(queue_, [&](const auto& entry) { return which(*entry.second.eval); }));
 }
 
-void BatchQueue::tell_place(model::Evaluation& eval) const {
+void BatchQueue::tell_place(model::Evaluation& eval,
+                            const std::function<bool(const std::string&)>& counts) const {
     if (eval.status() != model::kEvalStatusBlocked || !takes(eval)) return;
     const Rank rank = rank_of(eval);
     const std::lock_guard lock(mutex_);
-    const int64_t ahead = std::distance(queue_.begin(), queue_.lower_bound(rank));
-    const bool another_in_turn = in_turn_ && in_turn_->id() != eval.id();
-    eval.set_queue_place(1 + ahead + (another_in_turn && rank_of(*in_turn_) < rank));
-    eval.set_queue_length(std::ssize(queue_) + another_in_turn + !queue_.contains(rank));
+    int64_t place = 1, length = 1;
+    const auto count_in = [&](const Rank& other, const std::string& ns) {
+        if (other == rank || !counts(ns)) return;
+        place += other < rank;
+        ++length;
+    };
+    for (const auto& [other, waiting] : queue_) count_in(other, waiting.eval->namespace_());
+    if (in_turn_) count_in(rank_of(*in_turn_), in_turn_->namespace_());
+    eval.set_queue_place(place);
+    eval.set_queue_length(length);
 }
 
 }  // namespace drover::server

@@ -40,7 +40,8 @@ class BatchQueue {
 
     size_t size() const;
     size_t count(const std::function<bool(const model::Evaluation&)>& which) const;
-    void tell_place(model::Evaluation& eval) const;
+    // Among the jobs of the namespaces that count.
+    void tell_place(model::Evaluation& eval, const std::function<bool(const std::string&)>& counts) const;
 
  private:
     using Rank = std::tuple<int64_t, uint64_t, JobId>;

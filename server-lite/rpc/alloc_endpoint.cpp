@@ -14,7 +14,7 @@ namespace {
 constexpr size_t kGetManyBytes = 8 << 20;
 
 Status alloc_list(const cluster::AllocListRequest& r, const State& s, const Sight& sight,
-                  cluster::AllocListResponse& out) {
+                  const Onlooker& onlooker, cluster::AllocListResponse& out) {
     static const Filter::View kViews[] = {{model::Job::descriptor(), "Job"},
                                           {model::Allocation::descriptor(), ""},
                                           {model::AllocationListStub::descriptor(), ""}};
@@ -26,12 +26,12 @@ Status alloc_list(const cluster::AllocListRequest& r, const State& s, const Sigh
             return true;  // purged, and about to end
         auto seen = [&](size_t view) -> std::shared_ptr<const google::protobuf::Message> {
             if (view == 0) return record->job;
-            if (view == 1) return std::make_shared<model::Allocation>(whole_alloc(*record));
-            return std::make_shared<model::AllocationListStub>(alloc_stub(*record));
+            if (view == 1) return std::make_shared<model::Allocation>(onlooker.shown(whole_alloc(*record)));
+            return std::make_shared<model::AllocationListStub>(onlooker.shown(alloc_stub(*record)));
         };
         if (!page.takes(seen, [&] { return age.token(); })) return !page.full();
         auto& stub = *out.add_allocs();
-        stub = alloc_stub(*record);
+        stub = onlooker.shown(alloc_stub(*record));
         if (r.resources()) *stub.mutable_allocated_resources() = whole_alloc(*record).allocated_resources();
         if (r.without_task_states()) stub.clear_task_states();
         return true;
@@ -86,13 +86,16 @@ void register_alloc_endpoints(Endpoints& e) {
     auto& core = e.core();
     e.look_up<AllocGetRequest, AllocGetResponse>(
         "Alloc.Get", [](const auto& r) { return Keys{watch::row<Allocs>(r.alloc_id())}; },
-        [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+        [&e](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto record = s.alloc(r.alloc_id());
             if (!record) return s.table(TableId::Allocs);
-            *out.mutable_alloc() = full_alloc(*record);
+            *out.mutable_alloc() = e.onlooker(r.query(), s).shown(full_alloc(*record));
             return record->alloc->modify_index();
         });
-    e.list<AllocListRequest, AllocListResponse>("Alloc.List", {TableId::Allocs}, alloc_list);
+    e.list<AllocListRequest, AllocListResponse>(
+        "Alloc.List", {TableId::Allocs}, [&e](const auto& r, const State& s, const Sight& sight, auto& out) {
+            return alloc_list(r, s, sight, e.onlooker(r.query(), s), out);
+        });
     e.poll<AllocGetManyRequest, AllocGetManyResponse>(
         "Alloc.GetMany",
         [](const auto& r) {

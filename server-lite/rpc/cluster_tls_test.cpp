@@ -113,6 +113,14 @@ TEST_F(ClusterTlsTest, OnlyServersOfTheRegionKeepTheLog) {
     EXPECT_NE(call_as("server.global.nomad", kRaft).error_code(), grpc::StatusCode::UNAUTHENTICATED);
 }
 
+TEST_F(ClusterTlsTest, OnlyServersLearnHowFarARolloutIs) {
+    start("server.global.nomad");
+    const std::string progress = "/drover.cluster.Rollouts/Progress";
+    EXPECT_EQ(call_as("client.global.nomad", progress).error_message(),
+              "the certificate is for client.global.nomad, localhost; expected that of a server");
+    EXPECT_NE(call_as("server.eu.nomad", progress).error_code(), grpc::StatusCode::UNAUTHENTICATED);
+}
+
 TEST_F(ClusterTlsTest, CertificatesOfOthersAndOldOnesAreRefused) {
     std::vector<std::string> lines;
     std::mutex mutex;

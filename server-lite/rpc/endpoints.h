@@ -12,6 +12,7 @@
 
 #include "ports/cluster_port.h"
 #include "proto/cluster/cluster.pb.h"
+#include "server-lite/access/onlooker.h"
 #include "server-lite/access/sight.h"
 #include "server-lite/core.h"
 #include "server-lite/rpc/page.h"
@@ -118,6 +119,9 @@ class Endpoints {
     ports::ClusterPort& cluster() { return cluster_; }
     // What the caller of a question sees who needs `right` (cluster/policy.proto) in each namespace.
     Result<Sight> sight(const cluster::QueryOptions& query, std::string_view right) const;
+    Onlooker onlooker(const cluster::QueryOptions& query, const State& state) const {
+        return {core_.callers, state, query.auth_token()};
+    }
 
  private:
     struct Waiting;
@@ -193,7 +197,7 @@ void propose_for_index(Core& core, cmd::Command command,
                        std::function<void(Result<cluster::WriteMeta>)> done);
 
 // Fills in where a batch job stands in the queue. Only the leader knows.
-void tell_place(const Core& core, model::Evaluation& eval);
+void tell_place(const Core& core, const Onlooker& onlooker, model::Evaluation& eval);
 
 // InvalidArgument for what is too long, or has other characters than names may have. `what`: "policy".
 Status check_name(std::string_view what, const std::string& name);

@@ -87,48 +87,44 @@ Status deployment_list(const cluster::ListRequest& r, const State& s, const Sigh
 }
 
 template <class Records>
-void add_stubs(Records records, cluster::AllocListResponse& out) {
+void add_stubs(Records records, const Onlooker& onlooker, cluster::AllocListResponse& out) {
     std::sort(records.begin(), records.end(), [](const AllocPtr& a, const AllocPtr& b) {
         return std::pair(a->alloc->create_index(), a->alloc->id()) <
                std::pair(b->alloc->create_index(), b->alloc->id());
     });
-    for (const auto& record : records) *out.add_allocs() = alloc_stub(*record);
+    for (const auto& record : records) *out.add_allocs() = onlooker.shown(alloc_stub(*record));
 }
 
 }  // namespace
 
-void tell_place(const Core& core, model::Evaluation& eval) {
+void tell_place(const Core& core, const Onlooker& onlooker, model::Evaluation& eval) {
     if (const auto term = eval.status() == model::kEvalStatusBlocked ? core.term() : nullptr)
-        term->evaluations.batch.tell_place(eval);
+        term->evaluations.batch.tell_place(eval, [&](const std::string& ns) { return onlooker.reads(ns); });
 }
 
 void register_eval_endpoints(Endpoints& e) {
     using namespace cluster;
     using Keys = Endpoints::Keys;
     auto& core = e.core();
-    // Of what the caller may not read there are no allocations, as of what is nowhere.
-    const auto may_see = [&core, need = acl::Need::parse(right_of("Eval.Allocations")).value()](
-                             const auto& r, const State& s, const std::string& ns) {
-        const auto caller = core.callers.of(s, r.query().auth_token());
-        return caller && ((*caller)->node || (*caller)->rights.may(need, ns));
-    };
     e.look_up<EvalGetRequest, EvalGetResponse>(
         "Eval.Get", [](const auto& r) { return Keys{watch::row<Evals>(r.eval_id())}; },
-        [&core](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+        [&e, &core](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto eval = s.eval(r.eval_id());
             if (!eval) return s.table(TableId::Evals);
-            tell_place(core, *out.mutable_eval() = *eval);
+            tell_place(core, e.onlooker(r.query(), s), *out.mutable_eval() = *eval);
             if (r.related()) add_related(s, *out.mutable_eval());
             return eval->modify_index();
         });
     e.list<EvalListRequest, EvalListResponse>("Eval.List", {TableId::Evals}, eval_list);
     e.list<EvalListRequest, EvalCountResponse>("Eval.Count", {TableId::Evals}, eval_count);
+    // Of what the caller may not read there are no allocations, as of what is nowhere.
     e.read<EvalGetRequest, AllocListResponse>(
         "Eval.Allocations",
         [](const auto& r) { return Keys{watch::group<Allocs>(Allocs::ByEval, r.eval_id())}; },
-        [may_see](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
-            if (const auto eval = s.eval(r.eval_id()); !eval || may_see(r, s, eval->namespace_()))
-                add_stubs(s.eval_allocs(r.eval_id()), out);
+        [&e](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+            const auto onlooker = e.onlooker(r.query(), s);
+            if (const auto eval = s.eval(r.eval_id()); !eval || onlooker.reads(eval->namespace_()))
+                add_stubs(s.eval_allocs(r.eval_id()), onlooker, out);
             return s.table(TableId::Allocs);
         });
     e.look_up<DeploymentGetRequest, DeploymentGetResponse>(
@@ -142,12 +138,13 @@ void register_eval_endpoints(Endpoints& e) {
     e.list<ListRequest, DeploymentListResponse>("Deployment.List", {TableId::Deployments}, deployment_list);
     e.read<DeploymentGetRequest, AllocListResponse>(
         "Deployment.Allocations", [](const auto&) { return Keys{watch::table(TableId::Allocs)}; },
-        [may_see](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+        [&e](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+            const auto onlooker = e.onlooker(r.query(), s);
             std::vector<AllocPtr> records;
-            if (const auto d = s.deployment(r.deployment_id()); d && may_see(r, s, d->namespace_()))
+            if (const auto d = s.deployment(r.deployment_id()); d && onlooker.reads(d->namespace_()))
                 for (auto& record : s.job_allocs(d->namespace_(), d->job_id()))
                     if (record->alloc->deployment_id() == d->id()) records.push_back(std::move(record));
-            add_stubs(std::move(records), out);
+            add_stubs(std::move(records), onlooker, out);
             return s.table(TableId::Allocs);
         });
 }

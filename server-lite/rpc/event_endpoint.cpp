@@ -22,9 +22,6 @@ void show(const model::Job& job, model::EventPayload& out) {
 void show(const model::Evaluation& eval, model::EventPayload& out) {
     *out.mutable_evaluation() = eval;
 }
-void show(const AllocRecord& record, model::EventPayload& out) {
-    *out.mutable_allocation() = whole_alloc(record);
-}
 void show(const model::Deployment& deployment, model::EventPayload& out) {
     *out.mutable_deployment() = deployment;
 }
@@ -143,7 +140,7 @@ class Wanted {
     std::map<std::string, std::set<std::string>, std::less<>> keys_;  // by topic; "*": all
 };
 
-void tell_change(const Change& change, const Wanted& wanted, model::Events& out) {
+void tell_change(const Change& change, const Wanted& wanted, const Onlooker& onlooker, model::Events& out) {
     visit(change, [&]<class T>(T, const auto* before, const auto* after) {
         if constexpr (HasEvents<T>) {
             const auto& row = after ? *after : *before;
@@ -158,7 +155,10 @@ void tell_change(const Change& change, const Wanted& wanted, model::Events& out)
             event.mutable_filter_keys()->Assign(ids.begin() + 1, ids.end());
             event.set_namespace_(namespace_of_row(row));
             event.set_index(change.index);
-            show(row, *event.mutable_payload());
+            if constexpr (std::is_same_v<T, Allocs>)
+                *event.mutable_payload()->mutable_allocation() = onlooker.shown(whole_alloc(row));
+            else
+                show(row, *event.mutable_payload());
         }
     });
 }
@@ -181,10 +181,11 @@ Result<uint64_t> list_events(const Core& core, const cluster::EventListRequest& 
                 from, part.lost);
         from = part.lost;
     }
+    const Onlooker onlooker(core.callers, state, r.query().auth_token());
     size_t looked = 0, bytes = 0;
     for (const auto& entry : part.entries) {
         model::Events events;
-        for (const auto& change : *entry) tell_change(change, wanted, events);
+        for (const auto& change : *entry) tell_change(change, wanted, onlooker, events);
         from = entry->front().index;
         looked += entry->size();
         if (events.events().empty()) continue;

@@ -28,7 +28,6 @@ using google::protobuf::MethodDescriptor;
 
 constexpr char kTlsBegins = 0x16;                       // a handshake
 constexpr char kGrpcBegins = 'P';                       // "PRI * HTTP/2.0"
-constexpr std::string_view kRightOfServers = "server";  // root_keys.proto
 constexpr int kMessageBytesMax = 72 << 20;  // the largest entry of the log on its way, and what is around it
 
 // "/drover.cluster.Job/Register"; null when there is no such method.
@@ -38,6 +37,13 @@ const MethodDescriptor* method_of(const std::string& path) {
     const auto* file = cluster::Empty::descriptor()->file();
     const auto* method = file->pool()->FindMethodByName(name);
     return method && method->file()->package() == file->package() ? method : nullptr;
+}
+
+// Whose certificate may call it.
+For callers_of(const MethodDescriptor* method) {
+    if (!method) return For::Anybody;
+    const auto& right = method->options().GetExtension(cluster::policy).right();
+    return right == "server" ? For::Servers : right == "federation" ? For::Federation : For::Anybody;
 }
 
 grpc::Status wire_status(const Error& error) {
@@ -68,10 +74,7 @@ class Call final : public grpc::ServerGenericBidiReactor {
  public:
     Call(const grpc::GenericCallbackServerContext& context, Door& door, const ports::ClusterTls& tls)
         : door_(door), method_(method_of(context.method())), hops_(hops_of(context)) {
-        const bool for_servers =
-            method_ && method_->options().GetExtension(cluster::policy).right() == kRightOfServers;
-        if (const auto admitted = tls.admit(context, for_servers ? For::Servers : For::Anybody);
-            !admitted.ok()) {
+        if (const auto admitted = tls.admit(context, callers_of(method_)); !admitted.ok()) {
             Finish(admitted);
             return;
         }

@@ -271,7 +271,7 @@ Result<uint64_t> job_versions(const cluster::JobVersionsRequest& request, const 
 }
 
 Result<uint64_t> job_allocs(const cluster::JobAllocationsRequest& request, const State& state,
-                            cluster::AllocListResponse& response) {
+                            const Onlooker& onlooker, cluster::AllocListResponse& response) {
     const auto ns = namespace_of(request.query());
     const auto job = state.job(ns, request.job_id());
     std::vector<AllocPtr> records = state.job_allocs(ns, request.job_id());
@@ -282,7 +282,7 @@ Result<uint64_t> job_allocs(const cluster::JobAllocationsRequest& request, const
     for (const auto& record : records) {
         if (!job) break;  // purged, and about to end
         if (!request.all() && record->job->create_index() != job->create_index()) continue;
-        *response.add_allocs() = alloc_stub(*record);
+        *response.add_allocs() = onlooker.shown(alloc_stub(*record));
     }
     return state.table(TableId::Allocs);
 }
@@ -353,16 +353,19 @@ void register_job_endpoints(Endpoints& e) {
     e.read<JobAllocationsRequest, AllocListResponse>(
         "Job.Allocations",
         [](const auto& r) { return Endpoints::Keys{watch::group<Allocs>(Allocs::ByJob, key_of(r))}; },
-        job_allocs);
+        [&e](const auto& r, const State& s, auto& out) {
+            return job_allocs(r, s, e.onlooker(r.query(), s), out);
+        });
     e.read<JobGetRequest, EvalListResponse>(
         "Job.Evaluations",
         [](const auto& r) { return Endpoints::Keys{watch::group<Evals>(Evals::ByJob, key_of(r))}; },
-        [&core](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+        [&e, &core](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             auto evals = s.job_evals(ns_of(r), r.job_id());
             std::sort(evals.begin(), evals.end(), [](const EvalPtr& a, const EvalPtr& b) {
                 return std::pair(a->create_index(), a->id()) < std::pair(b->create_index(), b->id());
             });
-            for (const auto& eval : evals) tell_place(core, *out.add_evals() = *eval);
+            const auto onlooker = e.onlooker(r.query(), s);
+            for (const auto& eval : evals) tell_place(core, onlooker, *out.add_evals() = *eval);
             return s.table(TableId::Evals);
         });
     e.read<JobAllocationsRequest, DeploymentListResponse>(

@@ -20,16 +20,12 @@ namespace {
 using model::Job;
 
 // Preemption reaches into other namespaces: of those that the caller may not read it learns only how many.
-void hide_victims(const Core& core, const State& state, const std::string& token,
-                  model::PlanAnnotations& plan) {
-    static const auto kNeed = acl::Need::parse("read-job").value();
-    const auto caller = core.callers.of(state, token);
+void hide_victims(const Onlooker& onlooker, model::PlanAnnotations& plan) {
     auto& victims = *plan.mutable_preempted_allocs();
     victims.erase(std::remove_if(victims.begin(), victims.end(),
-                                 [&](const auto& one) {
-                                     return !caller || !(*caller)->rights.may(kNeed, one.namespace_());
-                                 }),
+                                 [&](const auto& one) { return !onlooker.reads(one.namespace_()); }),
                   victims.end());
+    for (auto& one : victims) one = onlooker.shown(std::move(one));
 }
 
 // Of each group, the first that is placed: where, and how the best nodes scored.
@@ -79,7 +75,7 @@ void job_plan(Core& core, const cluster::JobPlanRequest& request,
     auto decision = schedule({copy, eval, core.runtime.unix_now(), std::hash<std::string>()(eval->id())});
     *response.mutable_annotations() = decision.eval.plan_annotations();
     *response.mutable_failed_tg_allocs() = decision.eval.failed_tg_allocs();
-    hide_victims(core, *copy, request.write().auth_token(), *response.mutable_annotations());
+    hide_victims({core.callers, *copy, request.write().auth_token()}, *response.mutable_annotations());
     for (const auto& followup : decision.plan.evals())
         if (followup.triggered_by() != model::kTriggerPreemption) *response.add_created_evals() = followup;
     if (decision.blocked) *response.add_created_evals() = *decision.blocked;

@@ -397,10 +397,12 @@ void register_node_endpoints(Endpoints& e) {
             auto query = r.query();
             query.set_namespace_("*");
             DROVER_TRY(const auto sight, e.sight(query, "read-job"));
+            const auto onlooker = e.onlooker(r.query(), s);
             // Not the table's: whole allocations are too much to be sent for a change on another node.
             uint64_t index = s.usage_of(r.node_id()).placed_index;  // moves with removals too
             for (const auto& record : s.node_allocs(r.node_id())) {
-                if (sight.sees(record->alloc->namespace_())) *out.add_allocs() = full_alloc(*record);
+                if (sight.sees(record->alloc->namespace_()))
+                    *out.add_allocs() = onlooker.shown(full_alloc(*record));
                 index = std::max(index, record->alloc->modify_index());
             }
             return index != 0 ? index : s.table(TableId::Allocs);

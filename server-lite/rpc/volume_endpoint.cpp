@@ -215,9 +215,10 @@ void register_volume_endpoints(Endpoints& e) {
             if (!volume) return s.table(TableId::Volumes);
             *out.mutable_volume() = *volume;
             DROVER_TRY(const auto sight, e.sight(r.query(), "read-job"));
+            const auto onlooker = e.onlooker(r.query(), s);
             if (sight.may_look())
                 for (const auto& record : s.volume_allocs(*volume))
-                    *out.mutable_volume()->add_allocations() = alloc_stub(*record);
+                    *out.mutable_volume()->add_allocations() = onlooker.shown(alloc_stub(*record));
             return volume->modify_index();
         });
     e.list<VolumeQuery, VolumeListResponse>("Volumes.List", {TableId::Volumes}, list_volumes);

@@ -5,6 +5,8 @@ import os
 import sys
 import unittest
 from typing import Any
+from urllib.parse import quote
+from urllib.request import Request, urlopen
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from drover import Agent, job, task, wait_for  # noqa: E402
@@ -106,6 +108,56 @@ class Access(unittest.TestCase):
         self.refused(token, *run("secrets", True))
         self.refused(token, *run("certs-web", False))
         self.cli(token, *run("certs-web", True), ok=True)
+
+    def test_preemption_and_the_queue_tell_nothing_of_other_namespaces(self) -> None:
+        def get(token: str, path: str) -> Any:
+            return json.loads(self.cli(token, "operator", "api", path, ok=True).stdout)
+
+        def run(namespace: str, name: str, kind: str, priority: int) -> None:
+            whole_node = task(Resources={"CPU": 60000, "MemoryMB": 16})
+            text = json.dumps(dict(job(name, [whole_node], kind), Priority=priority, Namespace=namespace))
+            self.cli(self.management, "job", "run", "-json", "-detach", self.agent.job_file(text), ok=True)
+
+        def running(namespace: str) -> Any:
+            return wait_for(f"an allocation in {namespace}", lambda: next(
+                (one for one in get(self.management, f"/v1/allocations?namespace={namespace}")
+                 if one["ClientStatus"] == "running"), None))
+
+        def place(token: str, namespace: str, name: str) -> list[Any]:
+            return [(one.get("QueuePlace"), one.get("QueueLength"))
+                    for one in get(token, f"/v1/job/{name}/evaluations?namespace={namespace}")
+                    if one["Status"] == "blocked"]
+
+        self.cli(self.management, "operator", "scheduler", "set-config", "-preempt-service-scheduler=true", ok=True)
+        tokens = {}
+        for namespace in ("low", "high"):
+            self.cli(self.management, "namespace", "apply", namespace, ok=True)
+            rules = f'namespace "{namespace}" {{ policy = "read" }}\nnode {{ policy = "read" }}'
+            tokens[namespace] = self.make_token(namespace, rules)["SecretID"]
+        run("low", "web", "service", 20)
+        low = running("low")
+        run("high", "web", "service", 80)
+        high = running("high")
+        for own, other in ((low, high), (high, low)):
+            for path in (f"allocation/{own['ID']}", "allocations", "job/web/allocations",
+                         f"evaluation/{own['EvalID']}/allocations", f"node/{own['NodeID']}/allocations"):
+                path = f"/v1/{path}?namespace={own['Namespace']}"
+                self.assertIn(other["ID"], json.dumps(get(self.management, path)), path)
+                shown = json.dumps(get(tokens[own["Namespace"]], path))
+                self.assertIn(own["ID"], shown, path)
+                self.assertNotIn(other["ID"][:8], shown, path)
+        asked = "/v1/allocations?namespace=low&filter=" + quote(f'PreemptedByAllocation == "{high["ID"]}"')
+        self.assertEqual([len(get(token, asked)) for token in (self.management, tokens["low"])], [1, 0])
+        request = Request(f"{self.agent.address}/v1/event/stream?topic=Allocation&namespace=low&index=1",
+                          headers={"X-Nomad-Token": tokens["low"]})
+        with urlopen(request, timeout=30) as events:
+            evicted = next(line for line in events if b'"evict"' in line)
+        self.assertNotIn(high["ID"].encode(), evicted)
+
+        run("high", "first", "batch", 50)
+        run("low", "second", "batch", 50)
+        wait_for("both in the queue", lambda: place(self.management, "low", "second") == [(2, 2)])
+        self.assertEqual(place(tokens["low"], "low", "second"), [(1, 1)])
 
     def test_roles_and_mistakes(self) -> None:
         wrong = self.cli(self.management, "acl", "policy", "apply", "typo", "-",
