@@ -30,7 +30,7 @@ drover_room(NAME server-lite PCH FULL SUBS etcd gossip
     scheduler/reschedule.cpp scheduler/rollout.cpp scheduler/scheduler.cpp scheduler/shortage.cpp scheduler/system.cpp scheduler/unmet.cpp scheduler/version.cpp
     scheduler/disconnect.cpp scheduler/multiregion.cpp scheduler/place_rank.cpp scheduler/place_select.cpp scheduler/preempt.cpp
     scheduler/schedulers.cpp scheduler/spread.cpp scheduler/standings.cpp scheduler/volume_match.cpp scheduler/roster.cpp
-    state/canaries.cpp state/history.cpp state/namespaces.cpp state/state.cpp state/state_store.cpp
+    state/canaries.cpp state/history.cpp state/namespaces.cpp state/scores.cpp state/state.cpp state/state_store.cpp
     gossip_io/frame.cpp gossip_io/gossip.cpp gossip_io/joining.cpp gossip_io/keys.cpp gossip_io/stream.cpp
     etcd/open.cpp members.cpp open_log.cpp peers_file.cpp voters.cpp keyring/key_exchange.cpp
     scheduler/gang_ranks.cpp scheduler/hardware.cpp scheduler/locality.cpp

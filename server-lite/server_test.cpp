@@ -36,8 +36,13 @@ TEST(Server, PlacesAJobAndFollowsItToItsEnd) {
         EXPECT_EQ(alloc.client_status(), "pending");
         EXPECT_EQ(alloc.job().id(), "hello");
         EXPECT_EQ(alloc.node_id(), client.node.id());
-        EXPECT_EQ(alloc.metrics().nodes_evaluated(), 1);
-        ASSERT_EQ(alloc.metrics().score_meta_data_size(), 1);
+        AllocGetRequest get;
+        get.set_alloc_id(alloc.id());
+        const auto metrics = ask<AllocGetResponse>(server->port(), "Alloc.Get", get).alloc().metrics();
+        EXPECT_EQ(metrics.nodes_evaluated(), 1);
+        ASSERT_EQ(metrics.score_meta_data_size(), 1);
+        EXPECT_EQ(metrics.score_meta_data(0).node_id(), client.node.id());
+        EXPECT_GT(metrics.score_meta_data(0).scores().at("binpack"), 0);
         EXPECT_GT(alloc.allocated_resources().tasks().at("t").cpu().cpu_shares(), 0);
     }
     EXPECT_EQ(names, (std::set<std::string>{"hello.g[0]", "hello.g[1]", "hello.g[2]"}));

@@ -185,12 +185,16 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
         request.set_node_id(node_id);
         request.set_secret_id(secret_id);
         request.mutable_query()->set_min_index(index);
+        request.set_changes_will_do(index > 0);
         request.mutable_query()->set_allow_stale(index > 0);
         request.mutable_query()->set_max_wait_ns(timing.poll_wait_ns);
         call<cluster::NodeClientAllocsResponse>(
             "Node.GetClientAllocs", std::move(request), [](Impl& self, auto result) {
                 if (!result) return self.watch_failed(result.error());
-                std::map<std::string, uint64_t> list(result->allocs().begin(), result->allocs().end());
+                auto list =
+                    result->only_changes() ? std::move(self.listed) : std::map<std::string, uint64_t>();
+                for (const auto& [id, changed] : result->allocs()) list[id] = changed;
+                for (const auto& id : result->removed()) list.erase(id);
                 const uint64_t seen = result->meta().index();
                 if (seen < self.index)
                     return self.watch_failed(make_error(Code::Unavailable, "the server lags behind"));
@@ -238,7 +242,8 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
     void apply(std::map<std::string, uint64_t> list, uint64_t seen, std::vector<model::Allocation> allocs) {
         watch_backoff.reset();
         index = seen;
-        callbacks.apply(list, std::move(allocs));
+        listed = std::move(list);
+        callbacks.apply(listed, std::move(allocs));
         if (!applied) {
             applied = true;
             flush();  // what was held back until the servers' view was known
@@ -354,6 +359,8 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
 
     bool watching = false;
     uint64_t index = 0;
+    std::map<std::string, uint64_t>
+        listed;            // the allocations at that index: servers may tell only of changes
     bool applied = false;  // the servers' list was seen once
 
     std::map<std::string, std::unique_ptr<model::Allocation>> pending;

@@ -94,6 +94,20 @@ class FakeCluster : public ports::ClusterPort {
         if (blocked) blocked(std::unique_ptr<Message>(std::move(response)));
     }
 
+    // Answers the question that waits with one allocation more and one less.
+    void exchange(const std::string& gone, const std::string& added) {
+        std::unique_lock lock(mutex);
+        auto response = std::make_unique<cluster::NodeClientAllocsResponse>();
+        response->mutable_meta()->set_index(++index);
+        response->set_only_changes(true);
+        allocs.erase(gone);
+        response->add_removed(gone);
+        (*response->mutable_allocs())[added] = allocs[added] = index;
+        auto blocked = std::exchange(waiting, nullptr);
+        lock.unlock();
+        blocked(std::unique_ptr<Message>(std::move(response)));
+    }
+
     template <class Predicate>
     bool wait_until(Predicate predicate) {
         std::unique_lock lock(mutex);
@@ -138,6 +152,7 @@ class ServerLinkTest : public testing::Test {
         callbacks.apply = [this](const auto& list, std::vector<model::Allocation> allocs) {
             std::lock_guard lock(cluster_.mutex);
             for (const auto& [id, at] : list) known_[id] = at;
+            last_list_ = list;
             shortest_list_ = std::min(shortest_list_, list.size());
             for (const auto& alloc : allocs) fetched_.push_back(alloc.id());
             cluster_.changed.notify_all();
@@ -166,7 +181,7 @@ class ServerLinkTest : public testing::Test {
     boost::asio::io_context io_;
     boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work_;
     std::thread thread_;
-    std::map<std::string, uint64_t> known_;
+    std::map<std::string, uint64_t> known_, last_list_;
     std::vector<std::string> fetched_;
     size_t shortest_list_ = SIZE_MAX;
     std::map<std::string, std::string> acknowledged_;
@@ -182,6 +197,15 @@ TEST_F(ServerLinkTest, RegistersThenIsReadyThenFollowsTheList) {
     EXPECT_EQ(cluster_.counts["Register"], 1);
     EXPECT_EQ(cluster_.counts["UpdateStatus"], 1);
     EXPECT_TRUE(link_->figures().registered);
+}
+
+TEST_F(ServerLinkTest, MakesTheWholeListOfChanges) {
+    cluster_.allocs = {{"a", 1}, {"b", 1}};
+    link_->start();
+    ASSERT_TRUE(cluster_.wait_until([&] { return cluster_.waiting != nullptr; }));
+    cluster_.exchange("a", "c");
+    ASSERT_TRUE(cluster_.wait_until([&] { return last_list_.contains("c"); }));
+    EXPECT_EQ(last_list_, (std::map<std::string, uint64_t>{{"b", 1}, {"c", 2}}));
 }
 
 TEST_F(ServerLinkTest, FetchesInPartsWhatOneAnswerDoesNotHold) {

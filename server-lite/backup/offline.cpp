@@ -34,7 +34,7 @@ std::string name_of(TableId table) {
 template <class T>
 std::shared_ptr<const google::protobuf::Message> shown(const RowPtr<T>& row) {
     if constexpr (std::is_same_v<T, Allocs>) {
-        return std::make_shared<model::Allocation>(whole_alloc(*row));
+        return std::make_shared<model::Allocation>(spelled_alloc(*row));
     } else if constexpr (std::is_same_v<T, Nodes>) {
         auto node = std::make_shared<model::Node>(*row);
         node->clear_secret_id();  // who has it can speak for the node

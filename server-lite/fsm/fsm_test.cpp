@@ -6,6 +6,8 @@
 
 #include <gtest/gtest.h>
 
+#include <random>
+
 #include "proto/raft/command.pb.h"
 
 namespace drover::server {
@@ -101,6 +103,46 @@ class FsmTest : public ::testing::Test {
     Replica old_, new_;
     std::vector<std::string> records_;
 };
+
+// Whichever earlier list a client has, the changes since then make today's of it, or are said to be unknown.
+TEST_F(FsmTest, ChangesOfANodeLeadFromAnyListToTheNewest) {
+    using List = std::map<std::string, uint64_t>;
+    std::mt19937 random(1);
+    std::map<uint64_t, List> lists;
+    int told = 0, unknown = 0;
+    for (int turn = 0; turn < 300; ++turn) {
+        const auto id = fmt::format("alloc{}", random() % 3);
+        cmd::Command command;
+        if (!new_.state()->alloc(id)) {
+            command = allocation(id, "other");
+        } else if (random() % 3 == 0) {
+            command = allocation(id, "other");
+            command.mutable_plan()->clear_placements();
+            command.mutable_plan()->add_stops()->set_alloc_id(id);
+        } else {
+            command.mutable_reap()->add_allocs(id);
+        }
+        ASSERT_TRUE(new_.apply(command));
+        if (turn > 100 && random() % 5 == 0) new_.start_anew();
+        const auto state = new_.state();
+        List now;
+        for (const auto& record : state->node_allocs("node"))
+            now[record->alloc->id()] = record->alloc->alloc_modify_index();
+        lists[state->index] = now;
+        for (auto [index, list] : lists) {
+            const auto changed = state->usage_of("node").placed_after(index);
+            ++(changed ? told : unknown);
+            if (!changed) continue;
+            for (const auto& one : *changed) {
+                list.erase(one);
+                if (now.contains(one)) list[one] = now[one];
+            }
+            ASSERT_EQ(list, now) << "from index " << index << " to " << state->index;
+        }
+    }
+    EXPECT_GT(told, 1000);
+    EXPECT_GT(unknown, 1000);
+}
 
 TEST_F(FsmTest, AStateComesInPiecesAndCountsFromTheLastOn) {
     ASSERT_TRUE(new_.apply(step(cmd::Restore::BEGIN, 0)));

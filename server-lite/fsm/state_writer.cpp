@@ -156,6 +156,13 @@ void StateWriter::forget_purged(const JobId& id) {
 
 void StateWriter::finish() {
     for (const auto& id : stale_) forget_purged(id);
+    for (auto& [node_id, ids] : std::exchange(placed_, {})) {
+        auto& of = usage(node_id);
+        // A snapshot says nothing of nodes without allocations: what was removed there before is not known.
+        const uint64_t since = of.placed_index != 0 ? of.placed_index : index_;
+        of.placements = Placements::after(std::move(of.placements), since, std::move(ids));
+        of.placed_index = index_;
+    }
     for (auto& [node_id, usage] : usage_) s_.usage.set(node_id, freeze(std::move(usage)));
     usage_.clear();
     for (auto& [ns, use] : quota_use_) s_.quota_use.set(ns, freeze(std::move(use)));
@@ -272,7 +279,7 @@ void StateWriter::put_alloc(AllocRecord record) {
     const bool held = before && holds_resources(*before), holds = holds_resources(record);
     if (held && !holds) subtract_usage(usage(alloc.node_id()), alloc);
     if (holds && !held) add_usage(usage(alloc.node_id()), alloc);
-    if (is_placement(before.get(), &record)) usage(alloc.node_id()).placed_index = index_;
+    if (is_placement(before.get(), &record)) placed_[alloc.node_id()].push_back(alloc.id());
     const bool counted = before && takes_quota(*before), counts = takes_quota(record);
     if (counted != counts) count_quota(alloc, counts ? 1 : -1);
 
@@ -354,7 +361,7 @@ void StateWriter::remove_alloc(const std::string& id) {
     const auto& alloc = *found->alloc;
     if (holds_resources(*found)) subtract_usage(usage(alloc.node_id()), alloc);
     if (takes_quota(*found)) count_quota(alloc, -1);
-    usage(alloc.node_id()).placed_index = index_;
+    placed_[alloc.node_id()].push_back(id);
     remove_services(Services::ByAlloc, id);
     remove<Allocs>(id);
 }

@@ -85,6 +85,8 @@ class StateWriter {
     std::map<std::string, NodeUsage> usage_;     // by node
     std::map<std::string, QuotaUse> quota_use_;  // by namespace
     std::map<JobId, model::JobSummary> summaries_;
+    std::map<std::string, std::vector<std::string>>
+        placed_;  // by node, the allocations that its client must look at
 };
 
 }  // namespace drover::server

@@ -347,10 +347,14 @@ void RaftLog::end_term() {
     if (led) leadership_->end();
 }
 
+size_t RaftLog::log_bytes_max() const {
+    return std::max<size_t>(kLogBytesMax, snapshot_bytes_ / 2);
+}
+
 // The larger a state, the more entries come between two writings of it: else a busy server would do little
 // else.
 bool RaftLog::snapshot_due() const {
-    if (core_->log().bytes() > kLogBytesMax) return applied_ > snapshot_tried_;
+    if (core_->log().bytes() > log_bytes_max()) return applied_ > snapshot_tried_;
     return applied_ - snapshot_tried_ >= options_.snapshot_threshold &&
            (snapshot_bytes_ <= kSmallStateBytes || applied_bytes_ >= snapshot_bytes_ / 2);
 }
@@ -358,7 +362,7 @@ bool RaftLog::snapshot_due() const {
 void RaftLog::maybe_snapshot() {
     if (!snapshot_due() || snapshot_running_) return;
     if (!store_->stores()) return forget();
-    if (core_->sends_snapshot() && core_->log().bytes() < 4 * kLogBytesMax) return;
+    if (core_->sends_snapshot() && core_->log().bytes() < 4 * log_bytes_max()) return;
     const auto snapshot = core_->snapshot_at(applied_);
     if (!snapshot) return;
     snapshot_running_ = true;

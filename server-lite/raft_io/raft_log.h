@@ -75,6 +75,7 @@ class RaftLog final : public Consensus {
     void give_up(const Error& error);
     void propose_members(Members members, Done done);
     void wait_for(Result<uint64_t> index, Done done);
+    size_t log_bytes_max() const;
     bool snapshot_due() const;
     void maybe_snapshot();
     void forget();

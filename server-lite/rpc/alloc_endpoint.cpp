@@ -26,7 +26,7 @@ Status alloc_list(const cluster::AllocListRequest& r, const State& s, const Sigh
             return true;  // purged, and about to end
         auto seen = [&](size_t view) -> std::shared_ptr<const google::protobuf::Message> {
             if (view == 0) return record->job;
-            if (view == 1) return std::make_shared<model::Allocation>(onlooker.shown(whole_alloc(*record)));
+            if (view == 1) return std::make_shared<model::Allocation>(onlooker.shown(spelled_alloc(*record)));
             return std::make_shared<model::AllocationListStub>(onlooker.shown(alloc_stub(*record)));
         };
         if (!page.takes(seen, [&] { return age.token(); })) return !page.full();
@@ -113,7 +113,9 @@ void register_alloc_endpoints(Endpoints& e) {
                         out.set_partial(true);
                         break;
                     }
-                    auto& alloc = *out.add_allocs() = full_alloc(*record);
+                    auto& alloc = *out.add_allocs() = whole_alloc(*record);
+                    alloc.clear_metrics();  // a client has no use for them
+                    if (record->job) *alloc.mutable_job() = full_job(*record->job);
                     if (!askers.empty() && askers[0]->id() == alloc.node_id()) tell_previous_disk(s, alloc);
                     bytes += alloc.ByteSizeLong();
                     index = std::max(index, record->alloc->modify_index());

@@ -156,7 +156,7 @@ void tell_change(const Change& change, const Wanted& wanted, const Onlooker& onl
             event.set_namespace_(namespace_of_row(row));
             event.set_index(change.index);
             if constexpr (std::is_same_v<T, Allocs>)
-                *event.mutable_payload()->mutable_allocation() = onlooker.shown(whole_alloc(row));
+                *event.mutable_payload()->mutable_allocation() = onlooker.shown(spelled_alloc(row));
             else
                 show(row, *event.mutable_payload());
         }

@@ -13,6 +13,7 @@
 #include "server-lite/scheduler/multiregion.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/scheduler/unmet.h"
+#include "server-lite/state/scores.h"
 
 namespace drover::server {
 namespace {
@@ -39,6 +40,7 @@ void explain_placements(const State& state, const cmd::Plan& plan, cluster::JobP
         out.set_node_id(placed.node_id());
         out.set_node_name(placed.node_name());
         *out.mutable_metrics() = placed.metrics();
+        spell_out_scores(*out.mutable_metrics());
         for (auto& score : *out.mutable_metrics()->mutable_score_meta_data())
             if (const auto node = state.node(score.node_id())) score.set_node_name(node->name());
     }

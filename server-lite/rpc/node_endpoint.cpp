@@ -275,6 +275,21 @@ void node_deregister(Core& core, const cluster::NodeDeregisterRequest& r,
     answer_update(std::move(command), core, "", evals, std::move(done));
 }
 
+void list_client_allocs(const cluster::NodeClientAllocsRequest& r, const State& state,
+                        cluster::NodeClientAllocsResponse& out) {
+    const auto add = [&](const AllocPtr& record) {
+        (*out.mutable_allocs())[record->alloc->id()] = record->alloc->alloc_modify_index();
+    };
+    const auto changed =
+        r.changes_will_do() ? state.usage_of(r.node_id()).placed_after(r.query().min_index()) : std::nullopt;
+    if (!changed) return state.allocs.each_in(Allocs::ByNode, r.node_id(), add);
+    out.set_only_changes(true);
+    for (const auto& id : *changed) {
+        const auto record = state.alloc(id);
+        record ? add(record) : out.add_removed(id);
+    }
+}
+
 std::string http_host(const Node& node) {
     return node.http_addr().substr(0, node.http_addr().rfind(':'));
 }
@@ -372,8 +387,7 @@ void register_node_endpoints(Endpoints& e) {
             DROVER_CHECK(check_secret(*node, r.secret_id()));
             const uint64_t index = std::max(
                 {s.usage_of(r.node_id()).placed_index, node->create_index(), s.table(TableId::Volumes)});
-            for (const auto& record : s.node_allocs(r.node_id()))
-                (*out.mutable_allocs())[record->alloc->id()] = record->alloc->alloc_modify_index();
+            list_client_allocs(r, s, out);
             s.volumes.each_in(Volumes::ByNode, r.node_id(), [&](const RowPtr<Volumes>& volume) {
                 if (model::awaits_node(*volume)) out.set_volumes_wait(true);
             });

@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "model/status.h"
+#include "server-lite/state/scores.h"
 
 namespace drover::server {
 namespace {
@@ -15,7 +16,9 @@ const model::TaskGroup& own_group(const AllocRecord& record) {
 }
 
 std::optional<double> chosen_score(const model::Allocation& alloc) {
-    for (const auto& score : alloc.metrics().score_meta_data())
+    auto metric = alloc.metrics();
+    spell_out_scores(metric);
+    for (const auto& score : metric.score_meta_data())
         if (score.node_id() == alloc.node_id()) return score.norm_score();
     return std::nullopt;
 }

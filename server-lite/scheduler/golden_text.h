@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "server-lite/scheduler/scheduler.h"
+#include "server-lite/state/scores.h"
 
 namespace drover::server {
 
@@ -48,13 +49,14 @@ inline std::string describe(const State& state, const Decision& decision, int64_
     std::vector<std::string> lines;
     for (const auto& a : decision.plan.placements()) {
         std::string line = fmt::format("place {} on {}", a.name(), a.node_id());
-        if (!a.metrics().score_meta_data().empty())
-            for (const auto& score : a.metrics().score_meta_data())
-                if (score.node_id() == a.node_id()) {
-                    line += fmt::format(" score {:.3f}", score.norm_score());
-                    if (score.scores().contains("devices"))
-                        line += fmt::format(" (devices {:.3f})", score.scores().at("devices"));
-                }
+        auto metric = a.metrics();
+        spell_out_scores(metric);
+        for (const auto& score : metric.score_meta_data())
+            if (score.node_id() == a.node_id()) {
+                line += fmt::format(" score {:.3f}", score.norm_score());
+                if (score.scores().contains("devices"))
+                    line += fmt::format(" (devices {:.3f})", score.scores().at("devices"));
+            }
         if (a.deployment_status().canary()) line += " as a canary";
         if (!a.previous_allocation().empty()) line += " instead of the one before";
         if (std::count(decision.plan.as_before().begin(), decision.plan.as_before().end(), a.id()) > 0)

@@ -3,6 +3,7 @@
 // Placer.
 #include "server-lite/scheduler/place_inside.h"
 #include "server-lite/scheduler/preempt.h"
+#include "server-lite/state/scores.h"
 
 namespace drover::server {
 namespace {
@@ -22,6 +23,7 @@ std::optional<PlaceOption> Placer::select(const PlaceRequest& request, model::Al
         if (lacks.empty()) return option;
         metric.mutable_quota_exhausted()->Assign(lacks.begin(), lacks.end());
     }
+    spell_out_scores(metric);  // evaluations have them so
     if (metric.nodes_exhausted() > 0)
         for (const auto& task : request.group->tasks()) {
             auto& asked = (*metric.mutable_resources_exhausted())[task.name()];
@@ -142,7 +144,7 @@ std::optional<PlaceOption> Placer::evict(const PlaceRequest& request, const Colu
     found.scored.sum += harm;
     ++found.scored.parts;
     note_score(request, v, column, found.scored, metric);
-    (*metric.mutable_score_meta_data()->rbegin()->mutable_scores())["preemption"] = harm;
+    add_score_part(metric, ScorePart::Preemption, harm);
     option->victims = std::move(found.victims);
     return option;
 }
@@ -176,20 +178,18 @@ void Placer::note_score(const PlaceRequest& request, GroupView& v, const Column&
                         model::AllocationMetric& metric) const {
     const bool penalty = request.penalty_nodes.contains(column.node->id());
     const double spread = spread_boost(v, *column.node);
-    auto& meta = *metric.add_score_meta_data();
-    meta.set_node_id(column.node->id());
-    meta.set_norm_score(final_score(s.sum, s.parts, penalty, spread));
-    auto& scores = *meta.mutable_scores();
-    scores["binpack"] = s.binpack;
-    if (v.device_weights > 0) scores["devices"] = s.devices;
-    if (v.several_devices) scores["device-locality"] = s.locality;
-    if (!v.hardware.wishes.empty() && !spread_algorithm_) scores["device-packing"] = s.packing;
-    if (s.otherwise != 0) scores["device-otherwise"] = s.otherwise;
-    if (v.prefers_numa) scores["numa"] = s.numa;
-    scores["job-anti-affinity"] = s.anti_affinity;
-    scores["node-reschedule-penalty"] = penalty ? -1 : 0;
-    scores["node-affinity"] = s.affinity;
-    if (!v.spreads.empty()) scores["allocation-spread"] = spread;
+    add_score(metric, column.node->id(), final_score(s.sum, s.parts, penalty, spread));
+    const auto part = [&](ScorePart which, double value) { add_score_part(metric, which, value); };
+    part(ScorePart::Binpack, s.binpack);
+    if (v.device_weights > 0) part(ScorePart::Devices, s.devices);
+    if (v.several_devices) part(ScorePart::DeviceLocality, s.locality);
+    if (!v.hardware.wishes.empty() && !spread_algorithm_) part(ScorePart::DevicePacking, s.packing);
+    if (s.otherwise != 0) part(ScorePart::DeviceOtherwise, s.otherwise);
+    if (v.prefers_numa) part(ScorePart::Numa, s.numa);
+    part(ScorePart::JobAntiAffinity, s.anti_affinity);
+    part(ScorePart::ReschedulePenalty, penalty ? -1 : 0);
+    part(ScorePart::NodeAffinity, s.affinity);
+    if (!v.spreads.empty()) part(ScorePart::Spread, spread);
 }
 
 }  // namespace drover::server

@@ -129,6 +129,7 @@ void Machine::poll() {
     request.set_node_id(node_.id());
     request.set_secret_id(node_.secret_id());
     request.mutable_query()->set_min_index(polled_);
+    request.set_changes_will_do(polled_ > 0);
     ask<cluster::NodeClientAllocsResponse>(
         "Node.GetClientAllocs", std::move(request), [this](const auto& list) { fetch(list); },
         &Machine::poll);
@@ -139,8 +140,14 @@ void Machine::fetch(const cluster::NodeClientAllocsResponse& list) {
     if (index < polled_)
         return after(kMachineRetry, [this] { poll(); });  // of a leader that is none any more
     const auto is_gone = [&](const auto& one) { return !list.allocs().contains(one.first); };
-    std::erase_if(tasks_, is_gone);
-    std::erase_if(fetched_, is_gone);
+    if (!list.only_changes()) {
+        std::erase_if(tasks_, is_gone);
+        std::erase_if(fetched_, is_gone);
+    }
+    for (const auto& id : list.removed()) {
+        tasks_.erase(id);
+        fetched_.erase(id);
+    }
     cluster::AllocGetManyRequest request;
     for (const auto& [id, changed] : list.allocs())
         if (fetched_[id] < changed) request.add_alloc_ids(id);

@@ -5,6 +5,7 @@
 #include <google/protobuf/wire_format_lite.h>
 
 #include "model/status.h"
+#include "server-lite/state/scores.h"
 
 namespace drover::server {
 namespace {
@@ -321,8 +322,14 @@ model::Allocation whole_alloc(const AllocRecord& record) {
     return out;
 }
 
-model::Allocation full_alloc(const AllocRecord& record) {
+model::Allocation spelled_alloc(const AllocRecord& record) {
     model::Allocation out = whole_alloc(record);
+    if (out.has_metrics()) spell_out_scores(*out.mutable_metrics());
+    return out;
+}
+
+model::Allocation full_alloc(const AllocRecord& record) {
+    model::Allocation out = spelled_alloc(record);
     if (record.job) *out.mutable_job() = full_job(*record.job);
     return out;
 }

@@ -8,6 +8,7 @@
 #include "base/result.h"
 #include "model/resources.h"
 #include "server-lite/state/namespaces.h"
+#include "server-lite/state/placements.h"
 #include "server-lite/state/rows.h"
 
 namespace drover::server {
@@ -44,9 +45,15 @@ struct NodeUsage {
     std::multiset<int64_t> devices_since;                  // when each task that has devices was placed
     int64_t allocs = 0;
     uint64_t placed_index = 0;  // last change of what is desired on the node: what its client polls for
+    Placements::Ptr placements;  // that change and some before it; null when they came with a snapshot
     // Who writes to which dynamic volume: (its id, whether nobody else may).
     std::multiset<std::pair<std::string, bool>> writers;
 
+    // The allocations that were placed, changed or removed after that index; nullopt: that is not known.
+    std::optional<std::set<std::string>> placed_after(uint64_t index) const {
+        if (placed_index != 0 && placed_index <= index) return std::set<std::string>();
+        return placements ? placements->ids_after(index) : std::nullopt;
+    }
     size_t writers_of(const std::string& id) const {
         return writers.count({id, false}) + writers.count({id, true});
     }
@@ -166,7 +173,8 @@ Result<AllocRecord> parse_alloc(std::string_view bytes);
 // The wire's views.
 // With an empty update block where the job has none: clients look into it.
 model::Job full_job(const model::Job& job);
-model::Allocation full_alloc(const AllocRecord& record);  // with its job
+model::Allocation spelled_alloc(const AllocRecord& record);  // with its scores as the API has them
+model::Allocation full_alloc(const AllocRecord& record);     // and with its job
 model::AllocationListStub alloc_stub(const AllocRecord& record);
 
 bool node_ready(const model::Node& node);  // ready, eligible and not draining
