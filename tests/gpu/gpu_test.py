@@ -103,6 +103,7 @@ class EightH200(Machines):
         drawn = first.cli("node", "status", "-self", "-topology").stdout
         self.assertRegex(drawn, r"socket 0\n.*NUMA node 0, 1.0 TiB, distances 10 21\n(.*\n)+.*PCI switch 0000:10:01.0\n"
                                 r".*gpu 0000:11:00.0  nvidia/gpu/NVIDIA H200\[GPU-0\], nvlink0  ← training/train ")
+        self.assertRegex(drawn, r"(?s)NUMA node 0, .*\[GPU-3\].*NUMA node 1, .*\[GPU-4\]")
 
         # A replacement has the rank of the one that it replaces, and the other is told where it is.
         first.cli("alloc", "stop", "-detach", workers[0]["ID"])

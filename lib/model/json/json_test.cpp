@@ -75,6 +75,13 @@ TEST(Json, UnsetIsNullForClientsAndZeroForServers) {
     EXPECT_EQ(encode(policy), R"({"Attempts":0,"Delay":0,"Interval":0,"Mode":"","RenderTemplates":false})");
 }
 
+TEST(Json, NumaNodeZeroIsNotNoNode) {
+    NodeDeviceLocality locality;
+    EXPECT_EQ(encode(locality), R"({"PciBusID":""})");
+    locality.set_numa_node(0);
+    EXPECT_EQ(encode(locality), R"({"NumaNode":0,"PciBusID":""})");
+}
+
 TEST(Json, IndentsLikeGo) {
     TaskArtifact artifact;
     (*artifact.mutable_getter_options())["b"] = "2";

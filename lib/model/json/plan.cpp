@@ -78,7 +78,8 @@ FieldPlan Cache::build_field(const FieldDescriptor* field, bool omit_all) {
     DROVER_ASSERT(!field->real_containing_oneof() ||
                   field->containing_type()->full_name() == "drover.model.Value");
     plan.optional = !field->is_repeated() && plan.shape != Shape::Message && field->has_presence();
-    plan.nullable = options.nullable();
+    // Where the key's absence says "unset", a zero that is set has to be written: NUMA node 0 is one.
+    plan.nullable = options.nullable() || (plan.optional && options.empty() == OMIT);
     plan.in_server = options.only() != VIEW_API;
     plan.in_api = options.only() != VIEW_SERVER;
     plan.omit_server = omit_all || options.empty() == OMIT;
