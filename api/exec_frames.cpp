@@ -121,11 +121,38 @@ Result<ports::ExecOutput> decode_exec_output(std::string_view json) {
     return output;
 }
 
-Status check_exec_handshake(std::string_view json) {
+Result<std::string> decode_exec_handshake(std::string_view json) {
     DROVER_TRY(const auto value, parse_object(json));
     DROVER_TRY(const int version, int_at(value.map_value().fields(), "version"));
     if (version != 1) return wrong(fmt::format("handshake version {}, expected 1", version));
-    return {};
+    const auto& fields = value.map_value().fields();
+    const auto token = fields.find("auth_token");
+    if (token == fields.end() || token->second.has_null_value()) return std::string();
+    const auto& text = token->second.string_value();
+    // It becomes a header, also of a request to another agent.
+    if (!token->second.has_string_value() ||
+        !std::all_of(text.begin(), text.end(), [](char each) { return each > ' ' && each <= '~'; }))
+        return wrong("\"auth_token\": a token is expected");
+    return text;
+}
+
+Result<HandshakeFrame> read_handshake_frame(std::string_view bytes) {
+    constexpr size_t kLast = 0x80, kText = 1, kBinary = 2, kMasked = 0x80, kTwoMore = 126,
+                     kMaskBytes = 4;  // RFC 6455
+    const auto byte = [&](size_t at) -> size_t { return static_cast<unsigned char>(bytes[at]); };
+    if (bytes.size() < 2) return HandshakeFrame{2 - bytes.size(), ""};
+    if ((byte(0) != kLast + kText && byte(0) != kLast + kBinary) || byte(1) < kMasked ||
+        byte(1) > kMasked + kTwoMore)
+        return wrong("the handshake is expected first, in one frame of less than 64 KiB");
+    const bool is_long = byte(1) == kMasked + kTwoMore;
+    const size_t mask = is_long ? 4 : 2, head = mask + kMaskBytes;
+    if (bytes.size() < head) return HandshakeFrame{head - bytes.size(), ""};
+    const size_t size = is_long ? byte(2) << 8 | byte(3) : byte(1) - kMasked;
+    if (bytes.size() < head + size) return HandshakeFrame{head + size - bytes.size(), ""};
+    std::string text(size, '\0');
+    for (size_t at = 0; at < size; ++at)
+        text[at] = static_cast<char>(byte(head + at) ^ byte(mask + at % kMaskBytes));
+    return HandshakeFrame{0, std::move(text)};
 }
 
 }  // namespace drover::api

@@ -17,8 +17,15 @@ std::string encode_exec(const ports::ExecInput& input);
 std::string encode_exec(const ports::ExecOutput& output);
 Result<ports::ExecInput> decode_exec_input(std::string_view json);
 Result<ports::ExecOutput> decode_exec_output(std::string_view json);
-// The first message of a client that asked for ws_handshake: {"version":1,"auth_token":"..."}.
-Status check_exec_handshake(std::string_view json);
+// The token of the first message of a client that asked for ws_handshake: {"version":1,"auth_token":"..."}.
+Result<std::string> decode_exec_handshake(std::string_view json);
+
+// That message as it is on the wire: one masked WebSocket frame of less than 64 KiB.
+struct HandshakeFrame {
+    size_t missing = 0;  // so many more bytes at least belong to it
+    std::string text;    // when none is missing
+};
+Result<HandshakeFrame> read_handshake_frame(std::string_view bytes);
 
 constexpr size_t kExecFrameBytesMax = 1u << 20;  // one message, either way
 constexpr size_t kExecPieceBytes = 32u << 10;    // of stdin that the CLI sends at once

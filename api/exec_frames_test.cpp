@@ -60,9 +60,29 @@ TEST(ExecFrames, WhatIsNoneIsRefusedWithThePlace) {
     EXPECT_EQ(error(R"({"tty_size":{"height":"a"}})"),
               "malformed exec message: \"height\": a number is expected");
     EXPECT_NE(error("{").find("malformed exec message"), std::string::npos);
-    EXPECT_TRUE(check_exec_handshake(R"({"version":1,"auth_token":""})"));
-    EXPECT_FALSE(check_exec_handshake(R"({"version":2})"));
-    EXPECT_FALSE(check_exec_handshake("{}"));
+}
+
+TEST(ExecFrames, TheHandshakeBringsAToken) {
+    EXPECT_EQ(*decode_exec_handshake(R"({"version":1,"auth_token":"s3.cr-et"})"), "s3.cr-et");
+    EXPECT_EQ(*decode_exec_handshake(R"({"version":1})"), "");
+    for (const char* bad : {"{}", R"({"version":2})", R"({"version":1,"auth_token":5})",
+                            R"({"version":1,"auth_token":"two\r\nlines"})"})
+        EXPECT_FALSE(decode_exec_handshake(bad)) << bad;
+}
+
+TEST(ExecFrames, NothingIsReadBeyondTheFrameOfTheHandshake) {
+    const std::pair<std::string, std::string> cases[] = {
+        {"\x81\x85    HELLO", "hello"},
+        {"\x81\xFE\x01\x01    " + std::string(257, 'A'), std::string(257, 'a')}};
+    for (const auto& [frame, text] : cases) {
+        for (size_t size = 0; size < frame.size(); ++size) {
+            const size_t missing = read_handshake_frame(frame.substr(0, size))->missing;
+            EXPECT_TRUE(missing > 0 && size + missing <= frame.size()) << size;
+        }
+        EXPECT_EQ(read_handshake_frame(frame)->text, text);
+    }
+    for (const char* bad : {"\x01\x85", "\x89\x80", "\x81\x05", "\x81\xFF"})
+        EXPECT_FALSE(read_handshake_frame(bad));
 }
 
 }  // namespace

@@ -7,12 +7,11 @@
 #include <boost/asio/steady_timer.hpp>
 #include <boost/beast/core/buffers_to_string.hpp>
 #include <boost/beast/core/flat_buffer.hpp>
-#include <boost/beast/http.hpp>
-#include <boost/beast/websocket.hpp>
 
 #include "api/exec_frames.h"
 #include "api/hangup.h"
 #include "api/services.h"
+#include "api/websocket.h"
 #include "base/strings.h"
 
 namespace drover::api {
@@ -20,7 +19,6 @@ namespace {
 
 namespace asio = boost::asio;
 namespace beast = boost::beast;
-namespace http = beast::http;
 namespace websocket = beast::websocket;
 using boost::system::error_code;
 using drover::http::Stream;
@@ -70,9 +68,8 @@ class ExecSocket final : public Upgrade, public std::enable_shared_from_this<Exe
     bool handshake_;  // the client's first message is still to come
     OpenExec open_;
     std::function<void()> ended_;
-    std::optional<websocket::stream<Stream>> ws_;
+    std::optional<WebSocket> ws_;
     std::optional<asio::steady_timer> timer_;
-    http::request<http::empty_body> request_;
     beast::flat_buffer buffer_;
     struct Frame {
         std::string text;
@@ -93,18 +90,7 @@ void ExecSocket::start(Stream stream, std::string read_ahead, std::function<void
     ws_->auto_fragment(false);
     ws_->text(true);
     if (!read_ahead.empty()) return end();  // data before the protocol was agreed on
-    request_.version(11);
-    request_.method(http::verb::get);
-    request_.target(exchange_->request.target);
-    for (const char* name : {"host", "connection", "upgrade", "sec-websocket-key", "sec-websocket-version",
-                             "sec-websocket-protocol"})
-        if (auto value = exchange_->request.header(name); !value.empty())
-            request_.set(name, std::string(value));
-    if (exchange_->request.header("sec-websocket-protocol").find(kExecProtocol) != std::string::npos)
-        ws_->set_option(websocket::stream_base::decorator([](websocket::response_type& response) {
-            response.set(http::field::sec_websocket_protocol, std::string(kExecProtocol));
-        }));
-    ws_->async_accept(request_, [self = shared_from_this()](error_code error) {
+    accept_websocket(*ws_, exchange_->request, [self = shared_from_this()](error_code error) {
         if (error || !self->ended_) return self->end();
         self->accepted();
     });
@@ -153,7 +139,7 @@ void ExecSocket::read_client() {
 void ExecSocket::on_message(const std::string& text) {
     if (finished_) return read_client();  // only its end is waited for
     if (std::exchange(handshake_, false)) {
-        if (auto checked = check_exec_handshake(text); !checked) return refuse(checked.error());
+        if (auto checked = decode_exec_handshake(text); !checked) return refuse(checked.error());
         return open_session();
     }
     auto input = decode_exec_input(text);
@@ -227,16 +213,8 @@ void ExecSocket::refuse(const Error& error) {
     std::string text =
         known ? error.message()
               : fmt::format("rpc error: code = {} desc = {}", grpc_name(error.code()), error.message());
-    websocket::close_reason reason(error.code() == Code::InvalidArgument || error.code() == Code::NotFound
-                                       ? websocket::close_code::policy_error
-                                       : websocket::close_code::internal_error);
-    constexpr size_t kReasonBytesMax = 123;  // RFC 6455
-    if (text.size() > kReasonBytesMax) {
-        size_t cut = kReasonBytesMax;
-        while (cut > 0 && (static_cast<unsigned char>(text[cut]) & 0xC0) == 0x80) --cut;
-        text.resize(cut);
-    }
-    reason.reason = text;
+    const auto reason = reason_to_close(
+        error.code() == Code::InvalidArgument || error.code() == Code::NotFound, std::move(text));
     if (session_) session_->cancel();
     end_soon();
     ws_->async_close(reason, [self = shared_from_this()](error_code) { self->end(); });

@@ -2,6 +2,7 @@
 #include "api/router.h"
 
 #include "api/context.h"
+#include "api/exec_handshake.h"
 #include "api/routes/page.h"
 #include "api/services.h"
 #include "base/clock.h"
@@ -200,7 +201,11 @@ void answer(const ExchangePtr& exchange) {
 }  // namespace
 
 void dispatch(const ExchangePtr& exchange) {
-    if (!exchange->request.of_task) return answer(exchange);
+    if (!exchange->request.of_task) {
+        if (!token_comes_later(exchange->request)) return answer(exchange);
+        const auto* route = find_route(exchange->request.method, exchange->request.segments).route;
+        return route && route->right == "alloc-exec" ? await_token(exchange, answer) : answer(exchange);
+    }
     // A task has to say who asks, also for what is open to all, and where there is no access control.
     if (token_of(exchange->request).empty())
         return exchange->fail(401, "a token is needed here, such as NOMAD_TOKEN of an identity block");

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """`alloc port-forward` and `alloc cp` with real tasks. The command line talks to a server, which passes all on to the
 node; both have access control."""
+import base64
 import hashlib
 import json
 import os
@@ -41,6 +42,30 @@ def echoed(port: int, sent: bytes) -> bytes:
             peer.shutdown(socket.SHUT_WR)
         pool.submit(send)
         return b"".join(iter(lambda: peer.recv(65536), b""))
+
+
+def exec_with_handshake(agent: Any, alloc: str, token: str) -> str:
+    """As a page written for Nomad does it, which sends its input right behind the token. What `cat` gives back, or the
+    code and reason of the close frame."""
+    with socket.create_connection(("127.0.0.1", agent.http), 60) as peer, peer.makefile("rb") as answer:
+        peer.sendall(f"GET /v1/client/allocation/{alloc}/exec?task=t&ws_handshake=true&command=%5B%22/bin/cat%22%5D "
+                     "HTTP/1.1\r\nHost: agent\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
+                     f"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: {'A' * 22}==\r\n\r\n".encode())
+        while answer.readline().strip():
+            pass
+        texts = [json.dumps(message).encode() for message in (
+            {"version": 1, "auth_token": token}, {"stdin": {"data": "aGVsbG8="}}, {"stdin": {"close": True}})]
+        peer.sendall(b"".join(bytes([0x81, 0x80 + len(text), 0, 0, 0, 0]) + text for text in texts))
+        said = b""
+        while True:
+            kind, size = answer.read(2)
+            body = answer.read(size)
+            if kind == 0x88:
+                return f"{int.from_bytes(body[:2], 'big')} {body[2:].decode()}"
+            message = json.loads(body)
+            said += base64.b64decode(message.get("stdout", {}).get("data", ""))
+            if message.get("exited"):
+                return said.decode()
 
 
 class Reach(unittest.TestCase):
@@ -229,6 +254,15 @@ class Reach(unittest.TestCase):
             self.assertIn("found a task parameter", done.stdout + done.stderr)
             done = self.cli("operator", "api", "-H", "Origin: http://elsewhere.invalid", path, ok=False)
             self.assertIn("origin not allowed", done.stdout + done.stderr)
+
+    def test_an_exec_whose_token_is_in_its_first_message(self) -> None:
+        executor = self.token("executor", "alloc-exec")
+        for agent in (self.node, self.server):
+            self.assertEqual(exec_with_handshake(agent, self.own, executor), "hello")
+            for alloc, token in ((self.own, ""), (self.host, executor)):
+                self.assertEqual(exec_with_handshake(agent, alloc, token), "1008 Permission denied")
+            self.assertRegex(exec_with_handshake(agent, self.own, "two\r\nlines"), "^1008 .*a token is expected")
+            self.assertNotIn(executor, agent.log())
 
     def test_a_node_without_remote_exec(self) -> None:
         node = self.start_node("closed", "client { disable_remote_exec = true }")

@@ -1,0 +1,169 @@
+// SPDX-License-Identifier: Apache-2.0
+// What answers the second request, here or on another agent, begins with a 101 and reads the handshake
+// itself. So it gets one end of a socket pair: its 101 is taken off the other end, which is tunnelled to the
+// client from there on.
+#include "api/exec_handshake.h"
+
+#include <fcntl.h>
+#include <sys/socket.h>
+
+#include <boost/asio/read.hpp>
+#include <boost/asio/read_until.hpp>
+#include <boost/asio/steady_timer.hpp>
+
+#include "api/exec_frames.h"
+#include "api/services.h"
+#include "api/tunnel.h"
+#include "api/websocket.h"
+#include "base/strings.h"
+
+namespace drover::api {
+namespace {
+
+namespace asio = boost::asio;
+using boost::system::error_code;
+using drover::http::Connection;
+using drover::http::Socket;
+using drover::http::Stream;
+
+// All of its state lives on the session's strand.
+class TokenWait final : public Upgrade, public ExchangeSink, public std::enable_shared_from_this<TokenWait> {
+ public:
+    TokenWait(ExchangePtr exchange, std::function<void(const ExchangePtr&)> ask)
+        : exchange_(std::move(exchange)), ask_(std::move(ask)) {}
+
+    void start(Stream stream, std::string read_ahead, std::function<void()> ended) override {
+        ended_ = std::move(ended);
+        timer_.emplace(stream.get_executor());
+        ws_.emplace(std::move(stream));
+        if (!read_ahead.empty()) return close();  // data before the protocol was agreed on
+        close_in(exchange_->services.options.limits.handshake_timeout_ms);
+        accept_websocket(*ws_, exchange_->request, [self = shared_from_this()](error_code error) {
+            error ? self->close() : self->read_first();
+        });
+    }
+
+    void close() override {
+        auto ended = std::exchange(ended_, nullptr);
+        if (!ended) return;
+        timer_->cancel();
+        if (ws_) ws_->next_layer().close();
+        if (near_) near_->close();
+        if (cancel_) cancel_->cancel();
+        if (auto tunnel = std::move(tunnel_)) tunnel->close();
+        if (auto answerer = std::move(answerer_)) answerer->close();
+        ended();
+    }
+
+    void send(Response response) override {
+        post([self = shared_from_this(), response] { self->refuse(response.status, response.body); });
+    }
+    std::shared_ptr<BodyStream> begin_stream(Response) override {
+        send({.status = 500, .body = "the answer is no WebSocket"});
+        return nullptr;
+    }
+    void upgrade(std::shared_ptr<Upgrade> next) override {
+        post([self = shared_from_this(), next] { self->join(next); });
+    }
+    void post(std::function<void()> job) override { exchange_->post(std::move(job)); }
+
+ private:
+    void close_in(int64_t wait_ms) {
+        timer_->expires_after(std::chrono::milliseconds(wait_ms));
+        timer_->async_wait([self = shared_from_this()](error_code error) {
+            if (!error && !self->tunnel_) self->close();
+        });
+    }
+
+    // Not by Beast, which would keep what it has read of later frames.
+    void read_first() {
+        if (!ended_) return;
+        const auto frame = read_handshake_frame(first_);
+        if (!frame) return refuse(400, frame.error().message());
+        if (frame->missing == 0) return ask_anew(frame->text);
+        asio::async_read(ws_->next_layer(), asio::dynamic_buffer(first_),
+                         asio::transfer_exactly(frame->missing),
+                         [self = shared_from_this()](error_code error, size_t) {
+                             error ? self->close() : self->read_first();
+                         });
+    }
+
+    void ask_anew(const std::string& handshake) {
+        const auto token = decode_exec_handshake(handshake);
+        if (!token) return refuse(400, token.error().message());
+        close_in(kBodyTimeoutMs);
+        auto request = exchange_->request;
+        if (!token->empty()) request.headers["x-nomad-token"] = *token;
+        const auto second =
+            std::make_shared<Exchange>(std::move(request), exchange_->services, shared_from_this());
+        cancel_ = second->cancel;
+        ask_(second);
+    }
+
+    void join(const std::shared_ptr<Upgrade>& answerer) {
+        if (!ended_) return;
+        std::array<int, 2> ends{};
+        if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, ends.data()) != 0)
+            return refuse(500, Error::from_errno("make a socket pair").message());
+        near_.emplace(timer_->get_executor(), Connection(Socket(UniqueFd(ends[0]), nullptr)));
+        answerer_ = answerer;
+        answerer->start(Stream(timer_->get_executor(), Connection(Socket(UniqueFd(ends[1]), nullptr))), "",
+                        [self = shared_from_this()] { self->answerer_.reset(); });
+        asio::async_read_until(*near_, asio::dynamic_buffer(answer_, kHeaderBytesMax), "\r\n\r\n",
+                               [self = shared_from_this()](error_code error, size_t head) {
+                                   error ? self->refuse(500, "the node has not answered")
+                                         : self->answered(head);
+                               });
+    }
+
+    // After a 101 nothing comes before the handshake has.
+    void answered(size_t head) {
+        if (!ended_) return;
+        constexpr size_t kBefore = 9, kStatus = 3;  // "HTTP/1.1 101"
+        const auto status = parse_int(answer_.substr(std::min(head, kBefore), kStatus)).value_or(500);
+        if (status != 101)
+            return refuse(static_cast<int>(status), answer_.size() > head
+                                                        ? answer_.substr(head)
+                                                        : fmt::format("the node answers {}", status));
+        UniqueFd near(::fcntl(near_->fd(), F_DUPFD_CLOEXEC, 0));
+        if (!near.valid()) return refuse(500, Error::from_errno("keep the socket pair").message());
+        near_.reset();
+        timer_->cancel();
+        auto client = std::move(ws_->next_layer());
+        ws_.reset();
+        tunnel_ = make_tunnel(exchange_, Connection(Socket(std::move(near), nullptr)), std::move(first_));
+        tunnel_->start(std::move(client), "", [self = shared_from_this()] { self->close(); });
+    }
+
+    void refuse(int status, const std::string& text) {
+        if (!ended_) return;
+        close_in(exchange_->services.options.limits.handshake_timeout_ms);
+        ws_->async_close(reason_to_close(status != 500, text),
+                         [self = shared_from_this()](error_code) { self->close(); });
+    }
+
+    const ExchangePtr exchange_;  // the first; held: counts as under way
+    const std::function<void(const ExchangePtr&)> ask_;
+    std::function<void()> ended_;
+    std::optional<asio::steady_timer> timer_;
+    std::optional<WebSocket> ws_;  // until the tunnel has the client
+    std::optional<Stream> near_;   // our end of the pair, likewise
+    std::string first_;            // the client's first frame, as it came
+    std::string answer_;
+    std::shared_ptr<ports::CancelToken> cancel_;  // of the second request
+    std::shared_ptr<Upgrade> answerer_;
+    std::shared_ptr<Upgrade> tunnel_;
+};
+
+}  // namespace
+
+bool token_comes_later(const Request& request) {
+    return request.wants_websocket() && !request.header("sec-websocket-key").empty() &&
+           request.same_origin() && request.flag("ws_handshake").value_or(false) && token_of(request).empty();
+}
+
+void await_token(const ExchangePtr& exchange, std::function<void(const ExchangePtr&)> ask) {
+    exchange->upgrade(std::make_shared<TokenWait>(exchange, std::move(ask)));
+}
+
+}  // namespace drover::api

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+// How the server's WebSockets begin and end. For exec_socket.cpp and exec_handshake.cpp only: it brings
+// Beast.
+#pragma once
+#include <functional>
+#include <string>
+
+#include <boost/beast/websocket.hpp>
+
+#include "api/request.h"
+#include "http/stream.h"
+
+namespace drover::api {
+
+using WebSocket = boost::beast::websocket::stream<drover::http::Stream>;
+
+// Answers the request by 101, or by 400 where it lacks something.
+inline void accept_websocket(WebSocket& socket, const Request& request,
+                             std::function<void(boost::system::error_code)> done) {
+    namespace beast = boost::beast;
+    beast::http::request<beast::http::empty_body> asked(beast::http::verb::get, request.target, 11);
+    for (const char* name : {"host", "connection", "upgrade", "sec-websocket-key", "sec-websocket-version",
+                             "sec-websocket-protocol"})
+        if (auto value = request.header(name); !value.empty()) asked.set(name, value);
+    if (request.header("sec-websocket-protocol").find(kExecProtocol) != std::string::npos)
+        socket.set_option(
+            beast::websocket::stream_base::decorator([](beast::websocket::response_type& response) {
+                response.set(beast::http::field::sec_websocket_protocol, std::string(kExecProtocol));
+            }));
+    socket.async_accept(asked, std::move(done));  // which has built its answer when it returns
+}
+
+// With as many whole characters of the text as a close frame takes.
+inline boost::beast::websocket::close_reason reason_to_close(bool callers_fault, std::string text) {
+    using Why = boost::beast::websocket::close_code;
+    constexpr size_t kReasonBytesMax = 123;  // RFC 6455
+    if (text.size() > kReasonBytesMax) {
+        size_t cut = kReasonBytesMax;
+        while (cut > 0 && (static_cast<unsigned char>(text[cut]) & 0xC0) == 0x80) --cut;
+        text.resize(cut);
+    }
+    return {callers_fault ? Why::policy_error : Why::internal_error, text};
+}
+
+}  // namespace drover::api
