@@ -16,6 +16,7 @@ import tempfile
 import unittest
 import urllib.request
 import uuid
+from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from drover import Agent, Failure, job, task, wait_for  # noqa: E402
@@ -174,6 +175,18 @@ echo end of $CNI_COMMAND >> slow.log; echo '{{"cniVersion": "1.0.0"}}'
     def netns_of(self, pid):
         return os.readlink(f"/proc/{pid}/ns/net")
 
+    def forwarded(self, alloc: Any, label: str) -> Any:
+        """What the port answers through `alloc port-forward`."""
+        with subprocess.Popen([self.agent.program, "alloc", "port-forward", alloc["ID"], label], text=True,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                              env=dict(self.agent.env, NOMAD_ADDR=self.agent.address)) as process:
+            try:
+                said = next(iter(process.stdout or ()), "")
+                self.assertRegex(said, r"Forwarding 127\.0\.0\.1:\d+ to")
+                return fetch(said.split()[1])
+            finally:
+                process.kill()
+
     def test_bridge(self):
         for driver in ("raw_exec", "exec"):
             with self.subTest(driver=driver):
@@ -187,6 +200,7 @@ echo end of $CNI_COMMAND >> slow.log; echo '{{"cniVersion": "1.0.0"}}'
                 self.assertEqual(port["To"], 8000)
                 for address in (f"{status['Address']}:8000", f"127.0.0.1:{port['Value']}", f"10.99.0.1:{port['Value']}"):
                     wait_for(f"answer at {address}", lambda a=address: fetch(a) == 200)
+                self.assertEqual(self.forwarded(alloc, "www"), 200)
                 devices = self.inside(alloc, "cat /proc/net/dev")
                 self.assertEqual(sorted(re.findall(r"^ *(\w+):", devices, re.M)), ["eth0", "lo"])
                 env = dict(line.split("=", 1) for line in self.inside(alloc, "env").splitlines() if "=" in line)
