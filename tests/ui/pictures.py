@@ -6,18 +6,17 @@
 """
 import contextlib
 import os
+import re
 import sys
 from typing import Any
 
 from browser import Browser
-from scene import client_of, gpus, job, node, shell, start, wait_for, wait_nodes
+from scene import EIGHT_GPUS, client_of, job, node, shell, start, wait_for, wait_nodes
 
 FOLDER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs", "ui")
-# The nodes with GPUs tell hwloc to see a larger machine than this one may be.
-LARGE = {"HWLOC_SYNTHETIC": "pack:2 numa:1 l3:2 core:4 pu:2"}
 SERVER = 'name = "server-1"\nserver {\n default_scheduler_config {\n scheduler_algorithm = "spread"\n }\n}'
-NODES = [("ams-a1", "a", 0), ("ams-a2", "a", 0), ("ams-a3", "a", 0), ("ams-b1", "b", 0), ("ams-b2", "b", 0),
-         ("ams-g1", "g", 8), ("ams-g2", "g", 8), ("fra-c1", "c", 0), ("fra-c2", "c", 0), ("fra-h1", "h", 4)]
+NODES = ["ams-a1", "ams-a2", "ams-a3", "ams-b1", "ams-b2", "ams-g1", "ams-g2", "fra-c1", "fra-c2", "fra-g1"]
+CARD = "nvidia/gpu/NVIDIA H200"
 SERVE = """i=0; while :; do i=$((i + 1)); echo "$(date +%T) GET /cart/$((i * 37 % 900)) 200 $((i * 7 % 40 + 3)) ms"
 head -c $((i % 7 * 900000)) /dev/zero | md5sum > /dev/null; sleep 1; done"""
 FILE = """job "checkout" {
@@ -51,24 +50,49 @@ FILE = """job "checkout" {
 """
 
 
-def run(server: Any, name: str, count: int, cpu: int, gigabytes: int, gpu: int = 0) -> None:
-    resources = {"CPU": cpu, "MemoryMB": 1024 * gigabytes, "Devices": [{"Name": "gpu", "Count": gpu}] if gpu else None}
+def run(server: Any, name: str, count: int, cpu: int, gigabytes: int, device: Any = None) -> None:
+    resources = {"CPU": cpu, "MemoryMB": 1024 * gigabytes, "Devices": [device] if device else None}
     script = SERVE if name == "storefront" else "exec sleep 3600"
     server.run_job(dict(job(name, [shell(script, "server", Resources=resources)], count=count, Name="main",
                             Spreads=[{"Attribute": "${node.unique.name}", "Weight": 50}]), Datacenters=["*"]))
 
 
+def with_more_cores(folder: str) -> dict[str, str]:
+    """The machine with eight GPUs has one core in each socket, so that tests can reserve them anywhere. This has 8."""
+    def part(kind: str, first: int, threads: int, inside: str = "", more: str = "") -> str:
+        cpus, nodes = hex(2**threads - 1 << first), hex(1 << first // 16)
+        return (f'<object type="{kind}" os_index="{first}" cpuset="{cpus}" complete_cpuset="{cpus}" nodeset="{nodes}" '
+                f'complete_nodeset="{nodes}" {more}>{inside}</object>')
+
+    def cache(first: int) -> str:
+        cores = [part("Core", at, 2, part("PU", at, 1) + part("PU", at + 1, 1)) for at in range(first, first + 8, 2)]
+        return part("L3Cache", first, 8, "".join(cores), 'depth="3" cache_type="0"')
+
+    with open(EIGHT_GPUS["HWLOC_XMLFILE"], encoding="utf-8") as small:
+        text = small.read().replace(str(2**40), str(32 * 2**30))
+    for old, new in (("0x1", "0xffff"), ("0x2", "0xffff0000"), ("0x3", "0xffffffff")):
+        text = text.replace(f'cpuset="{old}"', f'cpuset="{new}"')
+    firsts = iter(range(0, 32, 8))
+    text = re.sub(r'(?s)<object type="Core".*?</object>', lambda _: cache(next(firsts)) + cache(next(firsts)), text)
+    with open(os.path.join(folder, "machine.xml"), "w", encoding="utf-8") as large:
+        large.write(text)
+    return dict(EIGHT_GPUS, HWLOC_XMLFILE=large.name)
+
+
 def build_cluster(stack: contextlib.ExitStack) -> Any:
     server = start(stack, SERVER, client=False)
-    for name, rack, count in NODES:
+    machine = with_more_cores(server.dir)
+    for name in NODES:
         size = "cpu_total_compute = 48000\n memory_total_mb = 65536"
-        text = node(name, {"ams": "amsterdam", "fra": "frankfurt"}[name[:3]], rack, size)
-        client_of(server, stack, text + (gpus(count) if count else ""), env=LARGE if count else None)
+        text = node(name, {"ams": "amsterdam", "fra": "frankfurt"}[name[:3]], name[4], size)
+        client_of(server, stack, text, env=machine if name[4] == "g" else None)
     wait_nodes(server, len(NODES))
-    for name, count, cpu, gigabytes, gpu in (("training", 2, 14000, 20, 4), ("inference", 6, 3000, 5, 1),
-                                             ("postgres", 3, 12000, 24, 0), ("search", 5, 8000, 14, 0),
-                                             ("storefront", 7, 7000, 4, 0), ("queue", 4, 5000, 9, 0)):
-        run(server, name, count, cpu, gigabytes, gpu)
+    for name, count, cpu, gigabytes, device in (
+            ("training", 2, 14000, 20, {"Name": CARD, "Count": 4}),
+            ("inference", 6, 3000, 5, {"Name": CARD, "Memory": "48 GiB"}),
+            ("notebook", 4, 1000, 2, {"Name": f"{CARD} MIG 1g.18gb"}),
+            ("postgres", 3, 12000, 24, None), ("search", 5, 8000, 14, None), ("storefront", 7, 7000, 4, None)):
+        run(server, name, count, cpu, gigabytes, device)
         server.wait_running(name, count)
     run(server, "warehouse", 2, 8000, 80)
     server.cli("job", "run", server.job_file(FILE))
@@ -78,7 +102,9 @@ def build_cluster(stack: contextlib.ExitStack) -> Any:
 
 
 def take_all(page: Browser, server: Any, folder: str) -> None:
-    def visit(path: str, scheme: str, *texts: str) -> None:
+    def visit(path: str, scheme: str, *texts: str, height: int = 800) -> None:
+        page.devtools("Emulation.setDeviceMetricsOverride", width=1280, height=height, deviceScaleFactor=1,
+                      mobile=False)
         page.devtools("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": scheme}])
         page.open(f"{server.address}/ui/{path}")
         page.see(*texts)
@@ -87,7 +113,7 @@ def take_all(page: Browser, server: Any, folder: str) -> None:
         with open(os.path.join(folder, f"{name}.png"), "wb") as file:
             file.write(page.picture())
 
-    visit("", "dark", "Rack h", "Rack a", "Rack g", "storefront")
+    visit("", "dark", "Rack c", "Rack a", "Rack g", "storefront")
     take("cluster")
     visit("jobs/checkout", "light", "1 of 3 healthy", "checkout.api[2]")
     take("job")
@@ -96,7 +122,7 @@ def take_all(page: Browser, server: Any, folder: str) -> None:
     page.click("Plan")
     page.see("cannot be placed")
     take("plan")
-    visit(f"clients/{server.allocs('training')[0]['NodeID']}", "light", "training.main")
+    visit(f"clients/{server.allocs('training')[0]['NodeID']}", "light", "training.main", height=948)
     take("node")
     visit(f"allocations/{server.allocs('storefront')[0]['ID']}", "dark", "Memory")
     page.until("the graphs are full", lambda: page.count('.graph[aria-label$=": 50 samples"]'))

@@ -21,6 +21,10 @@ task: Any = drover.task
 HTML = "<img src=x onerror=document.title=1><b>bold</b>"
 # No node is taken for down: not on a busy machine, and not when a test has killed its agent.
 PATIENT = '\nserver {\n heartbeat_grace = "1h"\n}\n'
+MACHINES = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "gpu", "machines")
+# With this environment an agent and its plugin for NVIDIA's cards see the machine of tests/gpu.
+EIGHT_GPUS = {"LD_LIBRARY_PATH": f"{drover.BUILD}/lib/drover/fake-nvml",
+              "DROVER_FAKE_GPUS": f"{MACHINES}/eight-h200.txt", "HWLOC_XMLFILE": f"{MACHINES}/eight-gpus.xml"}
 
 
 def gpus(count: int) -> str:

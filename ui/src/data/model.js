@@ -101,6 +101,8 @@ export const devicesOf = (alloc) =>
     ),
   );
 
+export const shareText = ({ share, memory }) => (memory ? megabytes(memory) : percent(share, 1));
+
 // As the scheduler counts: tasks that run before or after the main ones need no room beside them.
 function peak(alloc, of) {
   const phases = { always: 0, prestart: 0, main: 0, poststop: 0 };
@@ -124,10 +126,12 @@ export function takes(alloc) {
   return taken.get(alloc);
 }
 
+// In the order of the bus, so that the instances of one card stand together.
+const slot = (device) => device.Locality?.PciBusID ?? '';
 export const nodeDevices = (node) =>
-  (node.NodeResources?.Devices ?? []).flatMap((group) =>
-    (group.Instances ?? []).map((instance) => ({ ...instance, group })),
-  );
+  (node.NodeResources?.Devices ?? [])
+    .flatMap((group) => (group.Instances ?? []).map((instance) => ({ ...instance, group })))
+    .sort((a, b) => (slot(a) > slot(b)) - (slot(a) < slot(b)));
 export const gpusOf = (node) => nodeDevices(node).filter((device) => device.group.Type === 'gpu');
 
 export const capacity = (node) => ({

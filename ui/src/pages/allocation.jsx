@@ -3,7 +3,7 @@
 import { useMemo } from 'preact/hooks';
 import { put, v1 } from '../data/api.js';
 import { useAllocs, useQuery } from '../data/live.js';
-import { count, devicesOf, ended, entries, megabytes, megahertz, short, takes } from '../data/model.js';
+import { count, devicesOf, ended, entries, megabytes, megahertz, shareText, short, takes } from '../data/model.js';
 import { to, useParam } from '../data/route.js';
 import { Action } from '../parts/action.jsx';
 import { AllocTable } from '../parts/allocs.jsx';
@@ -105,7 +105,7 @@ function Tasks({ alloc }) {
 function Overview({ alloc }) {
   const allocs = useMemo(() => [alloc], [alloc]);
   const ports = alloc.AllocatedResources?.Shared?.Ports?.map((port) => `${port.Label} ${port.HostIP}:${port.Value}`);
-  const devices = devicesOf(alloc).map(({ id, share }) => (share < 1 ? `${Math.round(100 * share)}% of ${id}` : id));
+  const devices = devicesOf(alloc).map((held) => (held.share < 1 ? `${shareText(held)} of ${held.id}` : held.id));
   const cores = entries(alloc.AllocatedResources?.Tasks).flatMap(([, task]) => task.Cpu.ReservedCores ?? []);
   return (
     <>
@@ -118,6 +118,7 @@ function Overview({ alloc }) {
           Ports: ports?.join(', '),
           Cores: cores.join(', '),
           Devices: devices.join(', '),
+          Gang: alloc.Gang && `rank ${alloc.Gang.Rank ?? 0} of ${alloc.Gang.Size}`,
           Replaces: alloc.PreviousAllocation && <AllocLink id={alloc.PreviousAllocation} />,
           'Replaced by': alloc.NextAllocation && <AllocLink id={alloc.NextAllocation} />,
           'Why it stops': alloc.DesiredDescription,

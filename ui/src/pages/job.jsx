@@ -37,6 +37,7 @@ function Group({ job, group, allocs, queued }) {
   );
   const scale = ({ count }) => put(pathOf(job, '/scale'), { Count: Number(count), Target: { Group: group.Name } });
   const asked = (field) => sum(group.Tasks, (task) => task.Resources?.[field]);
+  const devices = group.Tasks.flatMap((task) => task.Resources?.Devices ?? []);
   return (
     <div class="group">
       <div>
@@ -45,6 +46,12 @@ function Group({ job, group, allocs, queued }) {
           {!job.Type.startsWith('sys') && `${group.Count} × `}
           {asked('Cores') ? `${asked('Cores')} cores` : megahertz(asked('CPU'))}, {megabytes(asked('MemoryMB'))}
         </div>
+        {devices.map(({ Name, Count, Memory }) => (
+          <div class="dim">
+            each with {Count ?? 1} × {Memory && `${Memory} of `}
+            {Name}
+          </div>
+        ))}
       </div>
       <div>
         <Tags of={group.Tasks.map((task) => `${task.Name} · ${task.Driver}`)} />
@@ -80,6 +87,7 @@ function Overview({ job, summary }) {
   const [search, setSearch] = useParam('q');
   const queued = (name) => summary?.Summary?.[name]?.Queued ?? 0;
   const failed = job.TaskGroups.some(({ Name }) => queued(Name)) && evals.find((each) => each.FailedTGAllocs);
+  const inQueue = evals.find((each) => each.QueuePlace);
   const byGroup = groupBy(allocs.data ?? [], (alloc) => alloc.TaskGroup);
   return (
     <>
@@ -98,6 +106,11 @@ function Overview({ job, summary }) {
       />
       {failed && !job.Stop && (
         <Card title="Why it waits" kind="warn" tools={<a href={to.eval(failed.ID)}>The evaluation</a>}>
+          {inQueue && (
+            <p>
+              It is number {inQueue.QueuePlace} of {inQueue.QueueLength} in the queue of batch jobs.
+            </p>
+          )}
           <Failures of={Object.fromEntries(entries(failed.FailedTGAllocs).filter(([name]) => queued(name)))} />
         </Card>
       )}

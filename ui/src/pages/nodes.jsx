@@ -18,6 +18,7 @@ import {
   nodeState,
   number,
   percent,
+  shareText,
   short,
 } from '../data/model.js';
 import { load, useLoadedNodes } from '../data/nodes.js';
@@ -145,31 +146,35 @@ function Drain({ node, allocs }) {
 
 function Devices({ node }) {
   const held = holders(node.allocs);
-  const holder = ({ alloc, share, memory, enforced }) => (
-    <a class="holder" href={to.alloc(alloc.ID)}>
-      {alloc.Name}
-      {share < 1 && ` (${memory ? megabytes(memory) : percent(share, 1)}${enforced ? ', enforced' : ''})`}
-    </a>
+  // A row for each holder: a shared card has more of them than a line takes.
+  const rows = nodeDevices(node).flatMap((device) =>
+    (held.get(device.ID) ?? [null]).map((holder) => ({ ...device, holder })),
+  );
+  const holder = (of) => (
+    <>
+      <a href={to.alloc(of.alloc.ID)}>{of.alloc.Name}</a>
+      {of.share < 1 && <span class="dim">{` ${shareText(of)}${of.enforced ? ', enforced' : ''}`}</span>}
+    </>
   );
   const sharing = ({ Sharing: how }) =>
     how?.MemoryMB ? `by memory, ${megabytes(how.MemoryMB)}` : how?.Replicas > 1 ? `among ${how.Replicas}` : 'no';
   const columns = [
     { name: 'Device', by: (device) => device.ID },
-    { name: 'Kind', by: ({ group }) => `${group.Vendor}/${group.Type}/${group.Name}`, width: '22%' },
+    { name: 'Kind', by: ({ group }) => `${group.Vendor}/${group.Type}/${group.Name}`, width: '29%' },
     {
       name: 'Health',
       cell: (device) => (
         <>
-          <Status of={device.Healthy ? 'healthy' : 'unhealthy'} /> {device.HealthDescription}
+          <Status of={device.Healthy ? 'healthy' : 'unhealthy'} /> <Long text={device.HealthDescription} />
         </>
       ),
     },
-    { name: 'Shared', cell: ({ group }) => sharing(group) },
-    { name: 'Held by', width: '32%', cell: ({ ID }) => held.get(ID)?.map(holder) ?? <span class="dim">free</span> },
+    { name: 'Shared', cell: ({ group }) => sharing(group), width: '18%' },
+    { name: 'Held by', width: '25%', cell: (row) => (row.holder ? holder(row.holder) : <span class="dim">free</span>) },
   ];
   return (
     <Card title="Devices" kind="flush">
-      <Table label="Devices" columns={columns} rows={nodeDevices(node)} />
+      <Table label="Devices" columns={columns} rows={rows} />
     </Card>
   );
 }

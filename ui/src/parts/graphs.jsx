@@ -24,7 +24,7 @@ function options(colour, text, onCursor) {
     padding: [8, 4, 0, 0],
     scales: {
       x: { range: (_, first, last) => [Math.min(first, last - SECONDS_MIN), last] },
-      y: { range: (_, least, most) => [0, Math.max(1, 1.25 * most)] },
+      y: { range: (_, least, most) => [0, Math.max(4, 1.25 * most)] },
     },
     axes: [
       { ...axis, grid: { show: false }, values: times, space: 100, size: 26 },

@@ -42,10 +42,11 @@ function attached(node, topology) {
   const address = (device) => device.Locality?.PciBusID?.toLowerCase().slice(-12);
   const offered = nodeDevices(node).map((device) => {
     const { NumaNode, PciSwitch, LinkGroup } = { ...bus.get(address(device)), ...device.Locality };
+    const { Vendor, Type, Name } = device.group;
     return {
       id: device.ID,
-      kind: device.group.Type,
-      name: device.group.Name,
+      kind: Type,
+      name: Name.toLowerCase().startsWith(`${Vendor} `) ? Name.slice(Vendor.length + 1) : Name,
       sick: !device.Healthy,
       NumaNode,
       PciSwitch,
@@ -54,29 +55,25 @@ function attached(node, topology) {
   });
   const told = new Set(nodeDevices(node).map(address));
   const others = [...bus.values()].filter((card) => !told.has(card.PciBusID) && card.Kind !== 'other');
-  const links = [...new Set(offered.map((device) => device.LinkGroup).filter(Boolean))];
-  for (const device of offered) device.link = links.indexOf(device.LinkGroup) + 1;
   return [...offered, ...others.map((card) => ({ ...card, kind: card.Kind, name: card.Name || card.PciBusID }))];
 }
 
 function Device({ of, held = [], colour }) {
-  const who = of.sick ? 'unhealthy' : held.map(({ alloc }) => alloc.Name).join(', ') || 'free';
+  const names = held.map(({ alloc }) => alloc.Name).join(', ');
+  const who = of.sick ? 'unhealthy' : names || 'free';
+  const jobs = [...groupBy(held, ({ alloc }) => alloc.JobID)].map(([job, some]) => `${job} × ${some.length}`);
   return (
     <div class={`device ${of.sick ? 'bad' : ''}`}>
       <b title={of.id}>{of.id ?? of.name}</b>
-      <small>
-        {of.kind} {of.id && of.name}
+      <small title={of.id && `${of.kind} ${of.name}`}>
+        {of.id ? of.name : of.kind}
+        {of.LinkGroup && <span class="linked"> · {of.LinkGroup}</span>}
       </small>
       {of.id && (
         <>
           <Bar parts={held.map(({ share, alloc }) => [share, colour(jobKey(alloc))])} whole={1} label={who} />
-          <small title={who}>{who}</small>
+          <small title={who}>{held.length > 1 && !of.sick ? jobs.join(', ') : who}</small>
         </>
-      )}
-      {of.LinkGroup && (
-        <small class="linked" title={of.LinkGroup}>
-          Link group {of.link}
-        </small>
       )}
     </div>
   );
@@ -88,7 +85,7 @@ const Switches = ({ devices, held, colour }) =>
       {[...groupBy(devices, (device) => device.PciSwitch ?? '')]
         .sort(([a], [b]) => !a - !b || compare(a, b))
         .map(([name, members]) => (
-          <div class="switch">
+          <div class="switch" style={{ flexBasis: `${136 * Math.min(members.length, 3) + 12}px` }}>
             <small>{name ? `PCI switch ${name}` : 'Devices'}</small>
             <div>
               {members.map((device) => (
