@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # drover's Debian package in an image. From the top of the checkout, after the package is built:
-#   docker build -f packaging/Dockerfile -t drover build/release
+#   DOCKER_BUILDKIT=1 docker build -f packaging/Dockerfile -t drover build/release
 ARG BASE=debian:12-slim
 FROM ${BASE}
 
