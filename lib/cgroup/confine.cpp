@@ -30,7 +30,11 @@ Status set_cpus_below(const std::string& dir, std::string_view wide, std::string
 Status Cgroup::confine(const std::string& cpus) {
     if (version() == Version::V2) {
         const auto file = dir("") + "/cpuset.cpus";
-        return cpus.empty() && !path_exists(file) ? Status() : set(file, cpus + "\n");
+        if (!cpus.empty()) return set(file, cpus);
+        if (!path_exists(file)) return {};
+        // The kernel does not let the list of a group with processes be emptied.
+        DROVER_TRY(const std::string all, read_file(dir("") + "/../cpuset.cpus.effective", 65536));
+        return set(file, all);
     }
     const std::string own = dir("cpuset");
     const bool had_one = !own.empty() && path_exists(own);
