@@ -162,7 +162,7 @@ class HardwareSearch {
             free += before_[at];
         }
         const int64_t left = free - device_parts(given.share) * std::ssize(given.places);
-        double out = 1 - static_cast<double>(left) / static_cast<double>(std::max<int64_t>(1, all));
+        double out = 0.5 * (1 - static_cast<double>(left) / static_cast<double>(std::max<int64_t>(1, all)));
         if (group.whole_cards && free == all && left >= kDeviceParts) out -= 1;
         if (given.share > 0 && before_[given.places[0]] == kDeviceParts)
             out -= 0.5;  // nobody can have all of it now

@@ -48,8 +48,8 @@ struct HardwareOffer {
     size_t scattered = 0;          // tasks that prefer one NUMA node and do not get it
     double matched = 0;            // weights of the requests' affinities that hold
     double locality = 0;           // from 0 to 1, the mean over the wishes
-    // The mean too. Up to 1 by how full it makes the node's devices; below 0 when it begins an unused machine
-    // without filling it, or takes a larger device than it needs.
+    // The mean too. Up to 0.5 by how full it makes the node's devices; below 0 when it begins an unused
+    // machine without filling it, or takes a larger device than it needs.
     double packing = 0;
 
     // Chooses the very cores only now: the ranking of nodes does not need them.

@@ -17,12 +17,13 @@ namespace drover::server {
 
 namespace {
 
-// From 0 to 1 after eleven days. A GPU task that has run long is likely to go on, so its machine will not be
-// whole soon anyway: a new task does least harm there.
+// From 0 to 1.5, when the node's device tasks have run for 64 hours together. A GPU task that has run long is
+// likely to go on, and a machine is whole only when the last has ended: a new task does least harm where
+// there are many old ones. The ages say more about that than how full the node is, so they weigh more.
 double settledness(const NodeUsage& usage, int64_t now) {
-    if (usage.devices_since.empty()) return 0;
-    const int64_t minutes = std::max<int64_t>(0, now - *usage.devices_since.begin()) / kMinute;
-    return std::min(1.0, std::log2(1 + minutes) / 14);
+    int64_t minutes = 0;
+    for (const int64_t since : usage.devices_since) minutes += std::max<int64_t>(0, now - since) / kMinute;
+    return 1.5 * std::min(1.0, std::log2(1 + static_cast<double>(minutes) / 30) / 7);
 }
 
 }  // namespace
