@@ -2,12 +2,14 @@
 // A simulated month of GPU requests on 32 machines of eight, placed by drover's scheduler, by Nomad's rule
 // and by first fit. Prints the table of docs/numbers.md, and draws how long requests for eight GPUs wait.
 //
-//     drover-bench-gpu-month [MONTHS [PICTURE.svg]]
+//     drover-bench-gpu-month [MONTHS [LOAD [PICTURE.svg]]]
 //
-// Single months differ more than the rules do, so several are taken together, each with a seed of its own.
+// LOAD is the percentage of all GPU time that is asked for. Single months differ more than the rules do, so
+// many are taken together, each with a seed of its own, and the table says how much of a lead may be chance.
 // The requests have the shape that studies of public traces describe (Microsoft's Philly, SenseTime's Helios,
 // Alibaba's PAI): most ask for one GPU, lives spread from seconds to days, larger ones live longer, and more
 // come by day.
+#include <bit>
 #include <cmath>
 #include <list>
 #include <numbers>
@@ -28,7 +30,6 @@ namespace {
 constexpr int kNodes = 32, kGpus = 8;
 constexpr model::Comparable kNode{.cpu = 96 * 2500, .memory_mb = 1'000'000};
 constexpr double kDay = 24 * 60, kMonth = 30 * kDay;  // minutes
-constexpr double kLoad = 0.85;                        // of all GPU time, that is asked for
 constexpr double kPatience = 12 * 60;                 // then a request is given up
 
 struct Request {
@@ -37,12 +38,12 @@ struct Request {
     model::Comparable need;
 };
 
-std::vector<Request> month_of_requests(uint64_t seed) {
+std::vector<Request> month_of_requests(uint64_t seed, double load) {
     Seeded seeded(seed);
     const auto uniform = [&] { return (static_cast<double>(seeded.below(1ull << 53)) + 0.5) / 0x1p53; };
     const auto wave = [](double turns) { return std::cos(2 * std::numbers::pi * turns); };
     std::vector<Request> out;
-    for (double asked = 0; asked < kLoad * kNodes * kGpus * kMonth;) {
+    for (double asked = 0; asked < load * kNodes * kGpus * kMonth;) {
         const double arrives = uniform() * kMonth, size = uniform();
         if (uniform() > 0.75 + 0.25 * wave(arrives / kDay)) continue;
         const int gpus = size < 0.7 ? 1 : size < 0.8 ? 2 : size < 0.9 ? 4 : 8;
@@ -90,18 +91,20 @@ struct FirstFit : Rule {
     }
 };
 
-// The fullest by processors and memory of log2(nodes) that have room, taken by chance; GPUs do not count in
-// the score. That is for service jobs: for batch jobs Nomad looks at two.
+// The fullest by processors and memory of a few that have room, taken by chance; GPUs do not count in the
+// score. For a service job Nomad looks at log2(nodes), for a batch job at two.
 struct NomadsRule : Rule {
+    explicit NomadsRule(size_t nodes) : looks_at(nodes) {}
     size_t place(const Request& request, const Machines& machines, double) override {
         std::vector<size_t> fitting;
         for (size_t at = 0; at < kNodes; ++at)
             if (machines[at].has_room(request)) fitting.push_back(at);
         for (size_t i = fitting.size(); i > 1; --i) std::swap(fitting[i - 1], fitting[seeded.below(i)]);
-        fitting.resize(std::min(fitting.size(), static_cast<size_t>(std::ceil(std::log2(kNodes)))));
+        fitting.resize(std::min(fitting.size(), looks_at));
         return std::ranges::max(
             fitting, {}, [&](size_t at) { return model::score_binpack(kNode, machines[at].with(request)); });
     }
+    size_t looks_at;
     Seeded seeded{1};
 };
 
@@ -160,11 +163,44 @@ class DroversRule : public Rule {
 };
 
 struct Waits {
-    std::vector<double> all, of_eight;  // sorted; kPatience for those that were given up
+    std::vector<double> all, of_eight;  // kPatience for those that were given up
+
+    double placed() const {
+        return static_cast<double>(of_eight.size() - std::ranges::count(of_eight, kPatience));
+    }
+    double p95() const {
+        auto some = all;
+        const auto at = some.begin() + std::ssize(some) * 95 / 100;
+        std::ranges::nth_element(some, at);
+        return *at;
+    }
 };
 
+struct Row {
+    const char *name, *colour;
+    Waits waits = {};                           // of all months
+    std::vector<double> placed = {}, p95 = {};  // of each
+
+    void add(const Waits& month) {
+        waits.all.insert(waits.all.end(), month.all.begin(), month.all.end());
+        waits.of_eight.insert(waits.of_eight.end(), month.of_eight.begin(), month.of_eight.end());
+        placed.push_back(month.placed());
+        p95.push_back(month.p95());
+    }
+};
+
+// By how much the first are more in the mean, and the standard error of that.
+std::string lead(const std::vector<double>& more, const std::vector<double>& less) {
+    const auto count = static_cast<double>(more.size());
+    double mean = 0, squares = 0;
+    for (size_t i = 0; i < more.size(); ++i) mean += (more[i] - less[i]) / count;
+    for (size_t i = 0; i < more.size(); ++i) squares += std::pow(more[i] - less[i] - mean, 2);
+    return fmt::format("{:.1f} ± {:.1f}", mean, std::sqrt(squares / (count - 1) / count));
+}
+
 // Whatever waits is placed as soon as it fits, the oldest first.
-void play(const std::vector<Request>& requests, Rule&& rule, Waits& out) {
+Waits play(const std::vector<Request>& requests, Rule&& rule) {
+    Waits out;
     Machines machines;
     std::multimap<double, std::pair<const Request*, size_t>> ends;
     std::list<const Request*> waiting;
@@ -194,36 +230,38 @@ void play(const std::vector<Request>& requests, Rule&& rule, Waits& out) {
             return true;
         });
     }
-    std::ranges::sort(out.all);
-    std::ranges::sort(out.of_eight);
+    return out;
 }
 
-std::string curve(const std::vector<double>& waits, const char* name, const char* colour, int row) {
+// From all down to one in 1,000 by powers of ten: the rules differ in the few that wait long.
+std::string curve(const Row& row, int line) {
+    const auto& waits = row.waits.of_eight;
     std::string points;
     for (double minutes = 0; minutes <= kPatience; minutes += 5) {
-        const auto placed =
-            std::ranges::lower_bound(waits, std::min(kPatience, minutes + 1e-9)) - waits.begin();
-        points += fmt::format("{:.0f},{:.1f} ", 60 + minutes * 0.75,
-                              280 - 240 * static_cast<double>(placed) / static_cast<double>(waits.size()));
+        const auto longer =
+            std::ranges::count_if(waits, [&](double wait) { return wait > minutes || wait == kPatience; });
+        const double part = static_cast<double>(longer) / static_cast<double>(waits.size());
+        if (part >= 1e-3)
+            points += fmt::format("{:.0f},{:.1f} ", 60 + minutes * 0.75, 40 - 80 * std::log10(part));
     }
     return fmt::format(
-        "<polyline fill='none' stroke='{0}' stroke-width='2' points='{1}'/>\n<text x='480' y='{2}' "
+        "<polyline fill='none' stroke='{0}' stroke-width='2' points='{1}'/>\n<text x='80' y='{2}' "
         "fill='{0}'>{3}</text>\n",
-        colour, points, 225 + 20 * row, name);
+        row.colour, points, 218 + 18 * line, row.name);
 }
 
 std::string picture(const std::string& curves) {
     std::string grid;
-    for (int step = 0; step <= 4; ++step)
+    for (int step = 0; step <= 3; ++step)
         grid += fmt::format(
             "<path d='M60 {0}H600' stroke='#ddd'/><text x='52' y='{1}' text-anchor='end'>{2} %</text>"
             "<text x='{3}' y='300' text-anchor='middle'>{4} h</text>\n",
-            280 - 60 * step, 284 - 60 * step, 25 * step, 60 + 135 * step, 3 * step);
+            40 + 80 * step, 44 + 80 * step, 100 / std::pow(10, step), 60 + 180 * step, 4 * step);
     return fmt::format(
         "<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 630 315' font-family='sans-serif' "
         "font-size='13'>\n"
         "<rect width='630' height='315' fill='white'/>\n"
-        "<text x='60' y='22'>Requests for eight GPUs that are placed within so many "
+        "<text x='60' y='22'>Requests for eight GPUs that still wait after so many "
         "hours</text>\n{}{}</svg>\n",
         grid, curves);
 }
@@ -231,29 +269,40 @@ std::string picture(const std::string& curves) {
 }  // namespace
 
 int main(int argc, char** argv) {
-    const auto months = argc > 1 ? parse_uint(argv[1]) : 10;
-    if (months < 1 || argc > 3)
-        return fmt::print(stderr, "usage: drover-bench-gpu-month [MONTHS [PICTURE.svg]]\n"), 2;
-    Waits drovers, nomads, first;
+    const uint64_t months = argc > 1 ? parse_uint(argv[1]).value_or(0) : 100;
+    const uint64_t load = argc > 2 ? parse_uint(argv[2]).value_or(0) : 85;
+    if (months < 2 || load < 10 || load > 100 || argc > 4)
+        return fmt::print(
+                   stderr,
+                   "usage: drover-bench-gpu-month [MONTHS (2 or more) [LOAD (10 to 100) [PICTURE.svg]]]\n"),
+               2;
+    std::array rows{Row{"drover", "#0072b2"}, Row{"first fit", "#666"},
+                    Row{"Nomad's rule for services", "#d55e00"},
+                    Row{"Nomad's rule for batch jobs", "#e69f00"}};
+    auto& [drovers, first, service, batch] = rows;
     for (uint64_t seed = 1; seed <= months; ++seed) {
-        const auto requests = month_of_requests(seed);
-        play(requests, DroversRule(), drovers);
-        play(requests, NomadsRule(), nomads);
-        play(requests, FirstFit(), first);
+        const auto requests = month_of_requests(seed, static_cast<double>(load) / 100);
+        drovers.add(play(requests, DroversRule()));
+        first.add(play(requests, FirstFit()));
+        service.add(play(requests, NomadsRule(std::bit_width(kNodes - 1u))));
+        batch.add(play(requests, NomadsRule(2)));
     }
-    fmt::print("{} requests, {} of them for eight GPUs\n\n", first.all.size(), first.of_eight.size());
-    fmt::print("| rule | for eight: placed | at once | 95th percentile of all waits |\n|---|---|---|---|\n");
+    fmt::print("{} requests, {} of them for eight GPUs\n\n", first.waits.all.size(),
+               first.waits.of_eight.size());
+    fmt::print(
+        "| rule | for eight: placed | given up | at once | 95th percentile of all waits "
+        "| drover in a month: more placed | minutes less |\n|---|---|---|---|---|---|---|\n");
     std::string curves;
-    int row = 0;
-    for (const auto& [name, colour, waits] :
-         {std::tuple("drover", "#0072b2", drovers), std::tuple("Nomad's rule", "#d55e00", nomads),
-          std::tuple("first fit", "#666", first)}) {
-        fmt::print("| {} | {} | {} | {:.0f} min |\n", name,
-                   std::ssize(waits.of_eight) - std::ranges::count(waits.of_eight, kPatience),
-                   std::ranges::count(waits.of_eight, 0), waits.all[waits.all.size() * 95 / 100]);
-        curves += curve(waits.of_eight, name, colour, row++);
+    int line = 0;
+    for (const auto& row : rows) {
+        const auto& eights = row.waits.of_eight;
+        fmt::print("| {} | {:.0f} | {} | {} | {:.1f} min | {} | {} |\n", row.name, row.waits.placed(),
+                   std::ranges::count(eights, kPatience), std::ranges::count(eights, 0), row.waits.p95(),
+                   line == 0 ? "-" : lead(rows[0].placed, row.placed),
+                   line == 0 ? "-" : lead(row.p95, rows[0].p95));
+        curves += curve(row, line++);
     }
-    if (const auto written = argc > 2 ? write_file(argv[2], picture(curves), 0644) : Status(); !written)
+    if (const auto written = argc > 3 ? write_file(argv[3], picture(curves), 0644) : Status(); !written)
         return fmt::print(stderr, "{}\n", written.error().message()), 1;
     return 0;
 }
