@@ -130,14 +130,13 @@ class ClientAgent::Impl {
 // ---- start
 
 Status ClientAgent::Impl::start() {
-    if (client_.state_dir().empty()) client_.set_state_dir(options_.data_dir + "/client");
-    if (client_.alloc_dir().empty()) client_.set_alloc_dir(options_.data_dir + "/alloc");
+    complete_directories(client_, options_.data_dir);
     // -dev removes these directories when it ends: they must hold nothing of an agent that is to go on.
     for (const std::string& dir : {client_.state_dir(), client_.alloc_dir()})
         if (options_.dev && !(options_.lock && starts_with(dir, options_.data_dir + "/")) &&
             !list_dir(dir).value_or(std::vector<std::string>()).empty())
-            return make_error(Code::FailedPrecondition, "{} is not empty; -dev would remove it when it ends", dir);
-    if (client_.alloc_mounts_dir().empty()) client_.set_alloc_mounts_dir(options_.data_dir + "/alloc_mounts");
+            return make_error(Code::FailedPrecondition, "{} is not empty; -dev would remove it when it ends",
+                              dir);
     DROVER_CHECK(make_directories());
     if (!options_.lock) {
         DROVER_TRY(auto lock, lock_directory(client_.state_dir()));
@@ -324,9 +323,8 @@ void ClientAgent::Impl::make_link() {
     };
     callbacks.known = [this] { services_->table->renew(); };
     callbacks.silent = [this](int64_t ns) { registry_->servers_silent(ns); };
-    const auto& root = client_.host_volumes_dir();
-    volumes_ = std::make_shared<HostVolumes>(io_, *removal_pool_, cluster_, identity_,
-                                             root.empty() ? options_.data_dir + "/host_volumes" : root);
+    volumes_ =
+        std::make_shared<HostVolumes>(io_, *removal_pool_, cluster_, identity_, client_.host_volumes_dir());
     callbacks.volumes_wait = [this] { volumes_->look(); };
     if (auto* remote = dynamic_cast<RemoteCluster*>(&cluster_)) {
         if (auto known = load_servers(client_.state_dir()))

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// The free-form `options` of the client's configuration.
+// The free-form `options` of the client's configuration, and the directories that it need not name.
 #pragma once
 #include "base/strings.h"
+#include "oneshot/plugins.h"
 #include "proto/agent/config.pb.h"
 
 namespace drover::agent {
@@ -13,6 +14,15 @@ inline std::vector<std::string> list_option(const agentconfig::Client& client, c
     if (found != client.options().end() && !found->second.empty())
         for (const auto& name : split(found->second, ',')) names.emplace_back(trim(name));
     return names;
+}
+
+inline void complete_directories(agentconfig::Client& client, const std::string& data_dir) {
+    for (const auto& [dir, usual] :
+         {std::pair(client.mutable_state_dir(), "/client"), std::pair(client.mutable_alloc_dir(), "/alloc"),
+          std::pair(client.mutable_alloc_mounts_dir(), "/alloc_mounts"),
+          std::pair(client.mutable_host_volumes_dir(), "/host_volumes"),
+          std::pair(client.mutable_common_plugin_dir(), oneshot::kCommonPluginDir)})
+        if (dir->empty()) *dir = data_dir + usual;
 }
 
 }  // namespace drover::agent

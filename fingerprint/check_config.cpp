@@ -22,6 +22,10 @@ Status check_config(const agentconfig::AgentConfig& config) {
                                     std::pair("reserved: cores", reserved.cores()),
                                     std::pair("reserved: reserved_ports", reserved.reserved_ports())})
         DROVER_CHECK(parse_id_list(ids).context(fmt::format("client: {}", name)));
+    for (const auto& [name, dir] : {std::pair("common_plugin_dir", client.common_plugin_dir())})
+        if (!dir.empty() && !dir.starts_with('/'))
+            return make_error(Code::InvalidArgument, "client: {} is {:?}, expected an absolute path", name,
+                              dir);
     const std::string& family = client.preferred_address_family();
     if (!family.empty() && family != "ipv4" && family != "ipv6")
         return make_error(Code::InvalidArgument, "client: preferred_address_family is \"{}\", expected ipv4 or ipv6",

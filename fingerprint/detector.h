@@ -53,6 +53,7 @@ Status detect_nomad(const Input&, model::Node&);
 Status detect_bridge(const Input&, model::Node&);
 Status detect_cni(const Input&, model::Node&);
 Status detect_cni_plugins(const Input&, model::Node&);
+Status detect_secrets_plugins(const Input&, model::Node&);
 Status detect_hugepages(const Input&, model::Node&);
 Status detect_aws(const Input&, model::Node&);
 Status detect_gce(const Input&, model::Node&);

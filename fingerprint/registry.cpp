@@ -18,6 +18,7 @@ std::span<const Detector> detectors() {
         {"bridge", detect_bridge},
         {"cni", detect_cni},
         {"plugins_cni", detect_cni_plugins},
+        {"secrets_plugins", detect_secrets_plugins},
         {"hugepages", detect_hugepages},
         {"env_aws", detect_aws},
         {"env_gce", detect_gce},

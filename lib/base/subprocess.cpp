@@ -15,27 +15,25 @@
 namespace drover {
 namespace {
 
-constexpr size_t kOutputMax = 1 << 20;
-
 // Takes what is there; false at the end.
 bool take(int fd, std::string& out) {
     char buffer[16 << 10];
     ssize_t n = ::read(fd, buffer, sizeof buffer);
     if (n < 0) return errno == EINTR || errno == EAGAIN;
-    out.append(buffer, std::min(static_cast<size_t>(n), kOutputMax - out.size()));
+    out.append(buffer, std::min(static_cast<size_t>(n), kCommandOutputMax - out.size()));
     return n > 0;
 }
 
-// Until both outputs and the program end; false when the deadline comes first.
+// Until both outputs and the program end; false when the deadline comes first, or it is given up.
 bool exchange(UniqueFd& in, UniqueFd& out, UniqueFd& err, UniqueFd& program, std::string_view input,
-              int64_t deadline, CommandOutput& result) {
+              int64_t deadline, const std::function<bool()>& given_up, CommandOutput& result) {
     if (input.empty()) in.reset();
     while (out || err || program) {
         const int64_t left_ms = (deadline - mono_now()) / kMillisecond;
-        if (left_ms <= 0) return false;
+        if (left_ms <= 0 || (given_up && given_up())) return false;
         pollfd entries[] = {{out.get(), POLLIN, 0}, {err.get(), POLLIN, 0}, {in.get(), POLLOUT, 0},
                             {program.get(), POLLIN, 0}};
-        if (::poll(entries, 4, static_cast<int>(std::min<int64_t>(left_ms, 60'000))) < 0) {
+        if (::poll(entries, 4, static_cast<int>(std::min<int64_t>(left_ms, given_up ? 100 : 60'000))) < 0) {
             if (errno == EINTR) continue;
             return false;
         }
@@ -70,16 +68,24 @@ Result<CommandOutput> run_command(const std::vector<std::string>& argv, const Co
     program.descriptors = {options.input.empty() ? -1 : sides[0][1].get(), sides[1][1].get(),
                            sides[2][1].get()};
     if (options.inherited_fd >= 0) program.descriptors.push_back(options.inherited_fd);
+    program.death_signal = options.death_signal;
     DROVER_TRY(Launched child, launch(program));
     for (auto& side : sides) side[1].reset();
 
     CommandOutput result;
     const bool in_time = exchange(sides[0][0], sides[1][0], sides[2][0], child.pidfd, options.input,
-                                  mono_now() + options.timeout_ns, result);
+                                  mono_now() + options.timeout_ns, options.given_up, result);
+    if (!in_time && options.grace_ns > 0) {
+        ::kill(-child.pid, SIGTERM);
+        exchange(sides[0][0], sides[1][0], sides[2][0], child.pidfd, {}, mono_now() + options.grace_ns, {},
+                 result);
+    }
     if (!in_time) ::kill(-child.pid, SIGKILL);
     int status = 0;
     while (::waitpid(child.pid, &status, 0) < 0 && errno == EINTR) {
     }
+    if (!in_time && options.given_up && options.given_up())
+        return make_error(Code::Cancelled, "{}: given up", argv[0]);
     if (!in_time)
         return make_error(Code::DeadlineExceeded, "{}: no end after {}", argv[0],
                           format_duration(options.timeout_ns));

@@ -169,6 +169,8 @@ void check_names_inside(const Task& task, Findings& findings) {
         bool builtin = secret.provider() == "nomad" || secret.provider() == "vault";
         if (builtin && !secret.env().empty())
             findings.add("secret \"{}\": env is only for providers that are plugins", secret.name());
+        if (!builtin && !secret.config().fields().empty())
+            findings.add("secret \"{}\": a provider that is a plugin takes env, not config", secret.name());
     }
     seen.clear();
     for (const auto& action : task.actions()) {

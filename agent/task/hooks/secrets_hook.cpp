@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The task's `secret` blocks: before each start their values are asked for, and stand for ${secret.NAME.KEY}
 // in the rest of the job. While a source is away the start waits; a task that has run before has them
-// already.
+// already. Plugins are asked last and one after the other, since their `env` may have what others gave.
 #include <boost/asio/steady_timer.hpp>
 
+#include "agent/plugin_calls.h"
 #include "agent/task/events.h"
 #include "agent/task/hooks/hook.h"
 #include "agent/task/hooks/task_sources.h"
@@ -12,6 +13,8 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "model/json/json.h"
+#include "oneshot/plugins.h"
+#include "proto/agent/config.pb.h"
 
 namespace drover::agent {
 namespace {
@@ -47,19 +50,66 @@ Result<std::map<std::string, std::string>> values_of(const Question& question, c
     return out;
 }
 
+bool is_of_plugin(const model::Secret& block) {
+    return block.provider() != "nomad" && block.provider() != "vault";
+}
+
+// The plugin runs as the agent's user. By these, who writes a job would choose the code that it runs.
+bool chooses_code(std::string_view name) {
+    static const auto kNames = split(
+        "PATH HOME ENV IFS PS4 SHELLOPTS ZDOTDIR GCONV_PATH GLIBC_TUNABLES OPENSSL_CONF NODE_OPTIONS "
+        "NODE_PATH JAVA_TOOL_OPTIONS",
+        ' ');
+    static constexpr std::string_view kBeginnings[] = {"LD_", "BASH", "PYTHON", "PERL", "RUBY"};
+    return std::ranges::count(kNames, name) > 0 ||
+           std::ranges::any_of(kBeginnings, [&](std::string_view one) { return name.starts_with(one); });
+}
+
+Result<oneshot::Texts> plugin_environment(const model::Secret& block, const model::Allocation& alloc,
+                                          const TaskEnv& env) {
+    oneshot::Texts out;
+    for (const auto& [name, value] : block.env()) {
+        if (name.empty() || name.find_first_of(std::string_view("=\0", 2)) != std::string::npos)
+            return make_error(Code::InvalidArgument, "env has {:?}, which is no name of a variable", name);
+        if (chooses_code(name))
+            return make_error(
+                Code::InvalidArgument,
+                "env has {:?}, by which a job would choose what plugin {:?} runs: set it in the plugin", name,
+                block.provider());
+        out[name] = interpolate(value, env);
+    }
+    out["NOMAD_JOB_ID"] = alloc.job_id();
+    out["NOMAD_NAMESPACE"] = alloc.namespace_().empty() ? "default" : alloc.namespace_();
+    return out;
+}
+
+// The threads of all tasks' plugins. They answer on the io_context, so they are its own and end before it.
+class SecretCalls final : public boost::asio::execution_context::service {
+ public:
+    static inline boost::asio::execution_context::id id;
+
+    explicit SecretCalls(boost::asio::execution_context& context) : service(context) {}
+    PluginCalls& calls() { return *calls_; }
+
+ private:
+    void shutdown() override { calls_.reset(); }
+
+    std::unique_ptr<PluginCalls> calls_ = std::make_unique<PluginCalls>();
+};
+
 class SecretsHook final : public LifeHook, public std::enable_shared_from_this<SecretsHook> {
  public:
     explicit SecretsHook(TaskControl& control) : control_(control), timer_(control.strand()) {}
+    ~SecretsHook() override { *over_ = true; }
 
     void prestart(Done done) override {
         done_ = std::move(done);
+        over_ = std::make_shared<std::atomic<bool>>(false);
         missing_.clear();
         const auto& context = *control_.context();
-        for (const auto& block : context.task->secrets()) {
-            auto question = question_of(block, context);
-            if (!question) return finish(std::move(question).error());
-            missing_[*question].insert(block.name());
-        }
+        for (const auto& block : context.task->secrets())
+            if (!is_of_plugin(block)) missing_[question_of(block, context)].insert(block.name());
+        if (missing_.empty()) return ask_plugins_from(0);
         follower_ = follow_for_task(
             control_, [weak = weak_from_this()](const Question& question, Result<Answer> answer) {
                 if (const auto self = weak.lock()) self->answered(question, std::move(answer));
@@ -69,12 +119,9 @@ class SecretsHook final : public LifeHook, public std::enable_shared_from_this<S
     void cancel() override { finish(make_error(Code::Cancelled, "the task is to end")); }
 
  private:
-    static Result<Question> question_of(const model::Secret& block, const TaskContext& context) {
+    static Question question_of(const model::Secret& block, const TaskContext& context) {
         const auto path = interpolate(block.path(), context.env);
         if (block.provider() == "vault") return Question{.kind = Question::Kind::VaultSecret, .name = path};
-        if (block.provider() != "nomad")
-            return make_error(Code::Unimplemented, "secret {:?}: this agent has no provider {:?}",
-                              block.name(), block.provider());
         const auto& config = block.config().fields();
         const auto space = config.find("namespace");
         const auto& own = context.alloc->namespace_();
@@ -100,7 +147,7 @@ class SecretsHook final : public LifeHook, public std::enable_shared_from_this<S
             return wait(question, answer ? "there is none" : answer.error().message());
         }
         missing_.erase(found);
-        if (missing_.empty()) fill();
+        if (missing_.empty()) ask_plugins_from(0);
     }
 
     // The follower goes on with what is not there yet; after an error it has to be asked again.
@@ -120,20 +167,71 @@ class SecretsHook final : public LifeHook, public std::enable_shared_from_this<S
         });
     }
 
-    void fill() {
-        auto& context = *control_.context();
+    void ask_plugins_from(int number) {
+        const auto& context = *control_.context();
+        const auto& blocks = context.task->secrets();
+        while (number < blocks.size() && !is_of_plugin(blocks[number])) ++number;
+        if (number >= blocks.size()) return fill();
+        const auto& block = blocks[number];
+        auto* calls = &boost::asio::use_service<SecretCalls>(control_.agent().io).calls();
+        TaskEnv env = context.env;
+        add_secrets(env, *context.task, values());
+        auto environment = plugin_environment(block, *context.alloc, env);
+        if (!environment) return fetched(number, std::move(environment));
+        const oneshot::Call call{
+            .folder = control_.agent().client.common_plugin_dir() + oneshot::kSecretsFolder,
+            .plugin = block.provider(),
+            .environment = std::move(*environment),
+            .given_up = [calls, over = over_] { return *over || calls->ending(); }};
+        auto answer = callback_on(control_.strand(), weak_from_this(),
+                                  [number, over = over_](SecretsHook& self, Result<oneshot::Texts> got) {
+                                      if (!*over) self.fetched(number, std::move(got));
+                                  });
+        calls->run([call, path = interpolate(block.path(), env), answer]() mutable {
+            if (!call.given_up()) answer(oneshot::fetch_secret(call, path));
+        });
+    }
+
+    void fetched(int number, Result<oneshot::Texts> got) {
+        const auto& context = *control_.context();
+        const auto name = context.task->secrets(number).name();
+        if (got) {
+            of_plugins_[name] = std::move(*got);
+            return ask_plugins_from(number + 1);
+        }
+        // A plugin may repeat what it was given. Shorter values would be found in any text.
+        constexpr size_t kHiddenFrom = 4;
+        auto why = got.error().message();
+        for (const auto& [key, value] : values())
+            if (value.size() >= kHiddenFrom) why = replace_all(why, value, "(a secret)");
+        if (!of_plugins_.contains(name))
+            return finish(make_error(got.error().code(), "secret {:?}: {}", name, why));
+        control_.show(
+            events::task_setup(unix_now(), fmt::format("Keeps secret {} as it was: {}", name, why)));
+        ask_plugins_from(number + 1);
+    }
+
+    // Those that are known by now, by the names that the job has for them.
+    std::map<std::string, std::string> values() {
+        const auto& context = *control_.context();
         std::map<std::string, std::string> all;
         for (const auto& block : context.task->secrets()) {
-            const auto question = question_of(block, context);
-            if (!question) continue;
-            for (const auto& [key, value] : known_[*question])
+            if (is_of_plugin(block) && !of_plugins_.contains(block.name())) continue;
+            for (const auto& [key, value] :
+                 is_of_plugin(block) ? of_plugins_[block.name()] : known_[question_of(block, context)])
                 all[fmt::format("secret.{}.{}", block.name(), key)] = value;
         }
-        for (const auto& [name, value] : add_secrets(context.env, *context.task, std::move(all)))
+        return all;
+    }
+
+    void fill() {
+        auto& context = *control_.context();
+        for (const auto& [name, value] : add_secrets(context.env, *context.task, values()))
             context.config.env[name] = value;
         finish({});
     }
     void finish(Status status) {
+        *over_ = true;
         follower_.reset();
         timer_.cancel();
         if (auto done = std::exchange(done_, nullptr)) done(std::move(status));
@@ -144,6 +242,9 @@ class SecretsHook final : public LifeHook, public std::enable_shared_from_this<S
     std::shared_ptr<Follower> follower_;
     std::map<Question, std::set<std::string>> missing_;  // and the blocks that ask for it
     std::map<Question, std::map<std::string, std::string>> known_;
+    std::map<std::string, oneshot::Texts> of_plugins_;  // by the block's name
+    // Of the last prestart; the threads that wait for its plugins look at it.
+    std::shared_ptr<std::atomic<bool>> over_ = std::make_shared<std::atomic<bool>>(true);
     std::string told_;
     Done done_;  // of the prestart under way
 };
