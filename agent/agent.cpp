@@ -323,8 +323,8 @@ void ClientAgent::Impl::make_link() {
     };
     callbacks.known = [this] { services_->table->renew(); };
     callbacks.silent = [this](int64_t ns) { registry_->servers_silent(ns); };
-    volumes_ =
-        std::make_shared<HostVolumes>(io_, *removal_pool_, cluster_, identity_, client_.host_volumes_dir());
+    volumes_ = std::make_shared<HostVolumes>(io_, *removal_pool_, cluster_, identity_, client_);
+    volumes_->restore(boot_id_);
     callbacks.volumes_wait = [this] { volumes_->look(); };
     if (auto* remote = dynamic_cast<RemoteCluster*>(&cluster_)) {
         if (auto known = load_servers(client_.state_dir()))

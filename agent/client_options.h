@@ -21,7 +21,8 @@ inline void complete_directories(agentconfig::Client& client, const std::string&
          {std::pair(client.mutable_state_dir(), "/client"), std::pair(client.mutable_alloc_dir(), "/alloc"),
           std::pair(client.mutable_alloc_mounts_dir(), "/alloc_mounts"),
           std::pair(client.mutable_host_volumes_dir(), "/host_volumes"),
-          std::pair(client.mutable_common_plugin_dir(), oneshot::kCommonPluginDir)})
+          std::pair(client.mutable_common_plugin_dir(), oneshot::kCommonPluginDir),
+          std::pair(client.mutable_host_volume_plugin_dir(), oneshot::kHostVolumePluginDir)})
         if (dir->empty()) *dir = data_dir + usual;
 }
 

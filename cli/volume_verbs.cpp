@@ -87,9 +87,9 @@ std::string volume_path(const HostVolume& volume) {
     return "/v1/volume/host/" + api::escape_segment(volume.id());
 }
 
-// Until its node has done what was asked, or for half a minute. NotFound: it is gone.
+// Until its node has done what was asked, or for longer than a plugin may take. NotFound: it is gone.
 Status wait_for_node(api::Client& client, HostVolume& volume) {
-    const int64_t end = mono_now() + 30 * kSecond;
+    const int64_t end = mono_now() + 75 * kSecond;
     for (uint64_t index = 0; model::awaits_node(volume);) {
         if (mono_now() > end)
             return make_error(Code::DeadlineExceeded,

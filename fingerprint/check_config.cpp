@@ -22,7 +22,8 @@ Status check_config(const agentconfig::AgentConfig& config) {
                                     std::pair("reserved: cores", reserved.cores()),
                                     std::pair("reserved: reserved_ports", reserved.reserved_ports())})
         DROVER_CHECK(parse_id_list(ids).context(fmt::format("client: {}", name)));
-    for (const auto& [name, dir] : {std::pair("common_plugin_dir", client.common_plugin_dir())})
+    for (const auto& [name, dir] : {std::pair("common_plugin_dir", client.common_plugin_dir()),
+                                    std::pair("host_volume_plugin_dir", client.host_volume_plugin_dir())})
         if (!dir.empty() && !dir.starts_with('/'))
             return make_error(Code::InvalidArgument, "client: {} is {:?}, expected an absolute path", name,
                               dir);

@@ -54,6 +54,7 @@ Status detect_bridge(const Input&, model::Node&);
 Status detect_cni(const Input&, model::Node&);
 Status detect_cni_plugins(const Input&, model::Node&);
 Status detect_secrets_plugins(const Input&, model::Node&);
+Status detect_host_volume_plugins(const Input&, model::Node&);
 Status detect_hugepages(const Input&, model::Node&);
 Status detect_aws(const Input&, model::Node&);
 Status detect_gce(const Input&, model::Node&);

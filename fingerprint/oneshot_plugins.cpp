@@ -35,4 +35,11 @@ Status detect_secrets_plugins(const Input& input, model::Node& node) {
     return {};
 }
 
+Status detect_host_volume_plugins(const Input& input, model::Node& node) {
+    const auto& configured = input.config.client().host_volume_plugin_dir();
+    add_plugin_versions(oneshot::Kind::HostVolume,
+                        plugin_folder(input, configured, oneshot::kHostVolumePluginDir), "host_volume", node);
+    return {};
+}
+
 }  // namespace drover::fingerprint

@@ -19,6 +19,7 @@ std::span<const Detector> detectors() {
         {"cni", detect_cni},
         {"plugins_cni", detect_cni_plugins},
         {"secrets_plugins", detect_secrets_plugins},
+        {"host_volume_plugins", detect_host_volume_plugins},
         {"hugepages", detect_hugepages},
         {"env_aws", detect_aws},
         {"env_gce", detect_gce},

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include <boost/asio/thread_pool.hpp>
+#include <future>
 
 #include "agent/allocdir/beneath.h"
 #include "agent/allocdir/mounts.h"
@@ -13,6 +14,7 @@
 #include "base/uuid.h"
 #include "model/volumes.h"
 #include "ports/cluster_port.h"
+#include "proto/agent/config.pb.h"
 
 namespace drover::agent {
 namespace {
@@ -47,18 +49,39 @@ Status tend_volume(const std::string& root, model::HostVolume& volume) {
 }  // namespace
 
 HostVolumes::HostVolumes(boost::asio::io_context& io, boost::asio::thread_pool& pool,
-                         ports::ClusterPort& cluster, const Identity& identity, std::string root)
+                         ports::ClusterPort& cluster, const Identity& identity,
+                         const agentconfig::Client& client)
     : strand_(boost::asio::make_strand(io)),
       way_back_(std::make_shared<WayBack>(strand_)),
       pool_(pool),
       cluster_(cluster),
       node_id_(identity.node_id),
       secret_id_(identity.secret_id),
-      root_(std::move(root)),
+      plugins_{.plugin_dir = client.host_volume_plugin_dir(),
+               .volumes_dir = client.host_volumes_dir(),
+               .state_dir = client.state_dir(),
+               .given_up = [this] { return calls_.ending(); }},
       timer_(strand_) {}
 
 HostVolumes::~HostVolumes() {
     way_back_->close();
+}
+
+void HostVolumes::restore(const std::string& boot_id) {
+    const auto boot_file = plugins_.state_dir + "/volumes-boot-id";
+    const bool rebooted = read_file(boot_file).value_or("") != boot_id;
+    cluster::VolumeWorkRequest request;
+    for (auto& volume : plugins_.made()) *request.add_done() = std::move(volume);
+    if (!request.done().empty()) {
+        busy_ = true;
+        const auto done = std::make_shared<std::promise<void>>();
+        const auto all = done->get_future();
+        work_on(std::move(request), [done] { done->set_value(); });
+        if (rebooted) all.wait();
+    }
+    if (const auto written = rebooted ? write_file(boot_file, boot_id) : Status(); !written)
+        log::warn("client", "cannot write down that volumes are made",
+                  {{"error", written.error().message()}});
 }
 
 void HostVolumes::look() {
@@ -75,20 +98,21 @@ void HostVolumes::ask(cluster::VolumeWorkRequest request) {
     request.set_node_id(node_id_);
     request.set_secret_id(secret_id_);
     ports::call<cluster::VolumeListResponse>(
-        cluster_, "Volumes.Work", std::move(request),
-        [weak = weak_from_this(), way = way_back_](Result<cluster::VolumeListResponse> work) {
-            way->run([weak, work = std::move(work)] {
-                if (const auto self = weak.lock()) self->answered(work);
+        cluster_, "Volumes.Work", request,
+        [weak = weak_from_this(), way = way_back_, request](Result<cluster::VolumeListResponse> work) {
+            way->run([weak, request, work = std::move(work)] {
+                if (const auto self = weak.lock()) self->answered(request, work);
             });
         });
 }
 
-void HostVolumes::answered(const Result<cluster::VolumeListResponse>& work) {
+void HostVolumes::answered(const cluster::VolumeWorkRequest& asked,
+                           const Result<cluster::VolumeListResponse>& work) {
     if (!work) {
         log::debug("client", "cannot ask for volumes", {{"error", work.error().message()}});
         timer_.expires_after(kVolumeRetry);
-        return timer_.async_wait([weak = weak_from_this()](const boost::system::error_code& aborted) {
-            if (const auto self = weak.lock(); self && !aborted) self->ask({});
+        return timer_.async_wait([weak = weak_from_this(), asked](const boost::system::error_code& aborted) {
+            if (const auto self = weak.lock(); self && !aborted) self->ask(asked);
         });
     }
     if (work->volumes().empty()) {
@@ -96,15 +120,31 @@ void HostVolumes::answered(const Result<cluster::VolumeListResponse>& work) {
         if (busy_) ask({});
         return;
     }
-    run_on(pool_, [weak = weak_from_this(), way = way_back_, root = root_, volumes = work->volumes()] {
-        cluster::VolumeWorkRequest request;
-        *request.mutable_done() = volumes;
-        for (auto& volume : *request.mutable_done())
-            if (const auto done = tend_volume(root, volume); !done) volume.set_error(done.error().message());
-        way->run([weak, request] {
-            if (const auto self = weak.lock()) self->ask(request);
-        });
-    });
+    cluster::VolumeWorkRequest request;
+    *request.mutable_done() = work->volumes();
+    work_on(std::move(request), [] {});
+}
+
+void HostVolumes::work_on(cluster::VolumeWorkRequest request, std::function<void()> done) {
+    const auto all = std::make_shared<cluster::VolumeWorkRequest>(std::move(request));
+    const auto left = std::make_shared<std::atomic<int>>(all->done_size());
+    for (auto& each : *all->mutable_done()) {
+        const auto tended = [weak = weak_from_this(), way = way_back_, all, left, done,
+                             volume = &each](const Status& status) {
+            volume->set_error(status ? "" : status.error().message());
+            if (--*left > 0) return;
+            done();
+            way->run([weak, all] {
+                if (const auto self = weak.lock()) self->ask(*all);
+            });
+        };
+        if (each.plugin_id().empty() || each.plugin_id() == model::kMkdirPlugin)
+            run_on(pool_, [root = plugins_.volumes_dir, volume = &each, tended] {
+                tended(tend_volume(root, *volume));
+            });
+        else
+            calls_.run([this, volume = &each, tended] { tended(plugins_.tend(*volume)); });
+    }
 }
 
 }  // namespace drover::agent

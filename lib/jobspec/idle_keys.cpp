@@ -189,6 +189,7 @@ constexpr std::string_view kWorking[] = {
     "client.gc_max_allocs",
     "client.host_volume",
     "client.host_volumes_dir",
+    "client.host_volume_plugin_dir",
     "client.common_plugin_dir",
     "client.chroot_env",
     "client.cgroup_parent",

@@ -90,12 +90,11 @@ Status validate_volume(const HostVolume& volume) {
         const auto parameters = mkdir_parameters(volume);
         return parameters ? Status() : Status(parameters.error());
     }
-    if (!volume.plugin_id().empty())
-        return make_error(
-            Code::InvalidArgument,
-            "there is no host volume plugin {:?}: write plugin_id = \"mkdir\", or make the volume "
-            "yourself and use `volume register`",
-            volume.plugin_id());
+    if (volume.plugin_id().find('/') != std::string::npos)
+        return make_error(Code::InvalidArgument,
+                          "plugin_id is {:?}: the name of a plugin is expected, not a path",
+                          volume.plugin_id());
+    if (!volume.plugin_id().empty()) return {};
     if (volume.node_id().empty() || !volume.host_path().starts_with('/'))
         return make_error(Code::InvalidArgument,
                           "a volume that is registered needs node_id and an absolute host_path");

@@ -68,7 +68,10 @@ void note_work(StateWriter& w, const model::HostVolume& done) {
     auto volume = *found;
     volume.set_state(std::string(done.error().empty() ? model::kVolumeReady : model::kVolumeUnavailable));
     volume.set_error(done.error());
-    if (done.error().empty()) volume.set_host_path(done.host_path());
+    if (done.error().empty()) {
+        volume.set_host_path(done.host_path());
+        volume.set_capacity_bytes(done.capacity_bytes());
+    }
     put_volume(w, std::move(volume));
 }
 

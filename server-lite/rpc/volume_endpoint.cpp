@@ -28,6 +28,9 @@ std::string volume_misfit(const State& state, const HostVolume& volume, const mo
     if (volume.node_id().empty() && !node_ready(node)) return "not eligible";
     if (!node.attributes().contains("plugins.host_volume.mkdir.version"))
         return "of a release without dynamic volumes";
+    if (const auto& plugin = volume.plugin_id();
+        !plugin.empty() && !node.attributes().contains(fmt::format("plugins.host_volume.{}.version", plugin)))
+        return fmt::format("without the plugin {:?}", plugin);
     for (const auto& constraint : volume.constraints())
         if (!check_constraint(constraint, node)) return "without " + constraint_text(constraint);
     const auto others = state.volumes.in(Volumes::ByNode, node.id());
@@ -73,6 +76,7 @@ Result<HostVolume> admit_volume(Core& core, const cluster::VolumeWriteRequest& r
         volume.clear_plugin_id();
     } else {
         volume.clear_host_path();
+        volume.clear_capacity_bytes();  // the plugin says it
         if (volume.plugin_id().empty()) volume.set_plugin_id(std::string(model::kMkdirPlugin));
     }
     DROVER_CHECK(model::validate_volume(volume));
@@ -92,6 +96,12 @@ Result<HostVolume> admit_volume(Core& core, const cluster::VolumeWriteRequest& r
         (registers && volume.host_path() != before->host_path()))
         return make_error(Code::InvalidArgument, "name, plugin, node and path of volume {} cannot change",
                           short_id(volume.id()));
+    if (const int64_t most = volume.requested_capacity_max_bytes();
+        !registers && most > 0 && most < before->capacity_bytes())
+        return make_error(Code::InvalidArgument,
+                          "capacity_max is {} bytes, volume {} has {}: it cannot shrink", most,
+                          short_id(volume.id()), before->capacity_bytes());
+    if (!registers) volume.set_capacity_bytes(before->capacity_bytes());
     volume.set_node_id(before->node_id());
     volume.set_node_pool(before->node_pool());
     volume.set_host_path(before->host_path());
@@ -174,9 +184,19 @@ void volume_work(Core& core, const cluster::VolumeWorkRequest& r,
         done(std::move(out));
     };
     cmd::Command command;
-    for (const auto& one : r.done())
-        if (const auto volume = state->volumes.get(one.id()); volume && volume->node_id() == r.node_id())
-            *command.mutable_volume_change()->add_done() = one;
+    for (auto one : r.done()) {
+        const auto volume = state->volumes.get(one.id());
+        if (!volume || volume->node_id() != r.node_id()) continue;
+        if (one.modify_index() ==
+            0) {  // made again unasked: that counts if it is news, and nothing else is wanted
+            if (model::awaits_node(*volume) ||
+                (one.error() == volume->error() && one.host_path() == volume->host_path() &&
+                 one.capacity_bytes() == volume->capacity_bytes()))
+                continue;
+            one.set_modify_index(volume->modify_index());
+        }
+        *command.mutable_volume_change()->add_done() = std::move(one);
+    }
     command.has_volume_change() ? core.propose(std::move(command), answer) : answer(state->index);
 }
 

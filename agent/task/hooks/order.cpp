@@ -2,6 +2,7 @@
 // The order of the steps before a start. The driver's own config block is decoded after them (it needs the
 // environment).
 #include "agent/task/hooks/hook.h"
+#include "agent/task/hooks/made_volumes_hook.h"
 
 namespace drover::agent {
 
@@ -15,6 +16,7 @@ std::span<const Hook> task_hooks() {
         {"resources", HookFailure::Setup, true, resources_hook},
         {"network", HookFailure::Setup, true, network_hook},
         {"volumes", HookFailure::Setup, true, volumes_hook},
+        {"made_volumes", HookFailure::Setup, false, made_volumes_hook},
         {"devices", HookFailure::Setup, false, devices_hook},
         {"dispatch_payload", HookFailure::Setup, false, dispatch_payload_hook},
         {"identity", HookFailure::Setup, false, nullptr, make_identity_hook},

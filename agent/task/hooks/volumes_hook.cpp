@@ -3,7 +3,10 @@
 // the operator named in the client's configuration, or dynamic volumes that the scheduler gave to the
 // allocation.
 #include "agent/task/hooks/hook.h"
+#include "agent/task/hooks/made_volumes_hook.h"
+#include "agent/volumes/volume_plugins.h"
 #include "model/volumes.h"
+#include "proto/agent/config.pb.h"
 
 namespace drover::agent {
 
@@ -37,6 +40,14 @@ Status volumes_hook(TaskContext& context) {
                                          .selinux_label = mount.selinux_label(),
                                          .request_name = volume->first});
     }
+    return {};
+}
+
+Status made_volumes_hook(TaskContext& context) {
+    const auto& given = context.alloc->volumes();
+    for (const auto& mount : context.task->volume_mounts())
+        if (const auto found = given.find(mount.volume()); found != given.end() && context.client != nullptr)
+            DROVER_CHECK(check_made_again(context.client->state_dir(), found->second.id()));
     return {};
 }
 
