@@ -74,6 +74,7 @@ constexpr std::string_view kWorking[] = {
     "vault.tls_skip_verify",
     "vault.default_identity.aud",
     "vault.default_identity.ttl",
+    "vault.default_identity.extra_claims",
     "discovery.consul_api",
     "discovery.dns",
     "autopilot.cleanup_dead_servers",

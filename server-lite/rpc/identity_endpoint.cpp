@@ -16,6 +16,8 @@ using model::WorkloadIdentity;
 
 // Where nobody says it for Vault and Consul.
 constexpr int64_t kNeighbourLifeNs = kHour;
+// With these and the rest, in base64, a token is still short enough to be accepted.
+constexpr size_t kExtraClaimsBytesMax = jwt::kTokenBytesMax / 2;
 
 std::string cluster_or_default(const std::string& name) {
     return name.empty() ? "default" : name;
@@ -89,6 +91,76 @@ std::optional<Found> of_task(const agentconfig::AgentConfig& config, const model
     return std::nullopt;
 }
 
+using ClaimTexts = std::map<std::string, std::string>;
+
+// "${job.id}" and the like. What is unknown stays, and what was put in is not looked at again.
+std::string filled_claim(std::string_view text, const ClaimTexts& facts) {
+    std::string out;
+    while (out.size() <= kExtraClaimsBytesMax) {
+        const size_t open = text.find("${"), close = text.find('}', open);
+        if (close == std::string_view::npos) break;
+        const auto fact = facts.find(std::string(text.substr(open + 2, close - open - 2)));
+        out += fact == facts.end() ? std::string(text.substr(0, close + 1))
+                                   : std::string(text.substr(0, open)) + fact->second;
+        text.remove_prefix(close + 1);
+    }
+    return out.append(text);
+}
+
+// `vault`: the task's block, when the identity is for that Vault.
+ClaimTexts claim_facts(const Core& core, const AllocRecord& record, const model::Node& node,
+                       const std::string& task, const model::Vault* vault) {
+    const auto& alloc = *record.alloc;
+    const auto& job = *record.job;
+    ClaimTexts facts = {{"job.region", core.region},
+                        {"job.namespace", alloc.namespace_()},
+                        {"job.id", job.parent_id().empty() ? alloc.job_id() : job.parent_id()},
+                        {"job.node_pool", job.node_pool()},
+                        {"group.name", alloc.task_group()},
+                        {"task.name", task},
+                        {"alloc.id", alloc.id()},
+                        {"node.id", node.id()},
+                        {"node.datacenter", node.datacenter()},
+                        {"node.pool", node.node_pool()},
+                        {"node.class", node.node_class()},
+                        {"vault.cluster", vault ? cluster_or_default(vault->cluster()) : ""},
+                        {"vault.namespace", vault ? vault->namespace_() : ""},
+                        {"vault.role", vault ? vault->role() : ""}};
+    for (const auto& [key, value] : job.meta()) facts["job.meta." + key] = value;
+    return facts;
+}
+
+// What the namespace and the servers' configuration want said besides. A job only chooses among these.
+Status add_extra_claims(const Core& core, const State& state, const SignIdentityRequest& r,
+                        const AllocRecord& record, const model::Task* task, Found& found) {
+    ClaimTexts wanted;
+    if (const auto space = state.namespaces.get(record.alloc->namespace_())) {
+        for (const auto& [name, text] : space->required_extra_claims()) wanted[name] = text;
+        const auto& offered = space->optional_extra_claims();
+        for (const auto& name : found.identity.extra_claims())
+            if (offered.contains(name)) wanted[name] = offered.at(name);
+    }
+    const bool for_vault =
+        task && task->has_vault() && r.identity() == "vault_" + cluster_or_default(task->vault().cluster());
+    for (const auto& vault : core.options.config->vault())
+        if (for_vault && r.identity() == "vault_" + cluster_or_default(vault.name()))
+            for (const auto& [name, text] : vault.default_identity().extra_claims()) wanted[name] = text;
+    if (wanted.empty()) return {};
+    const auto facts =
+        claim_facts(core, record, *state.node(r.node_id()), r.task(), for_vault ? &task->vault() : nullptr);
+    size_t bytes = 0;
+    for (const auto& [name, text] : wanted) {
+        const auto value = filled_claim(text, facts);
+        bytes += name.size() + value.size() + sizeof R"("":"",)" - 1;
+        if (bytes > kExtraClaimsBytesMax)
+            return make_error(Code::InvalidArgument,
+                              "the extra claims of identity {:?} have more than {} bytes, which is the most",
+                              r.identity(), kExtraClaimsBytesMax);
+        found.more["extra_claims"][name] = value;
+    }
+    return {};
+}
+
 jwt::Claims claims_of(const Core& core, const SignIdentityRequest& r, const AllocRecord& record,
                       Found found) {
     const auto& alloc = *record.alloc;
@@ -133,6 +205,8 @@ void sign_identity(Core& core, const SignIdentityRequest& r,
         return done(make_error(Code::NotFound, "job \"{}\" has no identity \"{}\" for \"{}\"",
                                record->alloc->job_id(), r.identity(),
                                r.task().empty() ? r.service() : r.task()));
+    if (auto added = add_extra_claims(core, *state, r, *record, task, *found); !added)
+        return done(std::move(added).error());
     const auto term = core.term();
     if (!term) return done(Core::not_leading());
     const int64_t life_ns = std::max<int64_t>(found->identity.ttl(), 0);

@@ -116,8 +116,6 @@ Status admit_namespace(const model::Namespace& one) {
     if (fits_any(pools.denied(), pools.default_())) return refuse("its default node pool is denied");
     if (one.has_vault_configuration() || one.has_consul_configuration())
         return refuse("VaultConfiguration and ConsulConfiguration cannot be kept: leave them out");
-    if (!one.required_extra_claims().empty() || !one.optional_extra_claims().empty())
-        return refuse("RequiredExtraClaims and OptionalExtraClaims cannot be kept: leave them out");
     if (one.ByteSizeLong() > kNamespaceBytesMax)
         return refuse(
             fmt::format("it has {} bytes, at most {} are allowed", one.ByteSizeLong(), kNamespaceBytesMax));

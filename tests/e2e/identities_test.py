@@ -23,7 +23,14 @@ ask var/nomad/jobs/web; ask var/nomad/jobs/api; ask service/none; ask job/web; e
 cd "$NOMAD_SECRETS_DIR"; echo "$NOMAD_UNIX_ADDR" | grep -q "$PWD/api.sock" && echo "at its socket"
 while :; do sleep 0.1; done
 """
-
+NAMESPACE = """
+name = "default"
+required_extra_claims { team = "data" }
+optional_extra_claims {
+  place = "${node.datacenter}/${job.id}/${task.name} ${job.meta.none}"
+  other = "not asked for"
+}
+"""
 
 PKCS1_SHA256 = bytes.fromhex("3031300d060960864801650304020105000420")  # RFC 8017, 9.2
 
@@ -65,7 +72,7 @@ class Identities(unittest.TestCase):
     def run_task(self, name: str) -> str:
         """Its allocation."""
         identities = [{"Name": "bank", "Audience": [BANK], "File": True, "TTL": 4 * 10**9, "ChangeMode": "signal",
-                       "ChangeSignal": "SIGHUP"}]
+                       "ChangeSignal": "SIGHUP", "ExtraClaims": ["place", "not-offered"]}]
         spec = job(name, [task(command="/bin/sh", args=["-c", SCRIPT], Env={"API": self.agent.address},
                                Identity={"Env": True, "File": True}, Identities=identities)])
         path = os.path.join(self.agent.dir, f"{name}.json")
@@ -98,6 +105,7 @@ class Identities(unittest.TestCase):
     def test_a_task_shows_who_it_is(self) -> None:
         self.cli("var", "put", "nomad/jobs/web", "a=b")
         self.cli("var", "put", "nomad/jobs/api", "a=b")
+        self.cli("namespace", "apply", "-", stdin=NAMESPACE)
         web = self.run_task("web")
         wait_for("its answers", lambda: "asked" in self.cli("alloc", "logs", web, ok=False))
         log = self.cli("alloc", "logs", web)
@@ -120,6 +128,8 @@ class Identities(unittest.TestCase):
         first = self.token(web, "nomad_bank.jwt")
         claims = self.checked(first)
         self.assertEqual((claims["sub"], claims["nomad_allocation_id"]), ("global:default:web:g:t:bank", web))
+        self.assertEqual(claims["extra_claims"], {"team": "data", "place": "dc1/web/t ${job.meta.none}"})
+        self.assertEqual(verified(own, self.agent.get("/.well-known/jwks.json"))["extra_claims"], {"team": "data"})
         with self.assertRaises(ApiError) as refused:
             self.agent.get("/v1/jobs?token=" + first)
         self.assertEqual(refused.exception.code, 403)

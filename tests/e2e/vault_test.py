@@ -63,6 +63,9 @@ client {{ network_interface = "lo" }}
 vault {{
   enabled = true
   address = "http://127.0.0.1:{self.vault.port}"
+  default_identity {{
+    extra_claims {{ who = "${{job.id}} at ${{vault.cluster}}" }}
+  }}
 }}""")
         self.addCleanup(self.agent.destroy)
         self.agent.start()
@@ -94,6 +97,7 @@ vault {{
         [task] = agent.wait_processes("^sleep 4721", 1)
         [token] = vault.good_tokens()
         self.assertEqual(vault.tokens[token]["claims"]["nomad_job_id"], "app")
+        self.assertEqual(vault.tokens[token]["claims"]["extra_claims"], {"who": "app at default"})
         wait_for("its secrets", lambda: self.said() == [["k-4711", "w-4712", token, token]])
         made = self.files()
         [lease] = vault.leases
