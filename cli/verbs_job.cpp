@@ -75,9 +75,11 @@ void add_job_file_verbs(std::vector<Command>& all) {
                    .synopsis = "Writes an example job file",
                    .usage = "[options] <filename>",
                    .description = "Writes an example job file, by default example.nomad.hcl. An existing "
-                                  "file is never overwritten.",
-                   .general = General::None,
-                   .flags = {{"short", kBool, "The shortest useful job, without comments."}},
+                                  "file is never overwritten. Only templates need a cluster: each is the "
+                                  "item 'template' of a variable nomad/job-templates/NAME.",
+                   .flags = {{"short", kBool, "The shortest useful job, without comments."},
+                             {"template", kText, "Write the template of this name instead."},
+                             {"list-templates", kBool, "Only show the names of the templates."}},
                    .args_max = 1,
                    .args_error = "This command takes no arguments or one: <filename>",
                    .run = job_init});

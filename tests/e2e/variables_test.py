@@ -32,6 +32,19 @@ class Variables(unittest.TestCase):
     def keys(self) -> dict[str, str]:
         return {key["KeyID"]: key["State"] for key in self.agent.get("/v1/operator/keyring/keys")}
 
+    def test_a_job_file_from_a_template(self) -> None:
+        cli, file, text = self.agent.cli, os.path.join(self.agent.dir, "new.hcl"), 'job "${x}" {}\n'
+        self.assertIn("No job templates", cli("job", "init", "-list-templates", ok=False).stderr)
+        self.agent.put("/v1/var/nomad/job-templates/web", {"Items": {"template": text}})
+        self.agent.put("/v1/var/nomad/job-templates/empty", {"Items": {"description": "none yet"}})
+        self.assertEqual(cli("job", "init", "-list-templates").stdout.splitlines()[1:], ["  empty", "  web"])
+        self.assertIn('No job template "db"', cli("job", "init", "-template", "db", file, ok=False).stderr)
+        self.assertIn('no item "template"', cli("job", "init", "-template", "empty", file, ok=False).stderr)
+        cli("job", "init", "-template=web", file)
+        with open(file, encoding="utf-8") as written:
+            self.assertEqual(written.read(), text)
+        self.assertIn("already exists", cli("job", "init", "-template=web", file, ok=False).stderr)
+
     def test_a_secret_survives_and_is_in_no_file(self) -> None:
         agent = self.agent
         written = json.loads(agent.cli("var", "put", "nomad/jobs/web", "password=-", stdin=SECRET).stdout)
