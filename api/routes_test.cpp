@@ -90,8 +90,8 @@ TEST_F(HttpServerTest, WhatDoesNotExistIsNotAnsweredForAJob) {
         EXPECT_HAS(answer, "\r\n\r\n[]");
     }
     EXPECT_HAS(get("/v1/job/web/scale"), "HTTP/1.1 501 ");
-    EXPECT_HAS(ask("PUT /v1/jobs/statuses?x=1 HTTP/1.1\r\nConnection: close\r\n\r\n"),
-               "\r\n\r\nPUT /v1/jobs/statuses: not supported by this version");
+    EXPECT_HAS(ask("PUT /v1/acl/unknown?x=1 HTTP/1.1\r\nConnection: close\r\n\r\n"),
+               "\r\n\r\nPUT /v1/acl/unknown: not supported by this version");
 }
 
 TEST_F(HttpServerTest, ServicesAreFoundByNameJobAndAllocation) {

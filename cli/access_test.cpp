@@ -48,9 +48,10 @@ std::string methods_table() {
                                                       {"management", management}};
     std::map<std::string, std::string> rows;
     const auto& pool = *google::protobuf::DescriptorPool::generated_pool();
-    for (const char* name : {"cluster", "access", "dispatch", "identities", "login", "namespaces",
-                             "node_pools", "operator", "regions", "replication", "restart", "rollouts",
-                             "root_keys", "scaling", "job_versions", "volumes", "search"}) {
+    for (const char* name :
+         {"cluster", "access", "dispatch", "identities", "login", "namespaces", "node_pools", "operator",
+          "regions", "replication", "restart", "rollouts", "root_keys", "scaling", "job_versions", "volumes",
+          "search", "job_statuses", "node_evals"}) {
         const auto* file = pool.FindFileByName(fmt::format("proto/cluster/{}.proto", name));
         for (int s = 0; s < file->service_count(); ++s)
             for (int m = 0; m < file->service(s)->method_count(); ++m) {
@@ -78,7 +79,8 @@ constexpr std::string_view kBody =
     R"({"Job":{"ID":"x","Name":"x"},"JobID":"x","JobHCL":"job \"x\" {}","Name":"x",
     "AccessorID":"8e0f2a4c-0000-4000-8000-000000000001","ID":"8e0f2a4c-0000-4000-8000-000000000001","Path":"x",
     "NodeID":"8e0f2a4c-0000-4000-8000-000000000001","Eligibility":"eligible","DrainSpec":{},"Items":{"a":"b"},
-    "DeploymentID":"8e0f2a4c-0000-4000-8000-000000000001","SchedulerAlgorithm":"binpack","Key":"x","Text":"xy"})";
+    "DeploymentID":"8e0f2a4c-0000-4000-8000-000000000001","SchedulerAlgorithm":"binpack","Key":"x","Text":"xy",
+    "Jobs":[{"ID":"x"}]})";
 
 class Routes {
  public:

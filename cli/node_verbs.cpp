@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// node drain, node eligibility, node pool list.
+// node drain, node eligibility, node pool list, nodes and jobs.
 #include <thread>
 
 #include "base/clock.h"
+#include "cli/node_pool_verbs.h"
 #include "cli/node_self.h"
 #include "cli/verbs.h"
 #include "model/status.h"
@@ -13,6 +14,35 @@ namespace {
 
 std::optional<std::string> chosen_node(Invocation& in, api::Client& client) {
     return in.on("self") ? own_node_id(in, client) : resolve_node(in, client, in.args[0]);
+}
+
+std::string pools_table(const std::vector<model::NodePool>& pools) {
+    std::vector<Row> rows = {{"Name", "Description"}};
+    for (const auto& pool : pools) rows.push_back({pool.name(), pool.description()});
+    return table(rows);
+}
+
+// A page of the nodes or jobs of the pool whose name begins with what was typed. `show` makes their table.
+template <class Stub, class Show>
+int list_in_pool(Invocation& in, std::string_view what, Show show) {
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    auto name = in.args[0];
+    const auto pools = get_list<model::NodePool>(*client, "/v1/node/pools", {{"prefix", name}});
+    if (!pools) return fail(in, "Error retrieving node pool: {}", pools.error().message());
+    if (pools->empty()) return fail(in, "No node pool with prefix {} found", quoted(name));
+    if (pools->size() == 1) name = pools->front().name();
+    if (std::ranges::count(*pools, name, &model::NodePool::name) == 0)
+        return fail(in, "Prefix matched multiple node pools\n\n{}", pools_table(*pools));
+    const auto reply =
+        client->get(fmt::format("/v1/node/pool/{}/{}", api::escape_segment(name), what), page_query(in));
+    if (!reply) return fail(in, "Error querying {}: {}", what, reply.error().message());
+    if (wants_data(in)) return print_data(in, reply->body);
+    const auto stubs = read_list<Stub>(reply->body);
+    if (!stubs) return fail(in, "Error querying {}: {}", what, stubs.error().message());
+    in.io.line(stubs->empty() ? fmt::format("No {}", what) : show(*stubs, *client));
+    show_next_page(in, *reply);
+    return kExitOk;
 }
 
 // One line for each thing that happens to the node and its allocations until nothing runs there any more.
@@ -189,11 +219,26 @@ int node_pool_list(Invocation& in) {
     if (wants_data(in)) return print_data(in, reply->body);
     auto pools = read_list<model::NodePool>(reply->body);
     if (!pools) return fail(in, "Error querying node pools: {}", pools.error().message());
-    std::vector<Row> rows = {{"Name", "Description"}};
-    for (const auto& pool : *pools) rows.push_back({pool.name(), pool.description()});
-    in.io.line(table(rows));
+    in.io.line(pools_table(*pools));
     show_next_page(in, *reply);
     return kExitOk;
+}
+
+int node_pool_nodes(Invocation& in) {
+    return list_in_pool<model::NodeListStub>(in, "nodes", [&](const auto& nodes, const api::Client&) {
+        std::vector<Row> rows = {{"ID", "DC", "Name", "Class", "Drain", "Eligibility", "Status"}};
+        for (const auto& node : nodes)
+            rows.push_back({limit_id(node.id(), id_length(in)), node.datacenter(), node.name(),
+                            node.node_class(), true_or_false(node.drain()), node.scheduling_eligibility(),
+                            node.status()});
+        return table(rows);
+    });
+}
+
+int node_pool_jobs(Invocation& in) {
+    return list_in_pool<model::JobListStub>(in, "jobs", [](const auto& jobs, const api::Client& client) {
+        return jobs_table(jobs, client.options().namespace_name == "*");
+    });
 }
 
 }  // namespace drover::cli

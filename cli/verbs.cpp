@@ -5,6 +5,7 @@
 
 #include "cli/agent_main.h"
 #include "cli/command.h"
+#include "cli/node_pool_verbs.h"
 #include "cli/verb_flags.h"
 
 namespace drover::cli {
@@ -424,6 +425,22 @@ void add_node_verbs(std::vector<Command>& all) {
                    .usage = "[options]",
                    .flags = {kFilter, kPerPage, kPageToken, kJson, kTemplate},
                    .run = node_pool_list});
+    all.push_back({.name = "node pool nodes",
+                   .synopsis = "Lists the nodes of a pool",
+                   .usage = "[options] <node-pool>",
+                   .flags = {kFilter, kPerPage, kPageToken, kJson, kTemplate, kVerbose},
+                   .args_min = 1,
+                   .args_max = 1,
+                   .args_error = "This command takes one argument: <node-pool>",
+                   .run = node_pool_nodes});
+    all.push_back({.name = "node pool jobs",
+                   .synopsis = "Lists the jobs of a pool",
+                   .usage = "[options] <node-pool>",
+                   .flags = {kFilter, kPerPage, kPageToken, kJson, kTemplate},
+                   .args_min = 1,
+                   .args_max = 1,
+                   .args_error = "This command takes one argument: <node-pool>",
+                   .run = node_pool_jobs});
 }
 
 void add_aliases(std::vector<Command>& all) {

@@ -35,6 +35,7 @@ drover_room(NAME server-lite PCH FULL SUBS etcd gossip
     etcd/open.cpp members.cpp open_log.cpp peers_file.cpp voters.cpp keyring/key_exchange.cpp
     scheduler/gang_ranks.cpp scheduler/hardware.cpp scheduler/locality.cpp
     leader/journeys.cpp telemetry/journey.cpp telemetry/measures.cpp telemetry/trace_sender.cpp
+    rpc/job_status_endpoint.cpp rpc/node_eval_endpoint.cpp
   DEPS base proto model acl http jwt ports sqlite
   LIBS drover_proto_peer drover_proto_raft PkgConfig::SQLITE3 PkgConfig::OPENSSL PkgConfig::ARCHIVE ZLIB::ZLIB re2)
 drover_room(NAME simulation ROOM server-lite PCH FULL

@@ -7,6 +7,7 @@
 #include "api/routes/multiregion.h"
 #include "api/routes/parse.h"
 #include "base/strings.h"
+#include "proto/cluster/job_statuses.pb.h"
 #include "proto/cluster/job_versions.pb.h"
 #include "proto/cluster/scaling.pb.h"
 
@@ -20,6 +21,30 @@ void list_jobs(const ExchangePtr& exchange) {
     if (!read_query(exchange, *request.mutable_query())) return;
     answer_list<cluster::JobListResponse>(exchange, "Job.List", std::move(request),
                                           &cluster::JobListResponse::jobs);
+}
+
+// Jobs that the body names bring their own namespaces.
+void job_statuses(const ExchangePtr& exchange) {
+    cluster::JobStatusesRequest request;
+    if (!trim(exchange->request.body).empty()) {
+        if (!read_body(exchange, request)) return;
+        if (request.jobs().empty())
+            return exchange->fail(400,
+                                  R"(no jobs in request: {"Jobs": [{"ID": "web"}]} or no body is expected)");
+    }
+    bool children = false;
+    auto& query = *request.mutable_query();
+    if (!read_flag(exchange, "include_children", children) || !read_query(exchange, query)) return;
+    if (children) request.set_include_children(true);
+    std::set<std::string> spaces;
+    for (const auto& job : request.jobs())
+        spaces.insert(job.namespace_().empty() ? "default" : job.namespace_());
+    if (!spaces.empty()) query.set_per_page(0);
+    if (spaces.size() == 1) query.set_namespace_(*spaces.begin());
+    if (spaces.size() > 1 && (query.namespace_().empty() || query.namespace_() == "default"))
+        query.set_namespace_("*");
+    answer_list<cluster::JobStatusesResponse>(exchange, "JobStatuses.List", std::move(request),
+                                              &cluster::JobStatusesResponse::jobs);
 }
 
 bool job_query(const ExchangePtr& exchange, cluster::JobGetRequest& request) {
@@ -337,8 +362,8 @@ constexpr Route kJobRoutes[] = {
     {"GET", "/v1/job/**/scale", scale_status},
     {"PUT", "/v1/job/**/scale", scale},
     {"GET", "/v1/job/**/actions", list_actions},
-    {"GET", "/v1/jobs/statuses", not_supported},
-    {"PUT", "/v1/jobs/statuses", not_supported},
+    {"GET", "/v1/jobs/statuses", job_statuses},
+    {"PUT", "/v1/jobs/statuses", job_statuses},
     {"GET", "/v1/job/**/action", run_action, "alloc-exec"},
     {"PUT", "/v1/job/**/dispatch", dispatch_job},
     {"PUT", "/v1/job/**/dispatch/payload", dispatch_payload},

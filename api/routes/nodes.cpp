@@ -4,21 +4,26 @@
 #include "api/router.h"
 #include "model/devices.h"
 #include "model/resources.h"
+#include "model/status.h"
 #include "proto/cluster/access.pb.h"
+#include "proto/cluster/node_evals.pb.h"
 #include "proto/cluster/node_pools.pb.h"
 
 namespace drover::api {
 namespace {
 
-void list_nodes(const ExchangePtr& exchange) {
-    cluster::NodeListRequest request;
+bool nodes_query(const ExchangePtr& exchange, cluster::NodeListRequest& request) {
     bool resources = false;
     bool os = false;
-    if (!read_flag(exchange, "resources", resources) || !read_flag(exchange, "os", os) ||
-        !read_query(exchange, *request.mutable_query()))
-        return;
+    if (!read_flag(exchange, "resources", resources) || !read_flag(exchange, "os", os)) return false;
     request.set_resources(resources);
     request.set_os(os);
+    return read_query(exchange, *request.mutable_query());
+}
+
+void list_nodes(const ExchangePtr& exchange) {
+    cluster::NodeListRequest request;
+    if (!nodes_query(exchange, request)) return;
     answer_list<cluster::NodeListResponse>(exchange, "Node.List", std::move(request),
                                            &cluster::NodeListResponse::nodes);
 }
@@ -99,6 +104,14 @@ void purge(const ExchangePtr& exchange) {
                                      answer_written<cluster::NodeUpdateResponse>);
 }
 
+void evaluate_node(const ExchangePtr& exchange) {
+    cluster::NodeEvaluateRequest request;
+    read_write(exchange, *request.mutable_write());
+    request.set_id(exchange->args[0]);
+    ask<cluster::NodeUpdateResponse>(exchange, "NodeEvals.Make", std::move(request),
+                                     answer_written<cluster::NodeUpdateResponse>);
+}
+
 void list_pools(const ExchangePtr& exchange) {
     if (!exchange->request.param_or("filter", "").empty())
         return exchange->fail(400, "node pools cannot be filtered: \"filter\" is not supported here");
@@ -120,6 +133,52 @@ void get_pool(const ExchangePtr& exchange) {
         });
 }
 
+// Goes on only for a caller who may read the pool; after `min_index`, unless that is 0.
+void ask_for_pool(const ExchangePtr& exchange, const cluster::QueryOptions& query, uint64_t min_index,
+                  std::function<void(const ExchangePtr&, cluster::NodePoolListResponse&)> then) {
+    cluster::NameRequest request;
+    *request.mutable_query() = query;
+    request.mutable_query()->set_min_index(min_index);
+    request.set_name(exchange->args[0]);
+    ask<cluster::NodePoolListResponse>(exchange, "NodePools.Get", std::move(request), std::move(then));
+}
+
+// By the filter, so that pages are full. The caller's own comes first: errors name places in it.
+void keep_to_pool(const std::string& pool, cluster::QueryOptions& query) {
+    auto filter = query.filter().empty() ? std::string() : "(" + query.filter() + ") and ";
+    filter += "NodePool == ";
+    model::json::append_quoted(filter, pool);
+    query.set_filter(std::move(filter));
+}
+
+void pool_nodes(const ExchangePtr& exchange) {
+    cluster::NodeListRequest request;
+    if (!nodes_query(exchange, request)) return;
+    if (exchange->args[0] != model::kNodePoolAll) keep_to_pool(exchange->args[0], *request.mutable_query());
+    ask_for_pool(exchange, request.query(), 0, [request](const ExchangePtr& on, auto&) {
+        answer_list<cluster::NodeListResponse>(on, "Node.List", request, &cluster::NodeListResponse::nodes);
+    });
+}
+
+// Those that name the pool, also where it is "all". For who may read the pool but list no jobs there are
+// none.
+void pool_jobs(const ExchangePtr& exchange) {
+    cluster::ListRequest request;
+    if (!read_query(exchange, *request.mutable_query())) return;
+    keep_to_pool(exchange->args[0], *request.mutable_query());
+    const auto answer = [exchange, query = request.query()](Result<cluster::JobListResponse> found) {
+        if (found)
+            return exchange->reply_json(model::json::encode_list(found->jobs()), meta_headers(found->meta()));
+        if (found.error().code() != Code::PermissionDenied) return exchange->fail(found.error());
+        ask_for_pool(exchange, query, query.min_index(), [](const ExchangePtr& on, auto& pool) {
+            on->reply_json("[]", meta_headers(pool.meta()));
+        });
+    };
+    ask_for_pool(exchange, request.query(), 0, [request, answer](const ExchangePtr& on, auto&) {
+        ports::call<cluster::JobListResponse>(on->cluster(), "Job.List", request, answer, on->cancel);
+    });
+}
+
 constexpr Route kNodeRoutes[] = {
     {"GET", "/v1/nodes", list_nodes},
     {"GET", "/v1/node/pools", list_pools},
@@ -130,9 +189,9 @@ constexpr Route kNodeRoutes[] = {
     {"PUT", "/v1/node/*/purge", purge},
     {"GET", "/v1/node/*", get_node},
     {"GET", "/v1/node/*/devices", node_devices},
-    {"PUT", "/v1/node/*/evaluate", not_supported},
-    {"GET", "/v1/node/pool/*/nodes", not_supported},
-    {"GET", "/v1/node/pool/*/jobs", not_supported},
+    {"PUT", "/v1/node/*/evaluate", evaluate_node},
+    {"GET", "/v1/node/pool/*/nodes", pool_nodes},
+    {"GET", "/v1/node/pool/*/jobs", pool_jobs},
 };
 
 }  // namespace

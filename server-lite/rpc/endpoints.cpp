@@ -41,6 +41,7 @@ Endpoints::Endpoints(Core& core, ports::ClusterPort& cluster) : core_(core), clu
     register_job_endpoints(*this);
     register_job_plan_endpoints(*this);
     register_job_version_endpoints(*this);
+    register_job_status_endpoints(*this);
     register_volume_endpoints(*this);
     register_dispatch_endpoints(*this);
     register_eval_endpoints(*this);
@@ -48,6 +49,7 @@ Endpoints::Endpoints(Core& core, ports::ClusterPort& cluster) : core_(core), clu
     register_scaling_endpoints(*this);
     register_alloc_endpoints(*this);
     register_node_endpoints(*this);
+    register_node_eval_endpoints(*this);
     register_pool_endpoints(*this);
     register_search_endpoints(*this);
     register_service_endpoints(*this);

@@ -1,12 +1,16 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A namespace with a quota, as its operator and its user meet it: a job waits for room, says so, and goes on."""
+"""A namespace with a quota, as its operator and its user meet it: a job waits for room, says so, and goes on.
+And the overviews across namespaces: the statuses of jobs, and who is in a node pool."""
+import json
 import os
 import sys
 import unittest
+import urllib.parse
+import urllib.request
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, wait_for  # noqa: E402
+from drover import Agent, ApiError, job, task, wait_for  # noqa: E402
 
 NAMESPACE = """
 name  = "team"
@@ -80,6 +84,68 @@ class Namespaces(unittest.TestCase):
             cli("job", "stop", "-detach", "-namespace", "team", name)
         wait_for("nothing is left", lambda: cli("namespace", "delete", "team", ok=False).returncode == 0)
         cli("quota", "delete", "small")
+
+
+class Overviews(unittest.TestCase):
+    def setUp(self) -> None:
+        self.agent = Agent('client { node_pool = "gpu" }')
+        self.addCleanup(self.agent.destroy)
+        self.agent.start()
+        self.agent.cli("namespace", "apply", "team")
+        self.agent.run_job({**job("nightly", [task()], kind="batch"), "Namespace": "team", "NodePool": "gpu",
+                            "ParameterizedJob": {}})
+        self.agent.run_job(job("idle", [task()]))
+        self.agent.run_job({**job("web", [task()], count=2, Update={"MaxParallel": 1}), "NodePool": "gpu"})
+        self.agent.wait_running("web", 2)
+
+    def ids(self, path: str, **query: str) -> list[str]:
+        return [one["ID"] for one in self.agent.get(f"{path}?{urllib.parse.urlencode(query)}")]
+
+    def pages(self, path: str) -> list[str]:
+        found: list[str] = []
+        token: str | None = ""
+        while token is not None:
+            url = f"{self.agent.address}{path}&per_page=1&next_token={token}"
+            with urllib.request.urlopen(url, timeout=60) as answer:
+                found += [one["ID"] for one in json.load(answer)]
+                token = answer.headers["X-Nomad-NextToken"]
+        return found
+
+    def test_jobs_and_nodes_at_a_glance(self) -> None:
+        agent, statuses = self.agent, "/v1/jobs/statuses"
+        node = agent.get("/v1/nodes")[0]["ID"]
+        with self.subTest("statuses"):
+            web, idle, nightly = agent.get(statuses + "?namespace=*")
+            self.assertEqual((web["ID"], web["GroupCountSum"], web["ChildStatuses"]), ("web", 2, None))
+            self.assertEqual([(one["Group"], one["ClientStatus"], one["NodeID"]) for one in web["Allocs"]],
+                             [("g", "running", node)] * 2)
+            self.assertEqual(web["LatestDeployment"]["ID"], agent.get("/v1/job/web/deployment")["ID"])
+            self.assertEqual((idle["Allocs"], nightly["ChildStatuses"], nightly["LatestDeployment"]), (None, [], None))
+            self.assertEqual(self.pages(statuses + "?namespace=*"), ["web", "idle", "nightly"])
+            self.assertEqual(self.pages(statuses + "?namespace=*&reverse=true"), ["nightly", "idle", "web"])
+            self.assertEqual(self.ids(statuses, filter='NodePool == "default"'), ["idle"])
+            named = {"Jobs": [{"ID": "idle"}, {"ID": "nightly", "Namespace": "team"}, {"ID": "none"}]}
+            self.assertEqual([one["ID"] for one in agent.request("POST", statuses, named)], ["idle", "nightly"])
+        with self.subTest("pools"):
+            self.assertEqual([self.ids(f"/v1/node/pool/{pool}/nodes") for pool in ("gpu", "all", "default", "none")],
+                             [[node], [node], [], []])
+            self.assertEqual(self.pages("/v1/node/pool/gpu/jobs?namespace=*"), ["web", "nightly"])
+            self.assertEqual(self.ids("/v1/node/pool/gpu/jobs", filter='ID == "idle" or ID == "web"'), ["web"])
+            self.assertIn(node[:8], agent.cli("node", "pool", "nodes", "g").stdout)
+            self.assertIn("nightly", agent.cli("node", "pool", "jobs", "-namespace", "team", "gpu").stdout)
+        with self.subTest("a node is evaluated"):
+            made, = (agent.get(f"/v1/evaluation/{one}") for one in agent.put(f"/v1/node/{node}/evaluate")["EvalIDs"])
+            self.assertEqual((made["JobID"], made["TriggeredBy"], made["NodeID"]), ("web", "node-update", node))
+        with self.subTest("children"):
+            child = agent.put("/v1/job/nightly/dispatch?namespace=team", {"JobID": "nightly"})["DispatchedJobID"]
+            self.assertEqual([len(one["ChildStatuses"]) for one in agent.get(statuses + "?namespace=team")], [1])
+            self.assertIn(child, self.ids(statuses, namespace="team", include_children="true"))
+        for method, path, body, code in (("POST", statuses, {"Jobs": []}, 400),
+                                         ("GET", statuses + "?next_token=x", None, 400),
+                                         ("PUT", f"/v1/node/{node[::-1]}/evaluate", None, 404)):
+            with self.assertRaises(ApiError) as refused:
+                agent.request(method, path, body)
+            self.assertEqual(refused.exception.code, code, path)
 
 
 if __name__ == "__main__":

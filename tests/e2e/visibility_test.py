@@ -39,6 +39,10 @@ NODES = ((None, "some", "some", "some"),) * 2
 LISTS = {"/v1/jobs": STRICT, "/v1/allocations": STRICT, "/v1/evaluations": STRICT, "/v1/deployments": STRICT,
          "/v1/services": SOFT, "/v1/vars": OPEN, "/v1/namespaces": OPEN, "/v1/node/pools": OPEN, "/v1/nodes": NODES,
          "/v1/node/{node}/allocations": ((None, "none", "some", "some"),) * 2,
+         "/v1/jobs/statuses": STRICT, "/v1/node/pool/default/nodes": ((None, None, "some", "some"),) * 2,
+         "/v1/node/pool/default/jobs": ((None, None, "some", "some"),) * 2,
+         "/v1/node/pool/gpu/nodes": ((None, "none", None, "none"),) * 2,
+         "/v1/node/pool/gpu/jobs": ((None, "none", None, "none"),) * 2,
          "/v1/acl/tokens": ((None, None, None, "some"),) * 2}
 
 # One object by its name, and one that is not there, for who may not read it.
@@ -101,6 +105,13 @@ class Visibility(unittest.TestCase):
                         if status == 200:
                             text = "some" if json.loads(text) else "none"
                         self.assertEqual((status, text), (200, wanted) if wanted else REFUSED, (path, ns, who))
+        with self.subTest("jobs that are asked for by name"):
+            web, other = {"ID": "web"}, {"ID": "web", "Namespace": "team"}
+            self.assertEqual(self.ask("elsewhere", "/v1/jobs/statuses?namespace=team", {"Jobs": [web]}), REFUSED)
+            self.assertEqual(self.ask("elsewhere", "/v1/jobs/statuses", {"Jobs": [web, other]}), (200, "[]"))
+            self.assertEqual(len(json.loads(self.ask("reader", "/v1/jobs/statuses", {"Jobs": [web, other]})[1])), 1)
+        with self.subTest("a node is evaluated by who may write to nodes"):
+            self.assertEqual(self.ask("reader", f"/v1/node/{node}/evaluate", {"NodeID": node}), REFUSED)
         with self.subTest("policies: their own"):
             for who in POLICIES:
                 self.assertEqual([one["Name"] for one in json.loads(self.ask(who, "/v1/acl/policies")[1])], [who])

@@ -1,0 +1,11 @@
+// SPDX-License-Identifier: Apache-2.0
+// The verbs that show who is in a node pool.
+#pragma once
+#include "cli/command.h"
+
+namespace drover::cli {
+
+int node_pool_nodes(Invocation& in);
+int node_pool_jobs(Invocation& in);
+
+}  // namespace drover::cli

@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+// The JobStatuses service.
+#include "base/strings.h"
+#include "model/status.h"
+#include "proto/cluster/job_statuses.pb.h"
+#include "server-lite/rpc/endpoints.h"
+
+namespace drover::server {
+namespace {
+
+using cluster::JobStatusRow;
+
+void show_in_row(const AllocRecord& record, JobStatusRow::Alloc& out) {
+    const auto& alloc = *record.alloc;
+    out.set_id(alloc.id());
+    out.set_group(alloc.task_group());
+    out.set_client_status(alloc.client_status());
+    out.set_node_id(alloc.node_id());
+    out.set_job_version(record.job->version());
+    out.set_followup_eval_id(alloc.followup_eval_id());
+    const auto& health = alloc.deployment_status();
+    out.mutable_deployment_status()->set_canary(health.canary());
+    if (health.has_healthy()) out.mutable_deployment_status()->set_healthy(health.healthy());
+}
+
+void show_in_row(const model::Deployment& deployment, JobStatusRow::Deployment& out) {
+    out.set_id(deployment.id());
+    out.set_is_active(model::deployment_active(deployment.status()));
+    out.set_job_version(deployment.job_version());
+    out.set_status(deployment.status());
+    out.set_status_description(deployment.status_description());
+    if (deployment.status() != model::kDeploymentRunning) return;
+    out.set_all_auto_promote(!deployment.task_groups().empty());
+    for (const auto& [name, group] : deployment.task_groups()) {
+        if (group.desired_canaries() == 0) continue;
+        if (!group.auto_promote()) out.set_all_auto_promote(false);
+        if (!group.promoted()) out.set_requires_promotion(true);
+    }
+}
+
+void show_in_row(const State& state, const model::Job& job, JobStatusRow& out) {
+    out.set_id(job.id());
+    out.set_namespace_(job.namespace_());
+    out.set_name(job.name());
+    out.set_type(job.type());
+    out.set_node_pool(job.node_pool());
+    *out.mutable_datacenters() = job.datacenters();
+    out.set_priority(job.priority());
+    out.set_version(job.version());
+    out.set_submit_time(job.submit_time());
+    out.set_modify_index(job.modify_index());
+    out.set_parent_id(job.parent_id());
+    out.set_stop(job.stop());
+    out.set_is_pack(job.meta().contains("pack.name"));
+    out.set_status(job.status());
+    for (const auto& group : job.task_groups())
+        out.set_group_count_sum(out.group_count_sum() + group.count());
+    if (model::is_periodic(job) || model::is_parameterized(job)) {
+        auto& statuses = *out.mutable_child_statuses();
+        for (const auto& child : state.job_children(job.namespace_(), job.id()))
+            statuses.add_values(child->status());
+        return;
+    }
+    for (const auto& record : state.job_allocs(job.namespace_(), job.id()))
+        show_in_row(*record, *out.add_allocs());
+    if (const auto deployment = state.latest_deployment(job.namespace_(), job.id()))
+        show_in_row(*deployment, *out.mutable_latest_deployment());
+}
+
+// In the order of the answer.
+std::vector<JobPtr> jobs_by_change(const cluster::JobStatusesRequest& r, const State& state,
+                                   const Sight& sight) {
+    std::set<std::string> named;
+    for (const auto& one : r.jobs()) named.insert(job_key(namespace_of(one), one.id()));
+    std::vector<JobPtr> jobs;
+    each_by_key(state.jobs, sight.everywhere() ? "" : job_key(sight.asked(), ""), "", false,
+                [&](const std::string& key, const JobPtr& job) {
+                    if (sight.sees(job->namespace_()) && (named.empty() || named.contains(key)) &&
+                        (r.include_children() || job->parent_id().empty()))
+                        jobs.push_back(job);
+                    return true;
+                });
+    std::stable_sort(jobs.begin(), jobs.end(), [&](const JobPtr& a, const JobPtr& b) {
+        return r.query().reverse() ? a->modify_index() < b->modify_index()
+                                   : a->modify_index() > b->modify_index();
+    });
+    return jobs;
+}
+
+Status list_job_statuses(const cluster::JobStatusesRequest& r, const State& state, const Sight& sight,
+                         cluster::JobStatusesResponse& out) {
+    static const Filter::View kViews[] = {{model::Job::descriptor(), ""}};
+    DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
+    const auto& token = r.query().next_token();
+    const size_t dot = token.find('.');
+    const auto from = parse_uint(token.substr(0, dot));
+    const auto skipped = parse_uint(dot == std::string::npos ? "0" : token.substr(dot + 1));
+    if (!token.empty() && (!from || !skipped))
+        return make_error(Code::InvalidArgument, "next_token is {:?}: a modify index is expected", token);
+    uint64_t index = 0, alike = 0;  // of the job, and how many before it have the same
+    for (const auto& job : jobs_by_change(r, state, sight)) {
+        alike = std::exchange(index, job->modify_index()) == job->modify_index() ? alike + 1 : 0;
+        if (from && (index == *from ? alike < *skipped : r.query().reverse() == (index < *from))) continue;
+        const auto its_token = [&] {
+            return alike == 0 ? std::to_string(index) : fmt::format("{}.{}", index, alike);
+        };
+        if (page.takes([&](size_t) { return job; }, its_token)) show_in_row(state, *job, *out.add_jobs());
+        if (page.full()) break;
+    }
+    return {};
+}
+
+}  // namespace
+
+void register_job_status_endpoints(Endpoints& e) {
+    e.list<cluster::JobStatusesRequest, cluster::JobStatusesResponse>(
+        "JobStatuses.List", {TableId::Jobs, TableId::Allocs, TableId::Deployments}, list_job_statuses);
+}
+
+}  // namespace drover::server

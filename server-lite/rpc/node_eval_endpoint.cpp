@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: Apache-2.0
+// The NodeEvals service.
+#include "model/status.h"
+#include "proto/cluster/node_evals.pb.h"
+#include "server-lite/rpc/endpoints.h"
+
+namespace drover::server {
+namespace {
+
+using cluster::NodeEvaluateRequest;
+
+void evaluate_node(Core& core, const NodeEvaluateRequest& r,
+                   std::function<void(Result<cluster::NodeUpdateResponse>)> done) {
+    const auto state = core.store.snapshot();
+    const auto node = state->node(r.id());
+    if (!node) return done(make_error(Code::NotFound, "node not found"));
+    cluster::NodeUpdateResponse response;
+    response.set_node_modify_index(node->modify_index());
+    response.mutable_meta()->set_index(state->index);
+    cmd::Command command;
+    command.set_request_id(r.write().request_id());
+    for (auto& eval : core.node_evals(*state, *node, model::kTriggerNodeUpdate)) {
+        response.add_eval_ids(eval.id());
+        *command.mutable_eval_upsert()->add_evals() = std::move(eval);
+    }
+    if (response.eval_ids().empty()) return done(std::move(response));
+    core.propose(std::move(command), [response, done = std::move(done)](Result<uint64_t> index) mutable {
+        if (!index) return done(std::move(index).error());
+        response.mutable_meta()->set_index(*index);
+        response.set_eval_create_index(*index);
+        done(std::move(response));
+    });
+}
+
+cluster::NodeUpdateResponse node_was_evaluated(const NodeEvaluateRequest& r, const State& state,
+                                               uint64_t index) {
+    cluster::NodeUpdateResponse response;
+    response.mutable_meta()->set_index(index);
+    response.set_eval_create_index(index);
+    if (const auto node = state.node(r.id())) response.set_node_modify_index(node->modify_index());
+    state.evals.each([&](const std::string& id, const EvalPtr& eval) {
+        if (eval->create_index() == index) response.add_eval_ids(id);
+    });
+    return response;
+}
+
+}  // namespace
+
+void register_node_eval_endpoints(Endpoints& e) {
+    e.write<NodeEvaluateRequest, cluster::NodeUpdateResponse>(
+        "NodeEvals.Make", [&core = e.core()](auto r, auto done) { evaluate_node(core, *r, done); },
+        node_was_evaluated);
+}
+
+}  // namespace drover::server
