@@ -34,5 +34,3 @@ drover_test(NAME cli_status PCH FULL SRCS follow_test.cpp status_test.cpp testin
 drover_test(NAME cli_golden PCH FULL LABEL golden SRCS golden_test.cpp output_golden_test.cpp testing/main.cpp DEPS cli api)
 drover_test(NAME cli_var PCH FULL SRCS var_test.cpp testing/main.cpp DEPS cli api server-lite)
 drover_test(NAME cli_access PCH FULL LABEL golden SRCS access_test.cpp testing/main.cpp ${CMAKE_SOURCE_DIR}/tests/support/golden.cpp DEPS cli api acl server-lite jobspec)
-# Its JSON library brings std::quoted, which the files after it in a batch would get in place of ours.
-set_source_files_properties(debug_redact.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

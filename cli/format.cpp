@@ -126,7 +126,7 @@ std::string for_terminal(std::string_view text) {
     return replace_all(visible(text, "\n\t"), std::string(1, kInk), "\033");
 }
 
-std::string quoted(std::string_view text) {
+std::string Quoted::operator()(std::string_view text) const {
     std::string out = "\"";
     for (char c : text) {
         const auto byte = static_cast<unsigned char>(c);

@@ -36,7 +36,10 @@ std::string paint(std::string_view text, std::string_view colour);
 // What line() does with its text: paint()'s colours become the terminal's, the rest is shown.
 std::string for_terminal(std::string_view text);
 // Go's %q.
-std::string quoted(std::string_view text);
+// An object, since a call with a std::string would find std::quoted before a function of this name.
+inline constexpr struct Quoted {
+    std::string operator()(std::string_view text) const;
+} quoted;
 // As a shell must be given it.
 std::string shell_word(std::string_view text);
 
