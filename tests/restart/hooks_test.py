@@ -7,6 +7,7 @@ import http.client
 import http.server
 import os
 import re
+import shutil
 import sys
 import threading
 import unittest
@@ -15,7 +16,7 @@ from typing import Any, Callable, Optional
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "support"))
 from consul import Consul  # noqa: E402
-from drover import Agent, ApiError, Failure, wait_for  # noqa: E402
+from drover import BUILD, Agent, ApiError, Failure, wait_for  # noqa: E402
 from vault import Vault  # noqa: E402
 
 SOURCE = os.environ.get("DROVER_SOURCE_DIR") or os.path.join(HERE, "..", "..")
@@ -54,6 +55,9 @@ job "all" {
         role = "nomad-workloads"
       }
       consul {}
+      resources {
+        device "mock/gpu" {}
+      }
       secret "api" {
         provider = "vault"
         path     = "secret/api"
@@ -118,8 +122,19 @@ consul {{
   task_identity {{
     aud = ["consul.io"]
   }}
+}}
+plugin "mock" {{
+  config {{
+    group {{
+      name = "x1"
+      ids  = ["d0"]
+    }}
+  }}
 }}""")
         self.addCleanup(self.agent.destroy)
+        plugins = os.path.join(self.agent.data_dir, "plugins")
+        os.makedirs(plugins)
+        shutil.copy(os.path.join(BUILD, "lib", "drover", "test-plugins", "drover-device-mock"), plugins)
 
     def offers(self, tag: Optional[str]) -> bool:
         """Whether exactly the two services are there, checked by this agent; None: none, and all has ended."""
