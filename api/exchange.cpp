@@ -119,7 +119,9 @@ void Exchange::fail(const Error& error) {
     // Servers refuse jobs with this code too, and that is a 500; with one of these in the query, it is what
     // they refuse.
     const bool bad_query = error.code() == Code::InvalidArgument &&
-                           !(request.param_or("filter", "") + request.param_or("choose", "")).empty();
+                           !(request.param_or("filter", "") + request.param_or("choose", "") +
+                             request.param_or("next_token", ""))
+                                .empty();
     fail(bad_query ? 400 : status_of(error), error.message());
 }
 
