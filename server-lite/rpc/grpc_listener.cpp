@@ -26,8 +26,8 @@ using For = ports::ClusterTls::For;
 using google::protobuf::Message;
 using google::protobuf::MethodDescriptor;
 
-constexpr char kTlsBegins = 0x16;                       // a handshake
-constexpr char kGrpcBegins = 'P';                       // "PRI * HTTP/2.0"
+constexpr char kTlsBegins = 0x16;           // a handshake
+constexpr char kGrpcBegins = 'P';           // "PRI * HTTP/2.0"
 constexpr int kMessageBytesMax = 72 << 20;  // the largest entry of the log on its way, and what is around it
 
 // "/drover.cluster.Job/Register"; null when there is no such method.

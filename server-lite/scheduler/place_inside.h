@@ -45,8 +45,8 @@ struct Placer::Scored {
     std::string lacks;  // why it is not feasible, or has no room; empty when it fits
     double binpack = 0, devices = 0, anti_affinity = 0, affinity = 0;
     float locality = 0, packing = 0, numa = 0, otherwise = 0;  // of cores and devices; see HardwareOffer
-    double sum = 0;  // of those that count
-    int parts = 0;   // how many do
+    double sum = 0;                                            // of those that count
+    int parts = 0;                                             // how many do
 };
 
 // The mean of the parts that count.

@@ -140,9 +140,10 @@ class Overviews(unittest.TestCase):
             child = agent.put("/v1/job/nightly/dispatch?namespace=team", {"JobID": "nightly"})["DispatchedJobID"]
             self.assertEqual([len(one["ChildStatuses"]) for one in agent.get(statuses + "?namespace=team")], [1])
             self.assertIn(child, self.ids(statuses, namespace="team", include_children="true"))
-        for method, path, body, code in (("POST", statuses, {"Jobs": []}, 400),
-                                         ("GET", statuses + "?next_token=x", None, 400),
-                                         ("PUT", f"/v1/node/{node[::-1]}/evaluate", None, 404)):
+        wrong: list[tuple[str, str, object, int]] = [("POST", statuses, {"Jobs": []}, 400),
+                                                     ("GET", statuses + "?next_token=x", None, 400),
+                                                     ("PUT", f"/v1/node/{node[::-1]}/evaluate", None, 404)]
+        for method, path, body, code in wrong:
             with self.assertRaises(ApiError) as refused:
                 agent.request(method, path, body)
             self.assertEqual(refused.exception.code, code, path)
