@@ -453,9 +453,9 @@ void Run::spend_parsing(std::string_view text) {
 }
 
 void Run::check_time() const {
-    if (thread_cpu_now() > processor_ns_end)
+    if (thread_cpu_now() - processor_ns_start > processor_ns)
         throw Failure{fmt::format("the template takes too long: it was given up after {} seconds",
-                                  kProcessorNsMax / kSecond)};
+                                  processor_ns / kSecond)};
 }
 
 void Run::spend_bytes(size_t bytes) {

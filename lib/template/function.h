@@ -53,7 +53,8 @@ struct Run {
     void spend_items(size_t count);
     // Before JSON or YAML is read: as many items as the text can have.
     void spend_parsing(std::string_view text);
-    int64_t processor_ns_end;
+    int64_t processor_ns;  // that it may take
+    int64_t processor_ns_start;
     void check_time() const;
 
     Sources* sources = nullptr;

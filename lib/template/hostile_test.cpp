@@ -8,8 +8,10 @@
 namespace drover::templates {
 namespace {
 
-std::string outcome(std::string text) {
-    const auto parsed = Template::parse(std::move(text), {}, job_functions());
+// Only the test of the time limit has one: on a slow machine it would end a template before the limit under
+// test does.
+std::string outcome(std::string text, int64_t processor_ns = INT64_MAX) {
+    const auto parsed = Template::parse(std::move(text), {.processor_ns = processor_ns}, job_functions());
     if (!parsed) return parsed.error().message();
     const Value given = Map();
     GivenSources sources(given);
@@ -36,6 +38,12 @@ TEST(HostileTemplates, LoopsEnd) {
                    "exceeded maximum depth");
     expect_refused("{{ define \"a\" }}{{ executeTemplate \"a\" }}{{ end }}{{ template \"a\" }}",
                    "exceeded maximum depth");
+}
+
+TEST(HostileTemplates, TimeIsBounded) {
+    const std::string loop = "{{ range 10000 }}{{ end }}";
+    EXPECT_EQ(outcome(loop), "text of 0");
+    EXPECT_NE(outcome(loop, 0).find("the template takes too long"), std::string::npos);
 }
 
 TEST(HostileTemplates, MemoryIsBounded) {

@@ -39,6 +39,7 @@ Result<Template> Template::parse(std::string text, const Options& options,
         Template out;
         out.syntax_ = templates::parse(std::move(text), options.open, options.close, find);
         out.missing_key_ = options.missing_key;
+        out.processor_ns_ = options.processor_ns;
         return out;
     } catch (const Failure& failure) {
         return Error(Code::InvalidArgument, failure.message);
@@ -47,7 +48,8 @@ Result<Template> Template::parse(std::string text, const Options& options,
 
 Result<Rendering> Template::render(Sources* sources, const Value& data) const {
     Run run{.steps_left = kStepsMax,
-            .processor_ns_end = thread_cpu_now() + kProcessorNsMax,
+            .processor_ns = processor_ns_,
+            .processor_ns_start = thread_cpu_now(),
             .sources = sources,
             .asked = {},
             .missing = {},

@@ -11,6 +11,7 @@
 #include "base/result.h"
 #include "template/evaluate.h"
 #include "template/functions.h"
+#include "template/limits.h"
 #include "template/sources.h"
 
 namespace drover::templates {
@@ -21,6 +22,8 @@ struct Options {
     MissingKey missing_key = MissingKey::Empty;
     // Functions that may not be called, with * for any letters.
     std::vector<std::string> denied = {};
+    // How long one rendering may keep a processor busy.
+    int64_t processor_ns = kProcessorNsMax;
 };
 
 // What a rendering came to. While something is missing the text is not to be used: it was written as if that
@@ -45,6 +48,7 @@ class Template {
  private:
     std::shared_ptr<const Syntax> syntax_;
     MissingKey missing_key_ = MissingKey::Empty;
+    int64_t processor_ns_ = kProcessorNsMax;
 };
 
 }  // namespace drover::templates
