@@ -11,7 +11,7 @@ namespace {
 
 constexpr uint64_t kConfigBytesMax = 1 << 20;
 
-std::string list_of(const google::protobuf::RepeatedPtrField<std::string>& all) {
+std::string with_commas(const google::protobuf::RepeatedPtrField<std::string>& all) {
     return join({all.begin(), all.end()}, ",");
 }
 
@@ -34,18 +34,18 @@ int show_method(Invocation& in, const model::ACLAuthMethod& method) {
                            {"Modify Index", std::to_string(method.modify_index())}}));
     const auto& config = method.config();
     in.io.line("\nAuth Method Config\n\n" +
-               key_values({{"JWT Validation Public Keys", list_of(config.jwt_validation_pub_keys())},
+               key_values({{"JWT Validation Public Keys", with_commas(config.jwt_validation_pub_keys())},
                            {"JWKS URL", config.jwks_url()},
                            {"OIDC Discovery URL", config.oidc_discovery_url()},
                            {"OIDC Client ID", config.oidc_client_id()},
                            {"OIDC Client Secret", config.oidc_client_secret()},
-                           {"OIDC Scopes", list_of(config.oidc_scopes())},
-                           {"Bound audiences", list_of(config.bound_audiences())},
-                           {"Bound issuer", list_of(config.bound_issuer())},
-                           {"Allowed redirects URIs", list_of(config.allowed_redirect_uris())},
-                           {"Discovery CA pem", list_of(config.discovery_ca_pem())},
+                           {"OIDC Scopes", with_commas(config.oidc_scopes())},
+                           {"Bound audiences", with_commas(config.bound_audiences())},
+                           {"Bound issuer", with_commas(config.bound_issuer())},
+                           {"Allowed redirects URIs", with_commas(config.allowed_redirect_uris())},
+                           {"Discovery CA pem", with_commas(config.discovery_ca_pem())},
                            {"JWKS CA cert", config.jwks_ca_cert()},
-                           {"Signing algorithms", list_of(config.signing_algs())},
+                           {"Signing algorithms", with_commas(config.signing_algs())},
                            {"Claim mappings", mappings(config.claim_mappings())},
                            {"List claim mappings", mappings(config.list_claim_mappings())}}));
     return kExitOk;

@@ -16,7 +16,7 @@ using agentconfig::AgentConfig;
 constexpr std::string_view kIdle = "Accepted for compatibility; does nothing yet.";
 
 // One flag: `value` is empty for switches given bare.
-struct Row {
+struct AgentFlag {
     std::string_view name;
     bool is_switch;
     std::string_view help;
@@ -34,13 +34,13 @@ std::optional<bool> parse_bool(const std::string& value) {
 }
 
 using Text = std::string* (*)(AgentConfig&);
-Row text(std::string_view name, std::string_view help, Text where) {
+AgentFlag text(std::string_view name, std::string_view help, Text where) {
     return {name, false, help, [where](AgentFlags&, AgentConfig& c, const std::string& v) -> Status {
                 *where(c) = v;
                 return {};
             }};
 }
-Row toggle(std::string_view name, std::string_view help, std::function<void(AgentConfig&, bool)> set) {
+AgentFlag toggle(std::string_view name, std::string_view help, std::function<void(AgentConfig&, bool)> set) {
     return {name, true, help, [name, set](AgentFlags&, AgentConfig& c, const std::string& v) -> Status {
                 auto value = parse_bool(v);
                 if (!value) return bad(name, "true or false", v);
@@ -48,7 +48,8 @@ Row toggle(std::string_view name, std::string_view help, std::function<void(Agen
                 return {};
             }};
 }
-Row number(std::string_view name, std::string_view help, std::function<void(AgentConfig&, int64_t)> set) {
+AgentFlag number(std::string_view name, std::string_view help,
+                 std::function<void(AgentConfig&, int64_t)> set) {
     return {name, false, help, [name, set](AgentFlags&, AgentConfig& c, const std::string& v) -> Status {
                 auto value = parse_int(v);
                 if (!value) return bad(name, "a number", v);
@@ -57,7 +58,8 @@ Row number(std::string_view name, std::string_view help, std::function<void(Agen
             }};
 }
 
-Row duration(std::string_view name, std::string_view help, std::function<void(AgentConfig&, int64_t)> set) {
+AgentFlag duration(std::string_view name, std::string_view help,
+                   std::function<void(AgentConfig&, int64_t)> set) {
     return {name, false, help, [name, set](AgentFlags&, AgentConfig& c, const std::string& v) -> Status {
                 auto value = parse_duration(v);
                 if (!value) return bad(name, "a duration such as 30s", v);
@@ -65,15 +67,16 @@ Row duration(std::string_view name, std::string_view help, std::function<void(Ag
                 return {};
             }};
 }
-Row list(std::string_view name, std::string_view help, std::function<void(AgentConfig&, std::string)> add) {
+AgentFlag list(std::string_view name, std::string_view help,
+               std::function<void(AgentConfig&, std::string)> add) {
     return {name, false, help, [add](AgentFlags&, AgentConfig& c, const std::string& v) -> Status {
                 add(c, v);
                 return {};
             }};
 }
 
-const std::vector<Row>& rows() {
-    static const std::vector<Row> table = {
+const std::vector<AgentFlag>& rows() {
+    static const std::vector<AgentFlag> table = {
         {"config", false,
          "A configuration file, or a directory of *.hcl and *.json; may be given several times.",
          [](AgentFlags& f, AgentConfig&, const std::string& v) -> Status {
@@ -179,9 +182,9 @@ Status parse_agent_flags(const std::vector<std::string>& args, AgentFlags& flags
             flags.help = true;
             return {};
         }
-        const Row* row = nullptr;
+        const AgentFlag* row = nullptr;
         std::vector<std::string> known;
-        for (const Row& candidate : rows()) {
+        for (const AgentFlag& candidate : rows()) {
             known.emplace_back(candidate.name);
             if (candidate.name == name) row = &candidate;
         }
@@ -205,7 +208,7 @@ Status parse_agent_flags(const std::vector<std::string>& args, AgentFlags& flags
 
 std::vector<std::pair<std::string, std::string>> agent_flag_help() {
     std::vector<std::pair<std::string, std::string>> help;
-    for (const Row& row : rows())
+    for (const AgentFlag& row : rows())
         help.emplace_back(fmt::format("-{}{}", row.name, row.is_switch ? "" : "=<value>"), row.help);
     return help;
 }

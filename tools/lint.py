@@ -124,8 +124,10 @@ def check_tidy(build: str, new: Lines) -> list[str]:
         errors = set(re.findall(r"^(/[^:\n]+):\d+:\d+: error: ", done.stdout, re.M))
         if done.returncode != 0 and not errors:
             return f"{path}:0: clang-tidy failed: {done.stderr.strip()[-2000:]}", set()
-        if not errors <= set(sources):  # one in a header: whose fault that is, it does not say
-            errors = set(sources)
+        if not errors <= set(sources):
+            # An error in a header is the fault of the sources that its notes name, or else of any of them.
+            errors |= set(re.findall(r"^(/[^:\n]+):\d+:\d+: note: in instantiation of ", done.stdout, re.M))
+            errors = errors.intersection(sources) or set(sources)
         found = [line for line in done.stdout.splitlines()
                  if ": warning: " in line and line.split(":")[0] not in errors]
         return "\n".join(found), errors

@@ -12,8 +12,8 @@ namespace {
 
 using testing::eventually;
 
-struct Replica {
-    ~Replica() { stop(); }
+struct ReplicaServer {
+    ~ReplicaServer() { stop(); }
     void start() {
         grpc::ServerBuilder builder;
         int port = 0;
@@ -56,7 +56,7 @@ class Replicas : public ::testing::Test {
         }
         for (auto& replica : replicas) replica.core->log->bootstrap(peers, [](const Result<uint64_t>&) {});
     }
-    Replica* leader() {
+    ReplicaServer* leader() {
         for (auto& replica : replicas)
             if (replica.core && replica.core->leader()) return &replica;
         return nullptr;
@@ -87,12 +87,12 @@ class Replicas : public ::testing::Test {
         });
     }
     bool placed_everywhere(const std::string& name) {
-        return std::all_of(std::begin(replicas), std::end(replicas), [&](const Replica& replica) {
+        return std::all_of(std::begin(replicas), std::end(replicas), [&](const ReplicaServer& replica) {
             return !replica.core || replica.core->store.snapshot()->job_allocs("default", name).size() == 1;
         });
     }
 
-    Replica replicas[3];
+    ReplicaServer replicas[3];
 };
 
 TEST_F(Replicas, GoOnWhereTheLeaderWasLost) {

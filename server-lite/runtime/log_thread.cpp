@@ -6,7 +6,7 @@
 namespace drover::server {
 namespace {
 
-Error shutting_down() {
+Error log_stops() {
     return {Code::Cancelled, "the server is shutting down"};
 }
 
@@ -45,7 +45,7 @@ void LogThread::run(const std::function<int64_t()>& turn) {
     }
     auto events = std::exchange(events_, {});
     lock.unlock();
-    give_up(shutting_down());
+    give_up(log_stops());
     for (auto& event : events) event();
 }
 
@@ -62,7 +62,7 @@ void LogThread::ask(Done done, std::function<void(Done done)> event) {
             return;
         }
     }
-    done(ends ? shutting_down() : Error(Code::ResourceExhausted, "too many requests are waiting"));
+    done(ends ? log_stops() : Error(Code::ResourceExhausted, "too many requests are waiting"));
 }
 
 bool LogThread::post(std::function<void()> event, size_t most) {

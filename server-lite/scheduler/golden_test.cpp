@@ -351,7 +351,7 @@ class Story {
 TEST(SchedulerGolden, StoriesReadAsWritten) {
     std::string file;
     std::unique_ptr<Story> story;
-    testing::run_golden_files("tests/golden/scheduler", [&](const testing::GoldenCase& golden) {
+    drover::testing::run_golden_files("tests/golden/scheduler", [&](const auto& golden) {
         if (auto of = golden.place.substr(0, golden.place.rfind(':'));
             of != file) {  // each file begins with nothing
             file = of;
