@@ -29,17 +29,9 @@ std::string kind_key(const model::Node& node) {
 }
 
 // A stored node never changes, and the roster keeps it alive: the same address means the same node.
-bool is_roster_of(const Roster& roster, const State& state) {
-    bool same = roster.entries.size() == state.nodes.size();
-    size_t at = 0;
-    if (same)
-        state.nodes.each(
-            [&](const std::string&, const NodePtr& node) { same &= roster.entries[at++].node == node; });
-    return same;
-}
-
 Roster next_roster(const Roster& last, const State& state) {
     Roster out;
+    out.of = state.nodes;
     out.entries.reserve(state.nodes.size());
     std::unordered_map<std::string, size_t> numbers;
     const auto kind_of = [&](const std::string& key, const model::Node& node) {
@@ -67,7 +59,7 @@ Roster next_roster(const Roster& last, const State& state) {
 
 std::shared_ptr<const Roster> roster_of(const State& state) {
     thread_local auto last = std::make_shared<const Roster>();
-    if (!is_roster_of(*last, state)) last = std::make_shared<const Roster>(next_roster(*last, state));
+    if (!last->of.same_as(state.nodes)) last = std::make_shared<const Roster>(next_roster(*last, state));
     return last;
 }
 

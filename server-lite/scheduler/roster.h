@@ -25,6 +25,7 @@ struct Roster {
         const model::Node* sample = nullptr;
         int64_t nodes = 0;
     };
+    Table<NodePtr> of;           // the nodes that it was made of
     std::vector<Entry> entries;  // in the order of their ids
     std::vector<Kind> kinds;
 };

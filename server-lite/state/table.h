@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Table<V>: a persistent ordered map from string keys. Copying one is O(1) (that is a snapshot); a change
 // copies what other tables have too of the path to it, so readers of older copies never see it and never
-// wait. A treap whose priorities are hashes of the keys: its shape depends on its content alone. V must be
+// wait. A treap whose priorities are hashes of the keys: its depth does not depend on their order. V must be
 // cheap to copy (a shared_ptr to something immutable, or a Table).
 #pragma once
 #include <algorithm>
+#include <boost/endian/conversion.hpp>
 #include <boost/smart_ptr/intrusive_ptr.hpp>
 #include <boost/smart_ptr/intrusive_ref_counter.hpp>
 #include <functional>
@@ -42,9 +43,13 @@ class Table {
     size_t size() const { return size_; }
     bool empty() const { return size_ == 0; }
 
+    // Whether it is a copy of the other, and neither has changed since.
+    bool same_as(const Table& other) const { return root_ == other.root_; }
+
     const V* find(std::string_view key) const {
+        const uint64_t head = head_of(key);
         for (const Node* node = root_.get(); node != nullptr;) {
-            const int order = key.compare(*node->key);
+            const int order = node->place_of(key, head);
             if (order == 0) return &node->value;
             node = order < 0 ? node->left.get() : node->right.get();
         }
@@ -63,7 +68,7 @@ class Table {
     bool erase(std::string_view key) {
         if (find(key) == nullptr) return false;
         Link* at = &root_;
-        while (const int order = key.compare(*(*at)->key)) {
+        while (const int order = (*at)->place_of(key, head_of(key))) {
             Node& node = own(*at);
             at = order < 0 ? &node.left : &node.right;
         }
@@ -108,12 +113,28 @@ class Table {
     }
 
  private:
+    static uint32_t priority_of(std::string_view key) {
+        return static_cast<uint32_t>(std::hash<std::string_view>()(key));
+    }
+    // The first eight bytes as a number. It tells most keys apart without reading them, which in a large
+    // table is two misses of the cache at each step.
+    static uint64_t head_of(std::string_view key) {
+        char bytes[8] = {};
+        key.copy(bytes, sizeof bytes);
+        return boost::endian::load_big_u64(reinterpret_cast<const unsigned char*>(bytes));
+    }
+
     struct Node;
     using Link = boost::intrusive_ptr<Node>;
     struct Node : boost::intrusive_ref_counter<Node> {
         Node(TableKey of, V with)
-            : priority(std::hash<std::string_view>()(*of)), key(std::move(of)), value(std::move(with)) {}
-        size_t priority;
+            : priority(priority_of(*of)), head(head_of(*of)), key(std::move(of)), value(std::move(with)) {}
+        // As other.compare(*key).
+        int place_of(std::string_view other, uint64_t its_head) const {
+            return its_head == head ? other.compare(*key) : its_head < head ? -1 : 1;
+        }
+        uint32_t priority;
+        uint64_t head;
         Link left, right;
         TableKey key;
         [[no_unique_address]] V value;
@@ -127,11 +148,12 @@ class Table {
 
     template <class MakeKey>
     V& value_of(std::string_view key, const MakeKey& make_key) {
-        const size_t priority = std::hash<std::string_view>()(key);
+        const uint32_t priority = priority_of(key);
+        const uint64_t head = head_of(key);
         Link* at = &root_;
         while (*at && (*at)->priority >= priority) {  // below it is nothing of a higher priority
             Node& node = own(*at);
-            const int order = key.compare(*node.key);
+            const int order = node.place_of(key, head);
             if (order == 0) return node.value;
             at = order < 0 ? &node.left : &node.right;
         }
@@ -140,7 +162,7 @@ class Table {
         Link *less = &fresh.left, *more = &fresh.right;
         while (rest) {  // parted by the key
             Node& node = own(rest);
-            const bool before = *node.key < key;
+            const bool before = node.place_of(key, head) > 0;
             Link& inner = before ? node.right : node.left;
             Link next = std::move(inner);
             *(before ? less : more) = std::move(rest);
@@ -154,7 +176,7 @@ class Table {
     template <class Fn>
     static bool walk(const Node* node, std::string_view from, Fn& fn) {
         if (node == nullptr) return true;
-        if (std::string_view(*node->key) >= from) {
+        if (from.empty() || std::string_view(*node->key) >= from) {
             if (!walk(node->left.get(), from, fn)) return false;
             if (!fn(*node->key, node->value)) return false;
         }
