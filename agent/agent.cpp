@@ -24,6 +24,7 @@
 #include "agent/store/store.h"
 #include "agent/strand.h"
 #include "agent/task/shared_cores.h"
+#include "agent/task/start_turns.h"
 #include "agent/task/user_pool.h"
 #include "agent/volumes/host_volumes.h"
 #include "base/clock.h"
@@ -188,6 +189,7 @@ Status ClientAgent::Impl::start() {
                       .vaults = options_.vaults,
                       .tokens = neighbours_->tokens(),
                       .peers = options_.peers,
+                      .turns = std::make_shared<StartTurns>(io_),
                       .driver = [this](const std::string& name) { return host_->driver(name); },
                       .node = [this] { return this->node(); },
                       .reserve = [this](const auto& given) { return devices_->reserve(given); },

@@ -39,6 +39,7 @@ class Artifacts;
 class ConsulClient;
 class LogdClient;
 class SharedCores;
+class StartTurns;
 class Store;
 class Tokens;
 class UserPool;
@@ -64,6 +65,7 @@ struct RunnerContext {
     std::map<std::string, std::shared_ptr<const VaultClient>> vaults = {};  // by name
     std::shared_ptr<Tokens> tokens = {};                                    // null: no task gets any (tests)
     std::shared_ptr<const http::Client> peers = {};  // asks the agents of other nodes; null: nobody (tests)
+    std::shared_ptr<StartTurns> turns = {};          // null: every task is prepared at once (tests)
     std::function<Result<std::shared_ptr<Driver>>(const std::string& name)> driver;
     std::function<std::shared_ptr<const model::Node>()> node;  // as it is now
     // What a task needs to use the devices it was given; blocks. Null: no devices (tests).

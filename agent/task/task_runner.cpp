@@ -13,6 +13,7 @@
 #include "agent/task/events.h"
 #include "agent/task/reserved_devices.h"
 #include "agent/task/shared_cores.h"
+#include "agent/task/start_turns.h"
 #include "agent/task/task_spec.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -109,6 +110,7 @@ void TaskRunner::input(const TaskInput& event) {
     for (auto& action : machine_->step(event, tick())) queue_.push_back(std::move(action));
     log_events();
     if (machine_->dead() && !was_dead) release_all();
+    if (const auto phase = moment().phase; phase != client::SETUP && phase != client::STARTING) turn_.reset();
     tell_hooks(before);
     mind_cores();
     pump();
@@ -233,7 +235,12 @@ void TaskRunner::ask_capabilities() {
             return self.setup_failed(events::driver_failure(unix_now(), error.message()),
                                      plugin_lost(error) ? Retry::Yes : error.retry());
         }
-        self.run_hooks(std::move(*result));
+        if (!self.context_.turns) return self.run_hooks(std::move(*result));
+        self.context_.turns->take(
+            self.on_strand([can = std::move(*result)](TaskRunner& next, StartTurns::Turn turn) {
+                next.turn_ = std::move(turn);
+                next.run_hooks(can);
+            }));
     }));
 }
 
@@ -259,6 +266,7 @@ void TaskRunner::run_hooks(sdk::Capabilities capabilities) {
                          : events::setup_failure(unix_now(), message),
                      status.error().retry());
     });
+    if (machine_->record().kill()) hooks_->cancel();  // it came while there were no hooks to hear it
 }
 
 void TaskRunner::decode_config() {

@@ -167,6 +167,7 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     bool logs_drained_ = false;    // after the last exit: nothing is left in the FIFOs
     bool releasing_ = false;       // a start that comes meanwhile waits
     bool setup_waits_ = false;
+    std::shared_ptr<void> turn_;  // of StartTurns, until the start is over
 
     std::shared_ptr<void> cores_;             // holds its own, or watches what is left to it
     std::optional<std::string> confined_to_;  // empty: nobody knows, as after a start of the agent

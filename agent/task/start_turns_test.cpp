@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "agent/task/start_turns.h"
+
+#include <gtest/gtest.h>
+
+namespace drover::agent {
+namespace {
+
+TEST(StartTurns, TheNextBeginsWhenOneHasStarted) {
+    boost::asio::io_context io;
+    const auto turns = std::make_shared<StartTurns>(io, 2, std::chrono::hours(1));
+    std::deque<StartTurns::Turn> held;
+    for (int i = 0; i < 4; ++i) turns->take([&](StartTurns::Turn turn) { held.push_back(std::move(turn)); });
+    EXPECT_EQ(held.size(), 2u);
+    held[1].reset();
+    EXPECT_EQ(held.size(), 3u);
+    held[0].reset();
+    EXPECT_EQ(held.size(), 4u);
+}
+
+TEST(StartTurns, StartsThatHangHoldNobodyUp) {
+    boost::asio::io_context io;
+    const auto turns = std::make_shared<StartTurns>(io, 2, std::chrono::milliseconds(1));
+    std::deque<StartTurns::Turn> held;
+    for (int i = 0; i < 7; ++i) turns->take([&](StartTurns::Turn turn) { held.push_back(std::move(turn)); });
+    io.run();
+    EXPECT_EQ(held.size(), 7u);
+}
+
+}  // namespace
+}  // namespace drover::agent
