@@ -17,6 +17,7 @@ namespace {
 
 constexpr const char* kComponent = "client";
 constexpr int kUpdatesPerBatchMax = 1000;
+constexpr int64_t kPendingWaitsNs = 3 * kSecond;
 constexpr int64_t kNodeChangePauseNs = 50 * kMillisecond;
 constexpr int64_t kHeartbeatTtlMin = 100 * kMillisecond;
 constexpr int64_t kLeaderLagsNs = kSecond;  // behind another server, at most
@@ -266,7 +267,8 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
     // ---- updates: one batch at a time; what comes meanwhile is the next one
 
     // Of the several updates that an allocation's start and end make, most tell of one more event alone.
-    // Those wait for one with another status, or for batch_max_ns.
+    // Those wait for one with another status, or for batch_max_ns. While others have news, those of pending
+    // allocations wait up to kPendingWaitsNs: in a burst of starts most are outdated by then.
     bool has_news(const model::Allocation& update) {
         const auto known = told.try_emplace(update.id(), model::kAllocClientPending).first;
         const bool changed = known->second != update.client_status();
@@ -280,14 +282,18 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
     void add(std::unique_ptr<model::Allocation> update) {
         const std::string id = update->id();
         if (has_news(*update)) news = true;
+        if (pending.empty()) all_sent_at = mono_now();
         pending[id] = std::move(update);
         schedule_flush();
     }
 
     void schedule_flush() {
         if (flushing || pending.empty() || !applied) return;
-        const auto load = static_cast<int64_t>(last_batch) * timing.batch_min_ns / 4;
-        const int64_t delay = news ? std::clamp(load, timing.batch_min_ns, timing.batch_max_ns) : timing.batch_max_ns;
+        // From some 200 updates a second on, each batch is larger than the one before.
+        const int64_t load =
+            mono_now() < last_batch_at + timing.batch_max_ns ? (last_batch - 1) * 3 * timing.batch_min_ns : 0;
+        const int64_t delay = news ? std::max(timing.batch_min_ns, std::min(load, timing.batch_max_ns / 2))
+                                   : timing.batch_max_ns;
         if (flush_delay != 0 && flush_delay <= delay) return;
         flush_delay = delay;
         after(flush_timer, delay, &Impl::flush);
@@ -299,9 +305,17 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
         auto filled = std::make_shared<cluster::NodeUpdateAllocsRequest>();
         filled->set_node_id(node_id);
         filled->set_secret_id(secret_id);
-        while (!pending.empty() && filled->allocs_size() < kUpdatesPerBatchMax)
-            filled->mutable_allocs()->AddAllocated(pending.extract(pending.begin()).mapped().release());
-        news = !pending.empty();
+        const bool all = !news || mono_now() > all_sent_at + kPendingWaitsNs;
+        if (all) all_sent_at = mono_now();
+        auto next = pending.begin();
+        while (next != pending.end() && filled->allocs_size() < kUpdatesPerBatchMax) {
+            const auto& update = *(next++)->second;
+            if (all || update.client_status() != model::kAllocClientPending ||
+                update.deployment_status().has_healthy())
+                filled->mutable_allocs()->AddAllocated(pending.extract(std::prev(next)).mapped().release());
+        }
+        news = next != pending.end();
+        if (filled->allocs().empty()) return schedule_flush();
         flushing = true;
         std::shared_ptr<const cluster::NodeUpdateAllocsRequest> request = std::move(filled);
         call<cluster::NodeUpdateAllocsResponse>(
@@ -319,6 +333,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
                 }
                 self.flush_backoff.reset();
                 self.last_batch = request->allocs_size();
+                self.last_batch_at = mono_now();
                 for (const auto& update : request->allocs())  // with a newer one waiting, servers are not up to date
                     if (!self.pending.contains(update.id()))
                         self.callbacks.acknowledged(update.id(), update.client_status());
@@ -369,6 +384,8 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
     bool news = false;        // among those pending
     std::map<std::string, std::string> told;  // client status of living allocations, pending at first
     int last_batch = 0;
+    int64_t last_batch_at = 0;
+    int64_t all_sent_at = 0;  // or when the first of those that wait came
 };
 
 ServerLink::ServerLink(boost::asio::io_context& io, ports::ClusterPort& cluster, Callbacks callbacks,

@@ -53,7 +53,7 @@ class ServerLink {
         int64_t retry_max_ns = 15'000'000'000;
         int64_t poll_wait_ns = 300'000'000'000;
         int64_t batch_min_ns = 2'000'000;    // another status that comes alone leaves after this
-        int64_t batch_max_ns = 200'000'000;  // under load, or when only events are to tell
+        int64_t batch_max_ns = 200'000'000;  // when only events are to tell; under load half of it
     };
     struct Figures {  // for `agent-info`
         bool registered = false;
