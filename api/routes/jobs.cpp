@@ -7,6 +7,7 @@
 #include "api/routes/multiregion.h"
 #include "api/routes/parse.h"
 #include "base/strings.h"
+#include "base/uuid.h"
 #include "proto/cluster/job_statuses.pb.h"
 #include "proto/cluster/job_versions.pb.h"
 #include "proto/cluster/scaling.pb.h"
@@ -231,6 +232,7 @@ void register_job(const ExchangePtr& exchange) {
     if (!read_job(exchange, request)) return;
     if (!request.job().multiregion().regions().empty())
         return register_everywhere(exchange, std::move(request));
+    request.mutable_write()->set_request_id(new_uuid());  // else the whole job is copied to give it one
     ask<JobRegisterResponse>(exchange, "Job.Register", std::move(request),
                              answer_written<JobRegisterResponse>);
 }

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "model/readable.h"
 
-#include <memory>
+#include <algorithm>
 #include <vector>
 
+#include <google/protobuf/arena.h>
 #include <google/protobuf/descriptor.h>
 #include <google/protobuf/message.h>
 
@@ -38,7 +39,12 @@ void make_readable(Message& message) {
 
 Result<std::string> readable_bytes(const Message& message) {
     std::string bytes = message.SerializeAsString();
-    const std::unique_ptr<Message> again(message.New());
+    // It is read only to be dropped, which an arena does at once.
+    google::protobuf::ArenaOptions options;
+    options.start_block_size = options.max_block_size =
+        std::clamp<size_t>(8 * bytes.size(), 1 << 10, 64 << 10);
+    google::protobuf::Arena arena(options);
+    Message* const again = message.New(&arena);
     if (again->ParseFromString(bytes)) return bytes;
     again->CopyFrom(message);
     make_readable(*again);

@@ -8,8 +8,8 @@
 
 namespace drover::server {
 
-Status job_upsert(StateWriter& w, const cmd::JobUpsert& command) {
-    model::Job job = command.job();
+Status job_upsert(StateWriter& w, cmd::JobUpsert command) {
+    model::Job job = std::move(*command.mutable_job());
     const std::string ns = job.namespace_(), id = job.id();
     const auto existing = w.state().job(ns, id);
     if (command.enforce_index()) {
@@ -239,7 +239,7 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
     using cmd::Command;
     switch (command.kind_case()) {
         case Command::kJobUpsert:
-            return job_upsert(w, command.job_upsert());
+            return job_upsert(w, std::move(*command.mutable_job_upsert()));
         case Command::kJobDeregister:
             return job_deregister(w, command.job_deregister());
         case Command::kEvalUpsert:

@@ -8,7 +8,7 @@
 namespace drover::server {
 
 // apply.cpp
-Status job_upsert(StateWriter& w, const cmd::JobUpsert& command);
+Status job_upsert(StateWriter& w, cmd::JobUpsert command);
 void transition(StateWriter& w, const std::string& alloc_id, const model::DesiredTransition& wanted);
 
 // apply_allocs.cpp

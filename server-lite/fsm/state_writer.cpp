@@ -40,6 +40,11 @@ void add_child(model::JobChildrenSummary& children, std::string_view status, int
     if (status == model::kJobStatusDead) children.set_dead(children.dead() + by);
 }
 
+// Whatever its allocations and evaluations do.
+bool has_status_by_itself(const model::Job& job) {
+    return job.type() == model::kJobTypeSystem || model::is_periodic(job) || model::is_parameterized(job);
+}
+
 }  // namespace
 
 void StateWriter::note(TableId table, std::shared_ptr<const void> before, std::shared_ptr<const void> after) {
@@ -73,6 +78,7 @@ void StateWriter::put_job(model::Job job, uint32_t versions_kept) {
     }
     for (const auto& group : job.task_groups()) (*summary.mutable_summary())[group.name()];
 
+    if (has_status_by_itself(job)) job.set_status(job_status(job));  // or finish() would write it once more
     const auto existing = s_.job(id.first, id.second);
     count_child(job, existing ? existing->status() : "", job.status());
     auto frozen = freeze(std::move(job));
@@ -178,7 +184,7 @@ void StateWriter::finish() {
 
 std::string StateWriter::job_status(const model::Job& job) const {
     const bool stopped = job.stop();
-    if (job.type() == model::kJobTypeSystem || model::is_periodic(job) || model::is_parameterized(job))
+    if (has_status_by_itself(job))
         return std::string(stopped ? model::kJobStatusDead : model::kJobStatusRunning);
     bool any = false, live = false;
     s_.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
