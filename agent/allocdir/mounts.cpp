@@ -23,14 +23,16 @@ Result<std::string> real_path(const std::string& path) {
 
 // One component below `dir`, made when it is missing; never through a symlink.
 Result<UniqueFd> enter(int dir, const std::string& name, bool directory, const std::string& inside) {
-    if (directory) {
+    const auto open = [&] { return UniqueFd(::openat(dir, name.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC)); };
+    UniqueFd fd = open();
+    if (!fd && directory) {
         if (::mkdirat(dir, name.c_str(), 0755) != 0 && errno != EEXIST)
             return Error::from_errno(fmt::format("mkdir {}", inside));
-    } else {
+    } else if (!fd) {
         UniqueFd file(::openat(dir, name.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0644));
         if (!file && errno != EEXIST) return Error::from_errno(fmt::format("create {}", inside));
     }
-    UniqueFd fd(::openat(dir, name.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
+    if (!fd) fd = open();
     struct stat st {};
     if (!fd || ::fstat(fd.get(), &st) != 0) return Error::from_errno(fmt::format("open {}", inside));
     if (S_ISLNK(st.st_mode)) return make_error(Code::PermissionDenied, "{}: {:?} is a symlink", inside, name);

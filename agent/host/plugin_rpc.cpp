@@ -73,6 +73,7 @@ Result<std::shared_ptr<PluginRpc>> PluginRpc::connect(const Handshake& address, 
     arguments.SetString(GRPC_ARG_DEFAULT_AUTHORITY, "localhost");
     arguments.SetInt(GRPC_ARG_ENABLE_RETRIES, 0);
     arguments.SetInt(GRPC_ARG_ENABLE_CHANNELZ, 0);
+    arguments.SetInt(GRPC_ARG_ENABLE_PER_MESSAGE_COMPRESSION, 0);
     // The window would follow bandwidth times delay, and whoever reads slowly (an exec session's client) makes the
     // delay: tens of MB per stream. On a machine's own sockets the first 64 KiB are enough for full speed.
     arguments.SetInt(GRPC_ARG_HTTP2_BDP_PROBE, 0);

@@ -27,6 +27,8 @@ constexpr auto kRetryPause = std::chrono::milliseconds(500);
 // Each commit costs an fsync, whatever is in it. When many tasks come at once, the next one waits for more of them.
 constexpr size_t kManyWrites = 4;
 constexpr auto kGatherPause = std::chrono::milliseconds(10);
+constexpr size_t kBurstWrites = 16;
+constexpr auto kBurstPause = std::chrono::milliseconds(25);
 
 // One queued write.
 struct Write {
@@ -184,7 +186,8 @@ class Store::Impl {
             for (auto& write : batch) {
                 if (write.done) write.done();
             }
-            if (batch.size() >= kManyWrites) std::this_thread::sleep_for(kGatherPause);
+            if (batch.size() >= kManyWrites)
+                std::this_thread::sleep_for(batch.size() >= kBurstWrites ? kBurstPause : kGatherPause);
         }
     }
 
