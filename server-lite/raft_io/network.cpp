@@ -84,6 +84,10 @@ class GrpcNetwork::Stream final : public grpc::ClientWriteReactor<raftwire::Enve
         grpc::ChannelArguments arguments;
         arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
         arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
+        // Raft repeats what is lost, and each layer of gRPC is on the way of every write.
+        arguments.SetInt(GRPC_ARG_ENABLE_RETRIES, 0);
+        arguments.SetInt(GRPC_ARG_ENABLE_CHANNELZ, 0);
+        arguments.SetInt(GRPC_ARG_MINIMAL_STACK, 1);
         arguments.SetMaxSendMessageSize(kMessageBytesMax);
         stream->stub_ = raftwire::Peers::NewStub(tls->connect(address, region, arguments));
         stream->self_ = stream;

@@ -199,6 +199,8 @@ Result<std::unique_ptr<GrpcListener>> GrpcListener::start(std::unique_ptr<TcpLis
     if (auto credentials = impl->tls->credentials()) impl->encrypted = accept_by(std::move(credentials));
     builder.AddChannelArgument(GRPC_ARG_SERVER_HANDSHAKE_TIMEOUT_MS,
                                limits.handshake_ms > 0 ? static_cast<int>(limits.handshake_ms) : INT_MAX);
+    builder.AddChannelArgument(GRPC_ARG_ENABLE_CHANNELZ, 0);
+    builder.AddChannelArgument(GRPC_ARG_ENABLE_PER_MESSAGE_COMPRESSION, 0);
     builder.SetMaxReceiveMessageSize(kMessageBytesMax);
     builder.SetMaxSendMessageSize(kMessageBytesMax);
     builder.RegisterCallbackGenericService(&impl->service);

@@ -87,7 +87,6 @@ Status admit(Core& core, const State& state, Job& job, const std::string& ns,
                           job.id(), job.region(), core.region);
     auto notes = model::job_warnings(job);
     model::canonicalize(job, defaults_of(core, state, job.namespace_()));
-    if (notes.empty()) notes = model::job_warnings(job);
     note_unmet(state, job, notes);
     warnings = notes.empty() ? "" : model::format_warnings(notes);
     if (job.id().size() > kJobIdBytesMax)
