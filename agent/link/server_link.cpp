@@ -17,6 +17,7 @@ namespace {
 
 constexpr const char* kComponent = "client";
 constexpr int kUpdatesPerBatchMax = 1000;
+constexpr size_t kBurstUpdates = 32;
 constexpr int64_t kPendingWaitsNs = 3 * kSecond;
 constexpr int64_t kNodeChangePauseNs = 50 * kMillisecond;
 constexpr int64_t kHeartbeatTtlMin = 100 * kMillisecond;
@@ -267,8 +268,8 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
     // ---- updates: one batch at a time; what comes meanwhile is the next one
 
     // Of the several updates that an allocation's start and end make, most tell of one more event alone.
-    // Those wait for one with another status, or for batch_max_ns. While others have news, those of pending
-    // allocations wait up to kPendingWaitsNs: in a burst of starts most are outdated by then.
+    // Those wait for one with another status, or for batch_max_ns. In a burst of starts those of pending
+    // allocations wait up to kPendingWaitsNs: most are outdated by then.
     bool has_news(const model::Allocation& update) {
         const auto known = told.try_emplace(update.id(), model::kAllocClientPending).first;
         const bool changed = known->second != update.client_status();
@@ -305,7 +306,8 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
         auto filled = std::make_shared<cluster::NodeUpdateAllocsRequest>();
         filled->set_node_id(node_id);
         filled->set_secret_id(secret_id);
-        const bool all = !news || mono_now() > all_sent_at + kPendingWaitsNs;
+        const bool all =
+            !news || pending.size() < kBurstUpdates || mono_now() > all_sent_at + kPendingWaitsNs;
         if (all) all_sent_at = mono_now();
         auto next = pending.begin();
         while (next != pending.end() && filled->allocs_size() < kUpdatesPerBatchMax) {
