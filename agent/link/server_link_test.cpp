@@ -242,6 +242,14 @@ TEST_F(ServerLinkTest, ANewStatusTakesAlongWhatOnlyTellsOfEvents) {
     EXPECT_EQ(cluster_.got["a"], std::vector<std::string>{"pending"});
 }
 
+TEST_F(ServerLinkTest, ABurstOfPendingAllocationsIsToldAfterAll) {
+    link_->start();
+    ASSERT_TRUE(cluster_.wait_until([&] { return cluster_.counts["GetClientAllocs"] > 1; }));
+    for (int i = 0; i < 100; ++i) link_->update(alloc(fmt::format("waits-{}", i), "pending"));
+    link_->update(alloc("runs", "running"));
+    EXPECT_TRUE(cluster_.wait_until([&] { return acknowledged_.size() == 101; }));
+}
+
 TEST_F(ServerLinkTest, AnUpdateIsRepeatedUntilItIsAcknowledged) {
     link_->start();
     ASSERT_TRUE(cluster_.wait_until([&] { return cluster_.counts["GetClientAllocs"] > 0; }));
