@@ -8,6 +8,7 @@
 #include "agent/alloc/network_hook.h"
 #include "agent/artifacts/artifacts.h"
 #include "agent/client_options.h"
+#include "agent/csi/csi.h"
 #include "agent/devices/device_manager.h"
 #include "agent/host/plugin_host.h"
 #include "agent/host/record.h"
@@ -70,7 +71,6 @@ class ClientAgent::Impl {
     bool registered() const { return link_ && link_->figures().registered; }
 
  private:
-    Status make_directories();
     Status open_state();
     void give_up_refused_cgroups();
     Status start_host();
@@ -117,6 +117,7 @@ class ClientAgent::Impl {
     std::unique_ptr<Artifacts> artifacts_;
     std::unique_ptr<Neighbours> neighbours_;
     std::unique_ptr<Services> services_;
+    std::unique_ptr<Csi> csi_;
     std::unique_ptr<RunnerContext> context_;
     std::unique_ptr<AllocRegistry> registry_;
     std::shared_ptr<HostVolumes> volumes_;
@@ -138,7 +139,7 @@ Status ClientAgent::Impl::start() {
             !list_dir(dir).value_or(std::vector<std::string>()).empty())
             return make_error(Code::FailedPrecondition, "{} is not empty; -dev would remove it when it ends",
                               dir);
-    DROVER_CHECK(make_directories());
+    DROVER_CHECK(make_directories(client_, options_.data_dir));
     if (!options_.lock) {
         DROVER_TRY(auto lock, lock_directory(client_.state_dir()));
         options_.lock = std::make_shared<UniqueFd>(std::move(lock));
@@ -169,8 +170,14 @@ Status ClientAgent::Impl::start() {
     services_ = std::make_unique<Services>(
         io_, [this](auto request, auto done) { link_->update_services(std::move(request), std::move(done)); },
         options_.consul, identity_.node_id, neighbours_->service_logins(cluster_, identity_));
-    neighbours_->tokens()->end_unknown(
-        [this](const std::string& alloc) { return contents_.allocs.contains(alloc); });
+    const auto known = [this](const std::string& alloc) { return contents_.allocs.contains(alloc); };
+    neighbours_->tokens()->end_unknown(known);
+    csi_ = std::make_unique<Csi>(
+        client_.state_dir(), boot_id_, CsiServers{cluster_, identity_.node_id, identity_.secret_id},
+        [this] { change_node([this](model::Node& own) { csi_->plugins.apply(own); }); });
+    csi_->end_unknown([&, kept = find_instances(client_.state_dir() + "/tasks")](const std::string& alloc) {
+        return known(alloc) || kept.contains(alloc);
+    });
     context_ = std::make_unique<RunnerContext>(
         RunnerContext{.io = io_,
                       .pool = *pool_,
@@ -185,6 +192,7 @@ Status ClientAgent::Impl::start() {
                       .sockets = options_.sockets.get(),
                       .cores = std::make_shared<SharedCores>(*node_),
                       .services = services_.get(),
+                      .csi = csi_.get(),
                       .consul = options_.consul,
                       .vaults = options_.vaults,
                       .tokens = neighbours_->tokens(),
@@ -225,20 +233,6 @@ Status ClientAgent::Impl::start() {
     host_->when_settled(kSettleNs, [this] { link_->start(); });
     look_around_later();
     return {};
-}
-
-Status ClientAgent::Impl::make_directories() {
-    if (options_.data_dir.empty() || options_.data_dir[0] != '/') {
-        return make_error(Code::InvalidArgument, "data_dir must be an absolute path, found {:?}",
-                          options_.data_dir);
-    }
-    // Tasks of other users must get to their directories; what is private below has modes of its own. A directory that
-    // the operator made stays as closed as it is.
-    DROVER_CHECK(make_dirs(options_.data_dir, 0711));
-    DROVER_CHECK(make_dirs(client_.state_dir(), 0700));
-    DROVER_CHECK(make_dirs(client_.state_dir() + "/tasks", 0700));
-    DROVER_CHECK(make_dirs(client_.state_dir() + "/fifos", 0700));
-    return make_dirs(client_.alloc_dir(), 0711);  // tasks of other users pass through
 }
 
 Status ClientAgent::Impl::open_state() {
@@ -390,6 +384,7 @@ void ClientAgent::Impl::reload(std::shared_ptr<const model::Node> fresh, std::st
         for (const auto& status : host_->drivers()) PluginHost::apply(status, node);
         devices_->apply(node);
         neighbours_->apply(node);
+        csi_->plugins.apply(node);
     });
 }
 
@@ -444,6 +439,7 @@ void ClientAgent::Impl::stop(StopKind kind) {
     io_.stop();
     for (auto& thread : threads_) thread.join();
     artifacts_.reset();
+    csi_.reset();
     if (pool_) pool_->join();
     if (end_pool_) end_pool_->join();
     if (removal_pool_) removal_pool_->join();

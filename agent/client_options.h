@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// The free-form `options` of the client's configuration, and the directories that it need not name.
+// The free-form `options` of the client's configuration, and its directories.
 #pragma once
+#include "base/files.h"
 #include "base/strings.h"
 #include "oneshot/plugins.h"
 #include "proto/agent/config.pb.h"
@@ -24,6 +25,19 @@ inline void complete_directories(agentconfig::Client& client, const std::string&
           std::pair(client.mutable_common_plugin_dir(), oneshot::kCommonPluginDir),
           std::pair(client.mutable_host_volume_plugin_dir(), oneshot::kHostVolumePluginDir)})
         if (dir->empty()) *dir = data_dir + usual;
+}
+
+inline Status make_directories(const agentconfig::Client& client, const std::string& data_dir) {
+    if (data_dir.empty() || data_dir[0] != '/') {
+        return make_error(Code::InvalidArgument, "data_dir must be an absolute path, found {:?}", data_dir);
+    }
+    // Tasks of other users must get to their directories; what is private below has modes of its own. A
+    // directory that the operator made stays as closed as it is.
+    DROVER_CHECK(make_dirs(data_dir, 0711));
+    DROVER_CHECK(make_dirs(client.state_dir(), 0700));
+    DROVER_CHECK(make_dirs(client.state_dir() + "/tasks", 0700));
+    DROVER_CHECK(make_dirs(client.state_dir() + "/fifos", 0700));
+    return make_dirs(client.alloc_dir(), 0711);  // tasks of other users pass through
 }
 
 }  // namespace drover::agent

@@ -24,8 +24,8 @@ const std::vector<Pattern>& patterns() {
         auto* list = new std::vector<Pattern>;
         for (auto family : {login_routes(), access_routes(), event_routes(), service_routes(), job_routes(),
                             namespace_routes(), node_routes(), alloc_routes(), eval_routes(), client_routes(),
-                            agent_routes(), variable_routes(), volume_routes(), operator_routes(),
-                            cluster_routes(), usage_routes()})
+                            agent_routes(), variable_routes(), volume_routes(), csi_routes(),
+                            operator_routes(), cluster_routes(), usage_routes()})
             for (const auto& route : family) list->push_back({&route, split(route.pattern.substr(1), '/')});
         return list;
     }();

@@ -37,6 +37,7 @@ std::span<const Route> event_routes();
 std::span<const Route> service_routes();
 std::span<const Route> variable_routes();
 std::span<const Route> volume_routes();
+std::span<const Route> csi_routes();
 std::span<const Route> operator_routes();
 std::span<const Route> cluster_routes();
 

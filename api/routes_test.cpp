@@ -84,7 +84,7 @@ TEST_F(HttpServerTest, WhatDoesNotExistIsNotAnsweredForAJob) {
             return response;
         });
     start();
-    for (std::string_view path : {"/v1/volumes", "/v1/volumes?type=csi"}) {
+    for (std::string_view path : {"/v1/volumes", "/v1/volumes?type=other"}) {
         const auto answer = get(path);
         EXPECT_HAS(answer, "X-Nomad-Index: 3\r\n");
         EXPECT_HAS(answer, "\r\n\r\n[]");

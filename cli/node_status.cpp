@@ -47,6 +47,7 @@ class NodeView {
     const bool verbose_ = length_ == kFullId;
     model::Node node_;
     std::vector<model::Allocation> allocs_;
+    std::string csi_volumes_;  // the ids of those that are attached
     model::HostStats host_;
     bool have_host_ = false;
 };
@@ -122,7 +123,7 @@ void NodeView::show_basics() {
     if (!verbose_) {
         pairs.emplace_back("Host Volumes", names(node_.host_volumes()));
         pairs.emplace_back("Host Networks", names(node_.host_networks()));
-        pairs.emplace_back("CSI Volumes", "");
+        pairs.emplace_back("CSI Volumes", csi_volumes_);
         std::set<std::string> drivers;
         for (const auto& [name, info] : node_.drivers())
             if (info.detected()) drivers.insert(info.healthy() ? name : name + " (unhealthy)");
@@ -301,6 +302,12 @@ int NodeView::show(const std::string& id) {
     auto allocs = get_list<model::Allocation>(client_, fmt::format("/v1/node/{}/allocations", id));
     if (!allocs) return fail(in_, "Error querying node allocations: {}", allocs.error().message());
     allocs_ = std::move(*allocs);
+    const api::QueryParams attached = {{"type", "csi"}, {"node_id", node_.id()}, {"namespace", "*"}};
+    const auto volumes = node_.csi_node_plugins().empty()
+                             ? std::vector<model::CSIVolume>()
+                             : get_list<model::CSIVolume>(client_, "/v1/volumes", attached);
+    if (volumes)  // else the token may not list them
+        for (const auto& one : *volumes) csi_volumes_ += (csi_volumes_.empty() ? "" : ",") + one.id();
     if (in_.on("topology")) return in_.io.line(topology_text(node_, allocs_)), kExitOk;
     if (in_.on("short")) {
         show_basics();

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// plugin status, plugin restart: the driver and device plugins of the agent that is asked, drover's own. The
-// table of CSI plugins is Nomad's, and empty.
+// plugin status, plugin restart: the driver and device plugins of the agent that is asked, drover's own.
+// Those of CSI are in csi_verbs.cpp.
 #include "cli/plugin_verbs.h"
 
 #include "api/client/client.h"
 #include "base/clock.h"
 #include "base/strings.h"
+#include "cli/csi_verbs.h"
 #include "cli/support.h"
 #include "cli/verbs.h"
 #include "proto/model/model.pb.h"
@@ -72,20 +73,15 @@ int plugin_status(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
     const auto type = in.text("type");
+    if (type == "csi") return csi_plugin_status(in, *client);
     api::QueryParams query;
     if (!type.empty()) query.emplace_back("type", type);
     auto reply = client->get("/v1/plugins", query);
     auto value = reply ? model::json::parse_value(reply->body) : Result<model::Value>(reply.error());
     if (!value) return fail(in, "Error querying plugins: {}", value.error().message());
-    if (type == "csi") {
-        if (wants_data(in)) return print_data(in, reply->body);
-        if (!in.args.empty()) return fail(in, "No plugin(s) with prefix or ID {} found", quoted(in.args[0]));
-        in.io.line(in.io.bold("Container Storage Interface"));
-        in.io.line("No CSI plugins");
-        return kExitOk;
-    }
     const auto& wanted = in.args.empty() ? std::string() : in.args[0];
     const auto chosen = choose(field(*value, "Plugins"), type, wanted);
+    if (!wanted.empty() && chosen.empty() && type.empty()) return csi_plugin_status(in, *client);
     if (!wanted.empty() && chosen.empty())
         return fail(in, "No plugin(s) with prefix or ID {} found", quoted(wanted));
     if (wants_data(in)) {

@@ -40,7 +40,8 @@ void add_groups(std::vector<Command>& all) {
     all.push_back(group("job tag", "Names for versions of a job"));
     all.push_back(group("scaling", "What jobs tell an autoscaler"));
     all.push_back(group("scaling policy", "The scaling blocks of jobs"));
-    all.push_back(group("volume", "Host volumes: make, look at, remove"));
+    all.push_back(group("volume", "Volumes of hosts and of storage plugins: make, look at, remove"));
+    all.push_back(group("volume snapshot", "Snapshots of CSI volumes"));
     all.push_back(group("volume claim", "Which allocation keeps which sticky volume"));
     all.push_back(group("alloc", "Allocations: look at, logs, files, commands inside"));
     all.back().description = "Allocations are instances of a job's task groups, placed on nodes.";

@@ -142,8 +142,13 @@ int volume_claim_delete(Invocation& in);
 int volume_claim_list(Invocation& in);
 int volume_create(Invocation& in);
 int volume_delete(Invocation& in);
+int volume_deregister(Invocation& in);
+int volume_detach(Invocation& in);
 int volume_init(Invocation& in);
 int volume_register(Invocation& in);
+int volume_snapshot_create(Invocation& in);
+int volume_snapshot_delete(Invocation& in);
+int volume_snapshot_list(Invocation& in);
 int volume_status(Invocation& in);
 
 }  // namespace drover::cli

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// volume init, create, register, status, delete, and volume claim.
-#include "base/bytes.h"
+// volume init, create, register, status, delete, and volume claim. What they do for CSI is in csi_verbs.cpp.
 #include "base/files.h"
 #include "base/strings.h"
+#include "cli/csi_verbs.h"
 #include "cli/follow.h"
 #include "cli/show.h"
 #include "cli/spec_file.h"
@@ -46,22 +46,13 @@ capability {
 )";
 
 Status check_volume_type(const std::string& type) {
-    if (type == "host") return {};
-    return make_error(Code::InvalidArgument, "the type is {}: drover has volumes of type \"host\" only",
-                      quoted(type));
+    if (type == "host" || type == "csi") return {};
+    return make_error(Code::InvalidArgument, "the type is {}: host or csi is expected", quoted(type));
 }
 
-Result<int64_t> capacity_of(std::string_view name, const std::string& text) {
-    const auto bytes = text.empty() ? std::optional<uint64_t>(0) : parse_bytes(text);
-    if (bytes && *bytes <= INT64_MAX) return static_cast<int64_t>(*bytes);
-    return make_error(Code::InvalidArgument, "{} is {}: a size such as \"10GiB\" is expected", name,
-                      quoted(text));
-}
-
-Result<HostVolume> read_volume_file(const Invocation& in) {
-    DROVER_TRY(const auto text, read_input(in, in.args[0], 1 << 20));
+Result<HostVolume> read_volume_file(const Invocation& in, const std::string& text, const std::string& name) {
     model::HostVolumeFile file;
-    DROVER_CHECK(parse_spec_hcl(text, in.args[0] == "-" ? "stdin" : in.args[0], file));
+    DROVER_CHECK(parse_spec_hcl(text, name, file));
     DROVER_CHECK(check_volume_type(file.type()));
     HostVolume volume;
     volume.set_id(in.given("id") ? in.text("id") : file.id());
@@ -139,7 +130,11 @@ std::string claims_table(const std::vector<model::HostVolumeClaim>& claims, size
 }
 
 int submit_volume(Invocation& in, std::string_view verb, std::string_view done) {
-    auto volume = read_volume_file(in);
+    const auto text = read_input(in, in.args[0], 1 << 20);
+    if (!text) return fail(in, "Error reading the volume's file: {}", text.error().message());
+    const auto name = in.args[0] == "-" ? "stdin" : in.args[0];
+    if (const auto of_plugin = submit_csi_volume(in, *text, name, verb == "create")) return *of_plugin;
+    auto volume = read_volume_file(in, *text, name);
     if (!volume) return fail(in, "Error reading the volume's file: {}", volume.error().message());
     auto client = make_client(in);
     if (!client) return kExitError;
@@ -175,6 +170,20 @@ std::optional<HostVolume> find_volume(Invocation& in, api::Client& client) {
     return std::nullopt;
 }
 
+// Without -type: whether the argument names a CSI volume and no host volume. Nothing when it names both.
+std::optional<bool> names_csi_volume(Invocation& in, api::Client& client) {
+    if (in.given("type")) return in.text("type") == "csi";
+    const auto& typed = in.args[0];
+    const auto of_plugins = find_csi_volumes(client, typed);
+    if (!of_plugins || of_plugins->empty()) return false;
+    const auto of_hosts = get_list<HostVolume>(client, "/v1/volumes", {{"type", "host"}, {"prefix", typed}});
+    if (!of_hosts || of_hosts->empty()) return true;
+    const bool whole = of_plugins->front().id() == typed;
+    if (!whole || std::ranges::count(*of_hosts, typed, &HostVolume::name) == 0) return whole;
+    fail(in, "{} is a host volume and a CSI volume: say which with -type host or -type csi", quoted(typed));
+    return std::nullopt;
+}
+
 }  // namespace
 
 int volume_init(Invocation& in) {
@@ -182,7 +191,8 @@ int volume_init(Invocation& in) {
         return fail_text(in, known.error().message());
     const auto path = in.args.empty() ? "volume.hcl" : in.args[0];
     if (path_exists(path)) return fail(in, "File {} already exists", quoted(path));
-    if (auto written = write_file(path, kVolumeExample, 0644); !written)
+    if (auto written = write_file(path, in.text("type") == "csi" ? kCsiVolumeExample : kVolumeExample, 0644);
+        !written)
         return fail_text(in, written.error().message());
     in.io.line("Example volume specification written to " + path);
     return kExitOk;
@@ -204,6 +214,7 @@ int volume_status(Invocation& in) {
     if (in.args.empty()) {
         const auto node = in.given("node") ? resolve_node(in, *client, in.text("node")) : "";
         if (!node) return kExitError;
+        if (in.text("type") == "csi") return list_csi_volumes(in, *client, *node);
         const auto reply = client->get(
             "/v1/volumes", {{"type", "host"}, {"node_id", *node}, {"node_pool", in.text("node-pool")}});
         if (!reply) return fail(in, "Error querying volumes: {}", reply.error().message());
@@ -211,8 +222,10 @@ int volume_status(Invocation& in) {
         const auto volumes = read_list<HostVolume>(reply->body);
         if (!volumes) return fail(in, "Error querying volumes: {}", volumes.error().message());
         in.io.line(in.io.bold("Dynamic Host Volumes") + "\n" + volumes_table(*volumes, id_length(in)));
-        return kExitOk;
+        return in.given("type") ? kExitOk : list_csi_volumes(in, *client, *node);
     }
+    if (const auto of_plugin = names_csi_volume(in, *client); of_plugin != false)
+        return of_plugin ? show_csi_volume(in, *client) : kExitError;
     const auto found = find_volume(in, *client);
     if (!found) return kExitError;
     HostVolume volume;
@@ -233,6 +246,8 @@ int volume_delete(Invocation& in) {
         return fail_text(in, known.error().message());
     auto client = make_client(in);
     if (!client) return kExitError;
+    if (const auto of_plugin = names_csi_volume(in, *client); of_plugin != false)
+        return of_plugin ? delete_csi_volume(in, *client) : kExitError;
     auto volume = find_volume(in, *client);
     if (!volume) return kExitError;
     const auto id = volume->id();

@@ -30,15 +30,16 @@ function(drover_protos)
   target_link_libraries(${A_TARGET} PUBLIC drover_flags_generated drover_grpc)
 endfunction()
 
-set(model access allocation api autopilot deployment diff evaluation event host_volume job login model namespace_file node operator options quota resources scaling service shortage value variable)
+set(model access allocation api autopilot csi deployment diff evaluation event host_volume job login model namespace_file node operator options quota resources scaling service shortage value variable)
 list(TRANSFORM model PREPEND proto/model/)
 list(TRANSFORM model APPEND .proto)
 drover_protos(TARGET drover_proto FILES ${model} proto/cluster/cluster.proto proto/cluster/policy.proto
   proto/cluster/access.proto proto/cluster/dispatch.proto proto/cluster/home.proto proto/cluster/identities.proto proto/cluster/login.proto proto/cluster/namespaces.proto proto/cluster/operator.proto proto/cluster/regions.proto proto/cluster/replication.proto proto/cluster/restart.proto proto/cluster/search.proto proto/agent/config.proto proto/cluster/root_keys.proto
   proto/cluster/node_pools.proto proto/cluster/rollouts.proto proto/cluster/scaling.proto proto/cluster/job_versions.proto
-  proto/cluster/volumes.proto proto/model/device_use.proto proto/cluster/job_statuses.proto proto/cluster/node_evals.proto)
+  proto/cluster/volumes.proto proto/model/device_use.proto proto/cluster/job_statuses.proto proto/cluster/node_evals.proto
+  proto/cluster/csi.proto proto/csi/spec.proto)
 
-drover_protos(TARGET drover_proto_client FILES proto/client/secrets.proto proto/client/state.proto)
+drover_protos(TARGET drover_proto_client FILES proto/client/csi.proto proto/client/secrets.proto proto/client/state.proto)
 target_link_libraries(drover_proto_client PUBLIC drover_proto)
 add_dependencies(drover_proto_client drover_proto)
 

@@ -7,7 +7,7 @@ drover_room(NAME agent_alloc_machine ROOM agent PCH FULL
 drover_test(NAME agent_alloc_machine PCH FULL SRCS alloc_machine_crash_test.cpp alloc_machine_test.cpp DEPS agent_alloc_machine)
 
 drover_room(NAME agent_alloc ROOM agent PCH FULL
-  SRCS alloc_registry.cpp alloc_requests.cpp alloc_runner.cpp disk_hook.cpp hooks.cpp instances.cpp network_hook.cpp
+  SRCS alloc_registry.cpp alloc_requests.cpp alloc_runner.cpp csi_hook.cpp disk_hook.cpp hooks.cpp instances.cpp network_hook.cpp
        services_hook.cpp
   DEPS base http model SUBS agent_alloc_machine agent_network agent_stats agent_task agent_volumes)
 drover_test(NAME agent_alloc PCH FULL DEPS agent_alloc

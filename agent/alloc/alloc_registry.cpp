@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "base/uuid.h"
+#include "model/csi.h"
 #include "model/status.h"
 
 namespace drover::agent {
@@ -58,6 +59,7 @@ void AllocRegistry::load(std::map<std::string, Store::StoredAlloc> stored) {
         entry.terminal = one.alloc->terminal_at_ns() != 0;
         entry.terminal_at_ns = one.alloc->terminal_at_ns();
         if (entry.terminal && one.alloc->acknowledged()) ended_.emplace(entry.terminal_at_ns, id);
+        entry.mounts_for_others = model::mounts_for_others(alloc->job(), alloc->task_group());
         entry.runner = make(std::move(alloc));
         AllocRunner::Orphans orphans;
         if (auto found = orphans_.extract(id)) orphans = std::move(found.mapped());
@@ -169,6 +171,7 @@ void AllocRegistry::add(model::Allocation alloc, uint64_t index) {
         entry.orphans = std::move(found->second);
         orphans_.erase(found);
     }
+    entry.mounts_for_others = model::mounts_for_others(alloc.job(), alloc.task_group());
     entry.runner = make(std::make_shared<const model::Allocation>(std::move(alloc)));
     if (follows) {
         for (const auto& other : before) waiters_.emplace(other, id);
@@ -391,13 +394,18 @@ bool AllocRegistry::destroy_all(int64_t timeout_ns) {
         Lock lock(mutex_);
         list_.clear();
         closing_ = true;
-        for (auto& [id, entry] : entries_) destroy(entry);
+        for (auto& [id, entry] : entries_)
+            if (!entry.mounts_for_others) destroy(entry);
     }
     const int64_t until = mono_now() + timeout_ns;
     while (mono_now() < until) {
         {
             Lock lock(mutex_);
             if (entries_.empty()) return true;
+            // Storage plugins go when they have unmounted the others' volumes, or half of the time is over.
+            if (mono_now() > until - timeout_ns / 2 ||
+                std::ranges::all_of(entries_, [](const auto& one) { return one.second.mounts_for_others; }))
+                for (auto& [id, entry] : entries_) destroy(entry);
         }
         std::this_thread::sleep_for(std::chrono::milliseconds(5));
     }

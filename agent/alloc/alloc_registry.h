@@ -69,6 +69,7 @@ class AllocRegistry {
         int64_t terminal_at_ns = 0;
         bool collect = false;  // asked for before the servers knew of its end
         bool destroying = false;
+        bool mounts_for_others = false;  // it runs a storage plugin
     };
     using Lock = std::lock_guard<std::mutex>;
 

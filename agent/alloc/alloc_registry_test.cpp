@@ -417,7 +417,9 @@ TEST_F(AllocRegistryTest, LogsAreWholeAtTheEndAndTheirFifosGo) {
 
 TEST_F(AllocRegistryTest, WhatTheAgentCannotDoFailsClearly) {
     auto alloc = make_alloc();
-    alloc.mutable_job()->mutable_task_groups(0)->mutable_tasks(0)->mutable_csi_plugin_config();
+    auto& networks = *alloc.mutable_job()->mutable_task_groups(0)->mutable_networks();
+    networks.Add()->set_mode("host");
+    networks.Add()->set_mode("bridge");
     give(alloc);
     ASSERT_TRUE(agent_->wait_status(alloc.id(), "failed"));
     EXPECT_EQ(events(alloc.id()),

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/alloc/hooks.h"
 
+#include "agent/alloc/csi_hook.h"
 #include "agent/alloc/disk_hook.h"
 #include "agent/alloc/network_hook.h"
 #include "agent/alloc/services_hook.h"
@@ -10,6 +11,7 @@ namespace drover::agent {
 std::span<const AllocHook> alloc_hooks() {
     static constexpr AllocHook kHooks[] = {
         {"disk", make_disk_hook},
+        {"csi", make_csi_hook},
         {"network", make_network_hook},
         {"services", make_group_services_hook},
     };

@@ -44,6 +44,7 @@ class Store;
 class Tokens;
 class UserPool;
 class VaultClient;
+struct Csi;
 struct Services;
 
 struct RunnerContext {
@@ -61,6 +62,7 @@ struct RunnerContext {
     ports::TaskSockets* sockets = nullptr;            // of tasks, for the API; null: they have none (tests)
     std::shared_ptr<SharedCores> cores = {};          // null: no task is kept from reserved cores (tests)
     Services* services = nullptr;                     // null: none are registered or checked (tests)
+    Csi* csi = nullptr;                               // null: no storage plugins (tests)
     std::shared_ptr<const ConsulClient> consul = {};  // null: none is configured
     std::map<std::string, std::shared_ptr<const VaultClient>> vaults = {};  // by name
     std::shared_ptr<Tokens> tokens = {};                                    // null: no task gets any (tests)

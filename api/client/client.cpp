@@ -237,6 +237,12 @@ Result<HttpReply> Client::erase(std::string_view path, const QueryParams& query)
     return expect_success(raw({"DELETE", target_of(path, query, options()), {}, ""}));
 }
 
+Result<HttpReply> Client::ask(std::string method, std::string_view path, const QueryParams& query,
+                              std::map<std::string, std::string> headers) {
+    return expect_success(
+        raw({std::move(method), target_of(path, query, options()), std::move(headers), ""}));
+}
+
 Status Client::get_message(std::string_view path, google::protobuf::Message& out, const QueryParams& query) {
     DROVER_TRY(auto reply, get(path, query));
     if (trim(reply.body) == "null") return {};  // there is none: a job without a deployment

@@ -5,6 +5,7 @@
 #include "api/body_pump.h"
 #include "api/context.h"
 #include "api/router.h"
+#include "api/routes/csi.h"
 #include "api/routes/exec.h"
 #include "api/routes/proxy.h"
 #include "base/strings.h"
@@ -266,11 +267,11 @@ void collect_all(const ExchangePtr& exchange) {
     });
 }
 
-// ?type=csi is Nomad's question (there are none); without it, drover's own: the driver and device plugins of
+// ?type=csi is Nomad's question; without it, drover's own: the driver and device plugins of
 // this agent, or of another node's.
 void plugins(const ExchangePtr& exchange) {
     auto type = exchange->request.param_or("type", "");
-    if (type == "csi") return exchange->reply_json("[]", {{"X-Nomad-Index", "1"}});
+    if (type == "csi") return list_csi_plugins(exchange);
     if (!type.empty() && type != "driver" && type != "device")
         return exchange->fail(
             400, fmt::format("unknown plugin type \"{}\": csi, driver or device is expected", type));

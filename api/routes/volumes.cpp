@@ -2,6 +2,7 @@
 // /v1/volumes and /v1/volume/host: host volumes that are made while the cluster runs, and claims on them.
 #include "api/context.h"
 #include "api/router.h"
+#include "api/routes/csi.h"
 #include "proto/cluster/volumes.pb.h"
 
 namespace drover::api {
@@ -18,7 +19,9 @@ bool volume_query(const ExchangePtr& exchange, cluster::VolumeQuery& request) {
 }
 
 void list_volumes(const ExchangePtr& exchange) {
-    if (exchange->request.param_or("type", "") != "host") return no_items(exchange);
+    const auto type = exchange->request.param_or("type", "");
+    if (type == "csi") return list_csi_volumes(exchange);
+    if (type != "host") return no_items(exchange);
     cluster::VolumeQuery request;
     if (!volume_query(exchange, request)) return;
     answer_list<cluster::VolumeListResponse>(exchange, "Volumes.List", std::move(request),

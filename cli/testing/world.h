@@ -10,6 +10,7 @@
 #include "cli/testing/namespaces.h"
 #include "cli/testing/rollouts.h"
 #include "cli/testing/samples.h"
+#include "proto/cluster/csi.pb.h"
 #include "proto/cluster/dispatch.pb.h"
 #include "proto/cluster/operator.pb.h"
 #include "proto/cluster/scaling.pb.h"
@@ -459,6 +460,8 @@ inline void World::fake_rest() {
                 return make_error(Code::NotFound, "service registration not found");
             return cluster::WriteMeta();
         });
+    cluster.on<cluster::CSIQuery, cluster::CSIPluginsResponse>(
+        "CSI.ListPlugins", [](const auto&) -> Result<cluster::CSIPluginsResponse> { return {}; });
     cluster.on<cluster::SearchRequest, cluster::SearchResponse>(
         "Cluster.Search", [](const auto& request) -> Result<cluster::SearchResponse> {
             cluster::SearchResponse response;

@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/strings.h"
+#include "model/csi.h"
 #include "model/status.h"
 #include "model/validate_parts.h"
 #include "proto/model/model.pb.h"
@@ -234,6 +235,20 @@ void check_scaling(const Job& job, const TaskGroup& group, Findings& findings) {
     findings.nest("Scaling policy validation failed", inner);
 }
 
+void check_csi_block(const TaskGroup& group, const VolumeRequest& volume, Findings& findings) {
+    const auto& mode = volume.access_mode();
+    if (volume.attachment_mode().empty() || mode.empty())
+        return findings.add("a csi volume needs attachment_mode and access_mode");
+    if (const auto known = check_csi_mode(mode, volume.attachment_mode()); !known)
+        return findings.add("{}", known.error().message());
+    if (is_for_readers(mode) && !volume.read_only()) findings.add("{} needs read_only = true", mode);
+    if (volume.sticky()) findings.add("sticky is for host volumes");
+    const bool for_one = is_for_one_node(mode) || (!volume.read_only() && is_for_one_writer(mode));
+    if (for_one && !volume.per_alloc() && group.count() > 1)
+        findings.add("{} is for one allocation, and the count is {}: with per_alloc each has its own volume",
+                     mode, group.count());
+}
+
 void check_volumes(const Job& job, const TaskGroup& group, Findings& findings) {
     std::map<std::string, const VolumeRequest*> sorted;
     for (const auto& [name, volume] : group.volumes()) sorted[name] = &volume;
@@ -242,8 +257,7 @@ void check_volumes(const Job& job, const TaskGroup& group, Findings& findings) {
         if (!one_of(volume->type(), {"host", "csi"}))
             inner.add("type \"{}\" is unknown: write host or csi", volume->type());
         if (volume->source().empty()) inner.add("source is missing");
-        if (volume->type() == "csi" && (volume->attachment_mode().empty() || volume->access_mode().empty()))
-            inner.add("a csi volume needs attachment_mode and access_mode");
+        if (volume->type() == kCsiVolume) check_csi_block(group, *volume, inner);
         if (volume->per_alloc() && runs_on_every_node(job.type()))
             inner.add("per_alloc is not for {} jobs", job.type());
         if (volume->per_alloc() && group.update().canary() > 0)

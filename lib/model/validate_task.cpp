@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "base/sys/logd_wire.h"
+#include "model/csi.h"
 #include "model/devices.h"
 #include "model/status.h"
 #include "model/validate_parts.h"
@@ -327,6 +328,9 @@ Findings check_task(const Job& job, const TaskGroup& group, const Task& task) {
         !one_of(task.csi_plugin_config().type(), {"node", "controller", "monolith"}))
         findings.add("csi_plugin type \"{}\" is unknown: write node, controller or monolith",
                      task.csi_plugin_config().type());
+    if (task.has_csi_plugin_config())
+        if (const auto named = check_csi_id("the id of csi_plugin", task.csi_plugin_config().id()); !named)
+            findings.add("{}", named.error().message());
     return findings;
 }
 

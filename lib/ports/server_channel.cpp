@@ -17,12 +17,15 @@ namespace {
 constexpr int64_t kCallNs = 30 * kSecond;
 constexpr int64_t kHeartbeatNs =
     4 * kSecond;  // two of them fit into what the servers allow a node to be late (10 s)
+constexpr int64_t kStorageNs = 5 * kMinute;  // the leader waits for a storage plugin
 constexpr int64_t kBlockingDefaultNs = 5 * kMinute;
 constexpr int64_t kBlockingSlackNs = 20 * kSecond;  // servers add up to a sixteenth to a wait
 constexpr int kMessageBytesMax = 256 << 20;
 
 // A blocking query may take as long as it says.
-int64_t deadline_of(const google::protobuf::Message& request) {
+int64_t deadline_of(const google::protobuf::MethodDescriptor& method,
+                    const google::protobuf::Message& request) {
+    if (method.service()->name() == "CSIController") return kStorageNs;
     if (request.GetDescriptor() == cluster::NodeUpdateStatusRequest::descriptor()) return kHeartbeatNs;
     const auto* field = request.GetDescriptor()->FindFieldByName("query");
     if (field == nullptr || field->message_type() != cluster::QueryOptions::descriptor()) return kCallNs;
@@ -96,7 +99,7 @@ void ServerChannel::call(const google::protobuf::MethodDescriptor& method,
     call->request = grpc::ByteBuffer(&slice, 1);
     call->done = std::move(done);
     call->context.set_deadline(std::chrono::system_clock::now() +
-                               std::chrono::nanoseconds(deadline_of(*request)));
+                               std::chrono::nanoseconds(deadline_of(method, *request)));
     if (hops > 0) call->context.AddMetadata(kHopsKey, std::to_string(hops));
     if (cancel)
         cancel->on_cancel([weak = std::weak_ptr(call)] {

@@ -37,7 +37,7 @@ std::string refusal(const State& state, const std::string& node_id, const OnNode
         add_usage(placed, *alloc);
         for (const auto& [name, given] : alloc->volumes())
             if (const auto volume = state.volumes.get(given.id());
-                !volume || volume->state() != model::kVolumeReady)
+                given.csi_plugin().empty() && (!volume || volume->state() != model::kVolumeReady))
                 return fmt::format("volume {} is not ready", given.id());
     }
     return exhausted(*node, held, placed);

@@ -195,6 +195,10 @@ std::string_view event_type(const cmd::Command& command) {
             return "ServiceRegistration";
         case Command::kVariableChange:
             return "VariableUpdated";
+        case Command::kCsiChange:
+            return command.csi_change().has_put()      ? "CSIVolumeRegistered"
+                   : command.csi_change().has_remove() ? "CSIVolumeDeregistered"
+                                                       : "CSIVolumeClaim";
         case Command::kVariableReseal:
         case Command::kRootKeySet:
         case Command::kRootKeyRemove:
@@ -303,6 +307,8 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
             return mark_version(w, command.job_version_mark());
         case Command::kVolumeChange:
             return volume_change(w, command.volume_change());
+        case Command::kCsiChange:
+            return csi_change(w, command.csi_change());
         case Command::kJobScaling:
             return job_scaling(w, command.job_scaling());
         case Command::kPeriodicBegins:

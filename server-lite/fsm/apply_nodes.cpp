@@ -26,11 +26,6 @@ void lose_stopped(StateWriter& w, const std::string& node_id) {
 
 }  // namespace
 
-bool is_gone(const State& state, const std::string& node_id) {
-    const auto node = state.node(node_id);
-    return !node || node->status() == model::kNodeStatusDown;
-}
-
 Status node_upsert(StateWriter& w, const cmd::NodeUpsert& command) {
     model::Node node = command.node();
     for (auto& [name, volume] : *node.mutable_host_volumes()) volume.set_name(name);

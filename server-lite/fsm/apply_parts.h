@@ -19,6 +19,9 @@ Status client_update(StateWriter& w, cmd::AllocClientUpdate& command);
 Status volume_change(StateWriter& w, const cmd::VolumeChange& change);
 void claim_volumes(StateWriter& w, const model::Allocation& alloc);  // that are sticky, of one that is placed
 
+// apply_csi.cpp
+Status csi_change(StateWriter& w, const cmd::CSIChange& change);
+
 // apply_launches.cpp
 Status job_launch(StateWriter& w, cmd::JobLaunch& launch);
 Status periodic_begins(StateWriter& w, const cmd::PeriodicLaunch& launch);
@@ -41,7 +44,6 @@ Status node_status(StateWriter& w, const cmd::NodeStatus& command);
 Status node_drain(StateWriter& w, const cmd::NodeDrain& command);
 Status node_eligibility(StateWriter& w, const cmd::NodeEligibility& command);
 Status node_remove(StateWriter& w, const cmd::NodeRemove& command);
-bool is_gone(const State& state, const std::string& node_id);  // unknown or down
 
 // apply_services.cpp
 Status service_update(StateWriter& w, const cmd::ServiceUpdate& command);

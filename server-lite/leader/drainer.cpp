@@ -3,14 +3,17 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "model/csi.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/leader/term.h"
 
 namespace drover::server {
 namespace {
+// Leaves after all others. A storage plugin counts as a system job: it has to unmount their volumes.
 bool is_system(const AllocRecord& record) {
-    return record.job->type() == model::kJobTypeSystem;
+    return record.job->type() == model::kJobTypeSystem ||
+           model::mounts_for_others(*record.job, record.alloc->task_group());
 }
 // Not stopped, and not told to move.
 bool stays(const model::Allocation& alloc) {

@@ -75,6 +75,12 @@ Effects effects_of(const Changes& changes, StatePtr state) {
                     }
                 if (before && before->claims_size() > (after ? after->claims_size() : 0))
                     out.rules_changed = true;
+            } else if constexpr (std::is_same_v<T, CsiVolumes>) {
+                if (after) out.csi_volumes.insert(T::key(*after));
+                if (after &&
+                    (!before || (before->deleting() && !after->deleting()) ||
+                     change.cause == "CSIVolumeRegistered" || before->claims_size() > after->claims_size()))
+                    out.rules_changed = true;
             } else if constexpr (std::is_same_v<T, RootKeys>) {
                 out.root_keys = true;
             }

@@ -18,6 +18,7 @@ struct Effects {
     std::set<std::string> nodes;          // changed, removed, or with allocations that came or made room
     std::set<std::string> deployments;    // changed, or with allocations that did
     std::map<std::string, RowPtr<Variables>> variables;  // changed; null: removed
+    std::set<std::string> csi_volumes;                   // changed, by their keys
     bool rules_changed = false;  // of the scheduler, or claims on volumes: what waits may fit anywhere now
     bool root_keys = false;      // one has changed
 };

@@ -13,6 +13,8 @@
 #include "server-lite/core.h"
 #include "server-lite/keyring/key_keeper.h"
 #include "server-lite/keyring/signer.h"
+#include "server-lite/leader/csi_attacher.h"
+#include "server-lite/leader/csi_calls.h"
 #include "server-lite/leader/deployment_watcher.h"
 #include "server-lite/leader/drainer.h"
 #include "server-lite/leader/effects.h"
@@ -75,6 +77,8 @@ class Term final : public std::enable_shared_from_this<Term> {
     RegionCopy copy{*this};
     RegionRollouts regions{*this};
     Journeys journeys{*this};
+    CsiCalls csi_calls{*this};
+    CsiAttacher csi_attacher{*this};
 
  private:
     bool over() const;
@@ -82,9 +86,10 @@ class Term final : public std::enable_shared_from_this<Term> {
     const uint64_t number_;
     uint64_t restored_ = 0;  // State.restored, of the state that the duties know
     std::atomic<bool> over_{false};
-    const std::array<Duty*, 17> duties_{&founder,  &plans,  &evaluations, &workers, &heartbeats, &locks,
-                                        &keys,     &signer, &deployments, &drainer, &restarts,   &janitor,
-                                        &launcher, &health, &copy,        &regions, &journeys};
+    const std::array<Duty*, 19> duties_{&founder,  &plans,    &evaluations, &workers,     &heartbeats,
+                                        &locks,    &keys,     &signer,      &deployments, &drainer,
+                                        &restarts, &janitor,  &launcher,    &health,      &copy,
+                                        &regions,  &journeys, &csi_calls,   &csi_attacher};
 };
 
 }  // namespace drover::server

@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "proto/cluster/policy.pb.h"
+#include "server-lite/leader/term.h"
 
 namespace drover::server {
 namespace {
@@ -43,6 +44,9 @@ Endpoints::Endpoints(Core& core, ports::ClusterPort& cluster) : core_(core), clu
     register_job_version_endpoints(*this);
     register_job_status_endpoints(*this);
     register_volume_endpoints(*this);
+    register_csi_endpoints(*this);
+    register_csi_controller_endpoints(*this);
+    register_csi_node_endpoints(*this);
     register_dispatch_endpoints(*this);
     register_eval_endpoints(*this);
     register_deployment_endpoints(*this);
@@ -250,6 +254,7 @@ void Endpoints::finish(const std::shared_ptr<Waiting>& w, Result<std::unique_ptr
 }
 
 void Endpoints::stop() {
+    if (const auto term = core_.term()) term->csi_calls.end();  // the listener waits for every call
     std::vector<std::shared_ptr<Waiting>> left;
     {
         std::lock_guard lock(mutex_);

@@ -167,6 +167,9 @@ void register_job_plan_endpoints(Endpoints& endpoints);
 void register_job_version_endpoints(Endpoints& endpoints);
 void register_job_status_endpoints(Endpoints& endpoints);
 void register_volume_endpoints(Endpoints& endpoints);
+void register_csi_endpoints(Endpoints& endpoints);
+void register_csi_controller_endpoints(Endpoints& endpoints);
+void register_csi_node_endpoints(Endpoints& endpoints);
 void register_dispatch_endpoints(Endpoints& endpoints);
 void register_eval_endpoints(Endpoints& endpoints);
 void register_deployment_endpoints(Endpoints& endpoints);
@@ -198,6 +201,9 @@ std::string eval_made_at(uint64_t index, const State& state, const std::string& 
 void propose_for_index(Core& core, cmd::Command command,
                        std::function<void(Result<cluster::WriteMeta>)> done);
 
+// In the order in which they were made.
+void add_stubs(std::vector<AllocPtr> records, const Onlooker& onlooker, cluster::AllocListResponse& out);
+
 // Fills in where a batch job stands in the queue. Only the leader knows.
 void tell_place(const Core& core, const Onlooker& onlooker, model::Evaluation& eval);
 
@@ -210,6 +216,12 @@ bool sees_quota(const State& state, const Caller& caller, std::string_view quota
 
 // PermissionDenied unless it is the one that the node registered with.
 Status check_secret(const model::Node& node, const std::string& secret);
+// The node that proves itself so. NotFound makes it register again.
+Result<NodePtr> asking_node(const State& state, const std::string& id, const std::string& secret);
+
+// PermissionDenied unless the token's policies allow plugin:read, which much of CSI takes besides its own
+// right.
+Status may_read_plugins(const Core& core, const std::string& token);
 
 // For lists of what has a UUID: a prefix that none can have is an error, in Nomad's words. `what`: "node".
 Status check_id_prefix(const cluster::QueryOptions& query, std::string_view what);

@@ -86,8 +86,9 @@ Status deployment_list(const cluster::ListRequest& r, const State& s, const Sigh
         [&](const model::Deployment& deployment) { *out.add_deployments() = deployment; });
 }
 
-template <class Records>
-void add_stubs(Records records, const Onlooker& onlooker, cluster::AllocListResponse& out) {
+}  // namespace
+
+void add_stubs(std::vector<AllocPtr> records, const Onlooker& onlooker, cluster::AllocListResponse& out) {
     std::sort(records.begin(), records.end(), [](const AllocPtr& a, const AllocPtr& b) {
         return std::pair(a->alloc->create_index(), a->alloc->id()) <
                std::pair(b->alloc->create_index(), b->alloc->id());
@@ -95,11 +96,14 @@ void add_stubs(Records records, const Onlooker& onlooker, cluster::AllocListResp
     for (const auto& record : records) *out.add_allocs() = onlooker.shown(alloc_stub(*record));
 }
 
-}  // namespace
-
 void tell_place(const Core& core, const Onlooker& onlooker, model::Evaluation& eval) {
-    if (const auto term = eval.status() == model::kEvalStatusBlocked ? core.term() : nullptr)
-        term->evaluations.batch.tell_place(eval, [&](const std::string& ns) { return onlooker.reads(ns); });
+    const auto term = eval.status() == model::kEvalStatusBlocked ? core.term() : nullptr;
+    if (!term) return;
+    std::map<std::string, bool> seen;  // it is asked for each waiting job, under the queue's lock
+    term->evaluations.batch.tell_place(eval, [&](const std::string& ns) {
+        const auto [known, fresh] = seen.try_emplace(ns);
+        return fresh ? known->second = onlooker.reads(ns) : known->second;
+    });
 }
 
 void register_eval_endpoints(Endpoints& e) {

@@ -2,6 +2,7 @@
 // The Event service: changes as Nomad's event stream tells them.
 #include "proto/agent/config.pb.h"
 #include "server-lite/rpc/endpoints.h"
+#include "server-lite/state/csi_plugins.h"
 
 namespace drover::server {
 namespace {
@@ -12,9 +13,9 @@ constexpr size_t kAnswerBytes = 4 << 20;  // where an answer ends
 constexpr size_t kUnwantedMax = 100;
 
 // Nomad's other topics: followers may ask for them, and nothing happens there.
-constexpr std::string_view kQuiet[] = {"NodePool",  "Operator",      "ACLToken",       "ACLPolicy",
-                                       "ACLRole",   "ACLAuthMethod", "ACLBindingRule", "HostVolume",
-                                       "CSIVolume", "CSIPlugin"};
+constexpr std::string_view kQuiet[] = {"NodePool",       "Operator",   "ACLToken",
+                                       "ACLPolicy",      "ACLRole",    "ACLAuthMethod",
+                                       "ACLBindingRule", "HostVolume", "CSIPlugin"};
 
 void show(const model::Job& job, model::EventPayload& out) {
     *out.mutable_job() = full_job(job);
@@ -35,6 +36,9 @@ void show(const model::ServiceRegistration& service, model::EventPayload& out) {
 }
 void show(const cmd::StoredVariable& variable, model::EventPayload& out) {
     *out.mutable_variable() = variable.meta();
+}
+void show(const model::CSIVolume& volume, model::EventPayload& out) {
+    *out.mutable_volume() = shown_csi_volume(volume);
 }
 
 const std::string& namespace_of_row(const cmd::StoredVariable& variable) {
@@ -59,6 +63,10 @@ bool may_see(const Caller& caller, const model::Node&) {
 bool may_see(const Caller& caller, const cmd::StoredVariable& variable) {
     static const auto kList = acl::capability(acl::Scope::Variables, "list").value();
     return caller.rights.may_use_variable(kList, variable.meta().namespace_(), variable.meta().path());
+}
+bool may_see(const Caller& caller, const model::CSIVolume& volume) {
+    static const auto kNeed = acl::Need::parse("csi-read-volume").value();
+    return caller.rights.may(kNeed, volume.namespace_());
 }
 bool may_see(const Caller& caller, const auto& row) {
     static const auto kNeed = acl::Need::parse("read-job").value();

@@ -60,8 +60,16 @@ Status may_mount(const Core& core, const State& state, const std::string& token,
     DROVER_TRY(const auto caller, core.callers.of(state, token));
     const auto write = *acl::capability(acl::Scope::HostVolume, "mount-readwrite");
     const auto read = *acl::capability(acl::Scope::HostVolume, "mount-readonly") | write;
+    const auto may = [&](std::string_view right) {
+        return caller->rights.may(acl::Need::parse(right).value(), job.namespace_());
+    };
+    for (const auto& group : job.task_groups())
+        for (const auto& task : group.tasks())
+            if (task.has_csi_plugin_config() && !may("csi-register-plugin")) return permission_denied();
     for (const auto& group : job.task_groups())
         for (const auto& [name, volume] : group.volumes()) {
+            if (volume.type() == "csi" && !(may("csi-mount-volume") && may("plugin:read")))
+                return permission_denied();
             bool writes = !volume.read_only();
             for (const auto& task : group.tasks())
                 for (const auto& mount : task.volume_mounts())

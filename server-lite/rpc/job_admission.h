@@ -13,7 +13,8 @@ namespace drover::server {
 Status admit(Core& core, const State& state, model::Job& job, const std::string& ns,
              const DriverConfigs::Places& places, std::string& warnings);
 
-// PermissionDenied unless the token's policies let it mount each host volume of the job as the job wants to.
+// PermissionDenied unless the token's policies let it mount each volume of the job as the job wants to, and
+// run its storage plugins.
 Status may_mount(const Core& core, const State& state, const std::string& token, const model::Job& job);
 
 // Whether a periodic job, which is valid otherwise, will be launched: its time zone exists, and there is a

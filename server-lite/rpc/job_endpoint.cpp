@@ -275,15 +275,10 @@ Result<uint64_t> job_allocs(const cluster::JobAllocationsRequest& request, const
     const auto ns = namespace_of(request.query());
     const auto job = state.job(ns, request.job_id());
     std::vector<AllocPtr> records = state.job_allocs(ns, request.job_id());
-    std::sort(records.begin(), records.end(), [](const AllocPtr& a, const AllocPtr& b) {
-        return std::pair(a->alloc->create_index(), a->alloc->id()) <
-               std::pair(b->alloc->create_index(), b->alloc->id());
+    std::erase_if(records, [&](const AllocPtr& record) {  // without a job: purged, and about to end
+        return !job || (!request.all() && record->job->create_index() != job->create_index());
     });
-    for (const auto& record : records) {
-        if (!job) break;  // purged, and about to end
-        if (!request.all() && record->job->create_index() != job->create_index()) continue;
-        *response.add_allocs() = onlooker.shown(alloc_stub(*record));
-    }
+    add_stubs(std::move(records), onlooker, response);
     return state.table(TableId::Allocs);
 }
 

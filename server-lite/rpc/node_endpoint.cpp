@@ -38,11 +38,17 @@ bool placement_differs(const Node& a, const Node& b) {
         for (const auto& [name, d] : n.drivers()) out[name] = {d.detected(), d.healthy()};
         return out;
     };
+    auto storage = [](const Node& n) {
+        std::set<std::string> out;
+        for (const auto& [id, plugin] : n.csi_node_plugins())
+            if (plugin.healthy()) out.insert(id);
+        return out;
+    };
     auto text_map = [](const auto& m) { return std::map<std::string, std::string>(m.begin(), m.end()); };
     return a.datacenter() != b.datacenter() || a.name() != b.name() || a.node_class() != b.node_class() ||
            a.node_pool() != b.node_pool() || text_map(a.attributes()) != text_map(b.attributes()) ||
            text_map(a.meta()) != text_map(b.meta()) || drivers(a) != drivers(b) ||
-           a.host_volumes_size() != b.host_volumes_size() ||
+           a.host_volumes_size() != b.host_volumes_size() || storage(a) != storage(b) ||
            !google::protobuf::util::MessageDifferencer::Equals(a.node_resources(), b.node_resources());
 }
 
@@ -354,6 +360,13 @@ Status check_secret(const Node& node, const std::string& secret) {
         different = static_cast<unsigned char>(different | (known[i] ^ secret[i]));
     if (different) return make_error(Code::PermissionDenied, "node secret ID does not match");
     return {};
+}
+
+Result<NodePtr> asking_node(const State& state, const std::string& id, const std::string& secret) {
+    auto node = state.node(id);
+    if (!node) return make_error(Code::NotFound, "node not found");
+    DROVER_CHECK(check_secret(*node, secret));
+    return node;
 }
 
 void register_node_endpoints(Endpoints& e) {

@@ -8,6 +8,7 @@
 #include "base/strings.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/rpc/endpoints.h"
+#include "server-lite/state/csi_plugins.h"
 
 namespace drover::server {
 namespace {
@@ -117,6 +118,17 @@ Result<uint64_t> search(const Endpoints& e, const cluster::SearchRequest& r, con
     if (contexts.in("quotas"))
         match<RowPtr<Quotas>>(s.quotas, r.prefix(), found["quotas"],
                               [&](const auto& quota) { return sees_quota(s, jobs.caller(), quota->name()); });
+    DROVER_TRY(const auto volumes, e.sight(r.query(), right_of("CSI.ListVolumes")));
+    if (contexts.in("volumes", volumes.may_look()))
+        s.csi_volumes.each(
+            [&, &matches = found["volumes"]](const std::string&, const RowPtr<CsiVolumes>& volume) {
+                return !volumes.sees(volume->namespace_()) || add_id(volume->id(), r.prefix(), matches);
+            });
+    DROVER_TRY(const auto plugins, e.sight(r.query(), right_of("CSI.ListPlugins")));
+    if (contexts.in("plugins", plugins.may_look())) {
+        auto& matches = found["plugins"];
+        for (const auto& [id, plugin] : csi_plugins(s)) add_id(id, r.prefix(), matches);
+    }
     DROVER_CHECK(contexts.end());
     if (!contexts.is_known()) found[contexts.asked()];
     return s.index;

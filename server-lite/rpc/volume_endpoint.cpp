@@ -173,9 +173,8 @@ Status list_claims(const VolumeQuery& r, const State& s, const Sight& sight,
 void volume_work(Core& core, const cluster::VolumeWorkRequest& r,
                  std::function<void(Result<cluster::VolumeListResponse>)> done) {
     const auto state = core.store.snapshot();
-    const auto node = state->node(r.node_id());
-    if (!node) return done(make_error(Code::NotFound, "node not found"));
-    if (auto known = check_secret(*node, r.secret_id()); !known) return done(std::move(known).error());
+    if (auto node = asking_node(*state, r.node_id(), r.secret_id()); !node)
+        return done(std::move(node).error());
     const auto answer = [&core, id = r.node_id(), done = std::move(done)](const Result<uint64_t>& written) {
         if (!written) return done(written.error());
         cluster::VolumeListResponse out;

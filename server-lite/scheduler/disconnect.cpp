@@ -37,11 +37,6 @@ int64_t running_since(const AllocRecord& record) {
 
 }  // namespace
 
-bool is_cut_off(const model::Node* node) {
-    return !node || node->status() == model::kNodeStatusDown ||
-           node->status() == model::kNodeStatusDisconnected;
-}
-
 bool is_unknown(const model::Allocation& alloc) {
     return alloc.client_status() == model::kAllocClientUnknown;
 }

@@ -8,7 +8,6 @@
 
 namespace drover::server {
 
-bool is_cut_off(const model::Node* node);  // gone (null), down or disconnected
 bool is_unknown(const model::Allocation& alloc);
 // When its client status became what it is; `now` for one that is only about to become unknown or lost.
 int64_t cut_off_since(const model::Allocation& alloc, int64_t now);

@@ -209,7 +209,8 @@ GroupFeasibility::GroupFeasibility(const model::Job& job, const model::TaskGroup
     : group_(group) {
     devices_ = HardwareAsk::devices_of(group);
     for (const auto& [name, volume] : group.volumes())
-        if (!state || !is_matched_late(*state, job, volume)) volumes_.push_back(&volume);
+        if (volume.type() != "csi" && (!state || !is_matched_late(*state, job, volume)))
+            volumes_.push_back(&volume);
     auto take = [&](const auto& constraints) {
         for (const auto& c : constraints) {
             const bool escapes = escapes_class(c);
@@ -283,8 +284,6 @@ std::string GroupFeasibility::node_reason(const model::Node& node) const {
                                        port.label());
     }
     for (const auto* volume : volumes_) {
-        if (volume->type() == "csi")
-            return fmt::format("CSI plugin for volume {} is missing", volume->source());
         auto have = node.host_volumes().find(volume->source());
         if (have == node.host_volumes().end() || (have->second.read_only() && !volume->read_only()))
             return kNoVolumes;

@@ -186,7 +186,9 @@ void Placer::describe_hardware(GroupView& v) const {
 }
 
 Placer::Room Placer::room(const GroupView& v, const Column& column, const NodeUsage& usage) const {
-    if (!v.volumes.empty() && !v.volumes.on(*column.node, usage)) return {kNoVolumes};
+    if (!v.volumes.empty())
+        if (VolumeMatch::Trouble trouble; !v.volumes.on(*column.node, usage, &trouble))
+            return {trouble.reason};
     if (column.allocs_max > 0 && usage.allocs >= column.allocs_max) return {"max allocs"};
     const auto& groups = column.job_groups;
     if (v.distinct_hosts_job && !groups.empty()) return {"distinct_hosts"};

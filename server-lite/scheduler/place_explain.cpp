@@ -216,9 +216,8 @@ void Placer::explain(const PlaceRequest& request, model::AllocationMetric& metri
                 explain_devices(v.hardware, node, *column.hardware, {}, lacking);
             return;
         }
-        if (std::pair<std::string, std::string> trouble;
-            s.lacks == kNoVolumes && !v.volumes.on(node, *column.usage, &trouble))
-            lacking.instead("host volume " + trouble.first, trouble.second, node);
+        if (VolumeMatch::Trouble trouble; is_filter(s.lacks) && !v.volumes.on(node, *column.usage, &trouble))
+            lacking.instead(trouble.what, trouble.wrong, node);
         if (is_filter(s.lacks)) return;
         explain_room(v, column, lacking);
         if (s.lacks == kNoNumaNode && ++looked_at[s.lacks] <= kLookedAt)

@@ -36,7 +36,7 @@ struct Placer::Room {
 // Whether that is a constraint on volumes or on where the job's other allocations are, not a lack of room.
 inline bool is_filter(std::string_view exhausted) {
     return exhausted == "distinct_hosts" || exhausted.starts_with("distinct_property") ||
-           exhausted.starts_with("missing property") || exhausted == kNoVolumes;
+           exhausted.starts_with("missing property") || exhausted == kNoVolumes || exhausted == kNoCsiVolumes;
 }
 
 // All of a score but the penalty and the spread, which change without the node.

@@ -76,6 +76,12 @@ void note_volumes(const State& state, const Job& job, std::vector<std::string>& 
             if (volume.type() == "host" && missing.contains(volume.source()))
                 notes.push_back(fmt::format("group \"{}\": no node has the host volume \"{}\"; {}",
                                             group.name(), volume.source(), there_are(known)));
+    for (const auto& group : job.task_groups())
+        for (const auto& [name, volume] : group.volumes())
+            if (volume.type() == "csi" && !volume.per_alloc() &&
+                !state.csi_volumes.get(pair_key(job.namespace_(), volume.source())))
+                notes.push_back(fmt::format("group \"{}\": there is no CSI volume \"{}\" in namespace \"{}\"",
+                                            group.name(), volume.source(), job.namespace_()));
 }
 
 std::string full_name(const model::NodeDeviceResource& device) {

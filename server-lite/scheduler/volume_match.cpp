@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/volume_match.h"
 
+#include "model/csi.h"
 #include "model/volumes.h"
 
 namespace drover::server {
 
 bool is_matched_late(const State& state, const model::Job& job, const model::VolumeRequest& request) {
-    if (request.type() == "csi") return false;
+    if (request.type() == model::kCsiVolume) return true;
     bool made = false;
     state.volumes.each_in(Volumes::ByName, pair_key(job.namespace_(), request.source()), [&](const auto&) {
         made = true;
@@ -74,13 +75,49 @@ std::string VolumeMatch::give(const Request& request, const model::Node& node, c
     return "";
 }
 
+// Claims of the job's own allocations are not in the way: the node waits until those that are replaced have
+// ended.
+std::string VolumeMatch::give_csi(const Request& request, const model::Node& node, const NodeUsage& usage,
+                                  Given& out) const {
+    const auto key = pair_key(job_->namespace_(), request.source);
+    const auto volume = state_->csi_volumes.get(key);
+    if (!volume) return "not registered";
+    if (volume->deleting()) return "being deleted";
+    auto claim = model::csi_claim_of(*request.asked);
+    claim.set_node_id(node.id());
+    if (!model::csi_allows(*volume, claim.mode()))
+        return fmt::format("not for {} with {}", claim.mode().access_mode(), claim.mode().attachment_mode());
+    for (const auto& other : volume->claims())
+        if (other.job_id() != job_->id() && model::csi_claims_clash(claim, other))
+            return fmt::format("claimed by job {:?}", other.job_id());
+    const auto& id = volume->plugin_id();
+    const auto plugin = node.csi_node_plugins().find(id);
+    if (plugin == node.csi_node_plugins().end()) return fmt::format("without its plugin {:?}", id);
+    if (!plugin->second.healthy()) return fmt::format("with an unhealthy plugin {:?}", id);
+    const auto& info = plugin->second.node_info();
+    if (!model::csi_reaches(*volume, info)) return "in another topology";
+    std::set<std::string> mounted = {key};
+    for (const auto& [of, other] : usage.csi_volumes)
+        if (of == id) mounted.insert(other);
+    for (const auto& [block, given] : out)
+        if (given.csi_plugin() == id) mounted.insert(pair_key(job_->namespace_(), given.id()));
+    if (info.max_volumes() > 0 && std::ssize(mounted) > info.max_volumes())
+        return fmt::format("beyond the {} volumes that plugin {:?} takes", info.max_volumes(), id);
+    out[request.block].set_id(volume->id());
+    out[request.block].set_csi_plugin(id);
+    return "";
+}
+
 std::optional<VolumeMatch::Given> VolumeMatch::on(const model::Node& node, const NodeUsage& usage,
-                                                  std::pair<std::string, std::string>* trouble) const {
+                                                  Trouble* trouble) const {
     Given out;
     for (const auto& request : requests_) {
-        auto wrong = give(request, node, usage, out);
+        const bool of_plugin = request.asked->type() == model::kCsiVolume;
+        auto wrong = of_plugin ? give_csi(request, node, usage, out) : give(request, node, usage, out);
         if (wrong.empty()) continue;
-        if (trouble) *trouble = {request.source, std::move(wrong)};
+        if (trouble)
+            *trouble = {of_plugin ? kNoCsiVolumes : kNoVolumes,
+                        (of_plugin ? "CSI volume " : "host volume ") + request.source, std::move(wrong)};
         return std::nullopt;
     }
     return out;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which host volumes an allocation gets on a node, where the node's configuration alone does not tell:
-// volumes made by `volume create`, and those whose name ends in the allocation's index. Used by Placer. Pure.
+// Which volumes an allocation gets on a node, where the node's configuration alone does not tell: those of
+// storage plugins, those made by `volume create`, and those whose name ends in the allocation's index. Used
+// by Placer. Pure.
 #pragma once
 #include <map>
 #include <optional>
@@ -12,6 +13,7 @@
 namespace drover::server {
 
 inline constexpr char kNoVolumes[] = "missing compatible host volumes";
+inline constexpr char kNoCsiVolumes[] = "missing compatible CSI volumes";
 
 // Whether VolumeMatch answers for the request; GroupFeasibility does for all others.
 bool is_matched_late(const State& state, const model::Job& job, const model::VolumeRequest& request);
@@ -24,9 +26,13 @@ class VolumeMatch {
     bool empty() const { return requests_.empty(); }
     bool by_name() const;  // allocations of the group differ in what they may have
     void set_name(const std::string& alloc_name);
-    // Empty: the node lacks one; then `trouble` is told its name and what is wrong.
+    struct Trouble {
+        const char* reason = kNoVolumes;  // as metrics count it
+        std::string what, wrong;          // "host volume data", "not there"
+    };
+    // Empty: the node lacks one, which `trouble` is told of.
     std::optional<Given> on(const model::Node& node, const NodeUsage& usage,
-                            std::pair<std::string, std::string>* trouble = nullptr) const;
+                            Trouble* trouble = nullptr) const;
 
  private:
     struct Request {
@@ -37,6 +43,8 @@ class VolumeMatch {
     };
     std::string give(const Request& request, const model::Node& node, const NodeUsage& usage,
                      Given& out) const;
+    std::string give_csi(const Request& request, const model::Node& node, const NodeUsage& usage,
+                         Given& out) const;
     bool is_of_group(const model::HostVolumeClaim& claim) const;
 
     const State* state_;

@@ -55,6 +55,7 @@ std::vector<std::string> leftovers(const State& state, std::string_view ns) {
          [](const model::Job& job) { return job.status() != model::kJobStatusDead; });
     if (state.quota_use_of(ns).allocs > 0) out.emplace_back("non-terminal allocations");
     note(state.variables, "variables associated with it", [](const auto&) { return true; });
+    note(state.csi_volumes, "CSI volumes associated with it", [](const auto&) { return true; });
     bool volumes = false;
     state.volumes.each(
         [&](const std::string&, const auto& volume) { return !(volumes = volume->namespace_() == ns); });

@@ -140,8 +140,11 @@ void add_usage(NodeUsage& usage, const model::Allocation& alloc) {
               [&](const std::string& ip, int64_t port) { usage.ports.emplace(ip, port); });
     count_hardware(usage, alloc, 1);
     each_core(alloc.allocated_resources(), [&](uint32_t core) { usage.cores.insert(core); });
-    for (const auto& [name, volume] : alloc.volumes())
+    for (const auto& [name, volume] : alloc.volumes()) {
         if (volume.writes()) usage.writers.emplace(volume.id(), volume.alone());
+        if (!volume.csi_plugin().empty())
+            usage.csi_volumes.emplace(volume.csi_plugin(), pair_key(alloc.namespace_(), volume.id()));
+    }
     ++usage.allocs;
 }
 
@@ -154,8 +157,12 @@ void subtract_usage(NodeUsage& usage, const model::Allocation& alloc) {
               [&](const std::string& ip, int64_t port) { drop(usage.ports, std::pair(ip, port)); });
     count_hardware(usage, alloc, -1);
     each_core(alloc.allocated_resources(), [&](uint32_t core) { drop(usage.cores, core); });
-    for (const auto& [name, volume] : alloc.volumes())
+    for (const auto& [name, volume] : alloc.volumes()) {
         if (volume.writes()) drop(usage.writers, std::pair(volume.id(), volume.alone()));
+        if (!volume.csi_plugin().empty())
+            drop(usage.csi_volumes,
+                 std::pair(volume.csi_plugin(), pair_key(alloc.namespace_(), volume.id())));
+    }
     --usage.allocs;
 }
 
@@ -246,8 +253,9 @@ std::vector<AllocPtr> State::volume_allocs(const model::HostVolume& volume) cons
     std::erase_if(out, [&](const AllocPtr& record) {
         const auto& given = record->alloc->volumes();
         return model::client_terminal(*record->alloc) ||
-               std::none_of(given.begin(), given.end(),
-                            [&](const auto& one) { return one.second.id() == volume.id(); });
+               std::none_of(given.begin(), given.end(), [&](const auto& one) {
+                   return one.second.id() == volume.id() && one.second.csi_plugin().empty();
+               });
     });
     return out;
 }
@@ -278,6 +286,16 @@ RowPtr<RootKeys> State::active_root_key() const {
         return !active;
     });
     return active;
+}
+
+bool is_cut_off(const model::Node* node) {
+    return !node || node->status() == model::kNodeStatusDown ||
+           node->status() == model::kNodeStatusDisconnected;
+}
+
+bool is_gone(const State& state, const std::string& node_id) {
+    const auto node = state.node(node_id);
+    return !node || node->status() == model::kNodeStatusDown;
 }
 
 bool node_ready(const model::Node& node) {

@@ -48,6 +48,8 @@ struct NodeUsage {
     Placements::Ptr placements;  // that change and some before it; null when they came with a snapshot
     // Who writes to which dynamic volume: (its id, whether nobody else may).
     std::multiset<std::pair<std::string, bool>> writers;
+    // Volumes of storage plugins, once for each allocation: (the plugin, the volume's key).
+    std::multiset<std::pair<std::string, std::string>> csi_volumes;
 
     // The allocations that were placed, changed or removed after that index; nullopt: that is not known.
     std::optional<std::set<std::string>> placed_after(uint64_t index) const {
@@ -109,12 +111,13 @@ struct State {
     Rows<PeriodicLaunches> periodic_launches;
     Rows<Scaling> scaling;
     Rows<Volumes> volumes;
+    Rows<CsiVolumes> csi_volumes;
     auto all() {
         return std::tie(jobs, versions, submissions, summaries, evals, nodes, allocs, deployments,
                         config_rows, services, variables, root_keys, requests, autopilot_rows,
                         access_policies, access_tokens, access_roles, access_bootstrap, signing_keys,
                         namespaces, quotas, auth_methods, binding_rules, one_time_tokens, periodic_launches,
-                        scaling, volumes);
+                        scaling, volumes, csi_volumes);
     }
     template <class T>
     Rows<T>& of() {
@@ -178,5 +181,7 @@ model::Allocation full_alloc(const AllocRecord& record);     // and with its job
 model::AllocationListStub alloc_stub(const AllocRecord& record);
 
 bool node_ready(const model::Node& node);  // ready, eligible and not draining
+bool is_cut_off(const model::Node* node);  // gone, down or disconnected
+bool is_gone(const State& state, const std::string& node_id);  // unknown or down
 
 }  // namespace drover::server

@@ -20,6 +20,7 @@
 #include <vector>
 
 #include "proto/model/autopilot.pb.h"
+#include "proto/model/csi.pb.h"
 #include "proto/model/host_volume.pb.h"
 #include "proto/model/login.pb.h"
 #include "proto/model/model.pb.h"
@@ -77,7 +78,8 @@ enum class TableId {
     OneTimeTokens,
     PeriodicLaunches,
     Scaling,
-    Volumes
+    Volumes,
+    CsiVolumes
 };
 
 // What a table has that says no more: no secondary index, no events.
@@ -273,11 +275,21 @@ struct Volumes : TableOf<model::HostVolume, TableId::Volumes, 29> {
     }
 };
 
+// Volumes of storage plugins, with their claims and attachments.
+struct CsiVolumes : TableOf<model::CSIVolume, TableId::CsiVolumes, 30> {
+    static std::string key(const Row& volume) { return pair_key(volume.namespace_(), volume.id()); }
+    static constexpr std::string_view kTopic = "CSIVolume";
+    static constexpr bool kTellsRemoval = true;
+    static EventKeys event_keys(const Row& volume) {
+        return {volume.id(), volume.name(), volume.plugin_id()};
+    }
+};
+
 // In the order of their ids.
 using Tables = std::tuple<Jobs, Versions, Submissions, Summaries, Evals, Nodes, Allocs, Deployments, Config,
                           Services, Variables, RootKeys, Requests, Autopilot, AccessPolicies, AccessTokens,
                           AccessRoles, AccessBootstrap, SigningKeys, Namespaces, Quotas, AuthMethods,
-                          BindingRules, OneTimeTokens, PeriodicLaunches, Scaling, Volumes>;
+                          BindingRules, OneTimeTokens, PeriodicLaunches, Scaling, Volumes, CsiVolumes>;
 inline constexpr size_t kTables = std::tuple_size_v<Tables>;
 
 // Calls fn(T()) for the description T of each table.

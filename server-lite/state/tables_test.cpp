@@ -167,6 +167,19 @@ class TablesTest : public ::testing::Test {
         }
         apply(std::move(command));
     }
+    void csi_volume() {
+        cmd::Command command;
+        auto& change = *command.mutable_csi_change();
+        change.set_namespace_(name("ns", 2));
+        change.set_id(name("disk", 4));
+        if (pick(3) == 0) {
+            change.set_remove(false);
+        } else {
+            change.mutable_put()->set_namespace_(change.namespace_());
+            change.mutable_put()->set_id(change.id());
+        }
+        apply(std::move(command));
+    }
     void deregister() {
         cmd::Command command;
         command.mutable_job_deregister()->set_namespace_(name("ns", 2));
@@ -396,15 +409,15 @@ class TablesTest : public ::testing::Test {
     }
 
     void step() {
-        constexpr std::array<void (TablesTest::*)(), 22> kCommands = {
-            &TablesTest::job,         &TablesTest::plan,       &TablesTest::plan,
-            &TablesTest::node,        &TablesTest::client,     &TablesTest::client,
-            &TablesTest::services,    &TablesTest::reap,       &TablesTest::deregister,
-            &TablesTest::services,    &TablesTest::variable,   &TablesTest::variable,
-            &TablesTest::root_key,    &TablesTest::access,     &TablesTest::autopilot,
-            &TablesTest::signing_key, &TablesTest::namespaces, &TablesTest::login,
-            &TablesTest::launch,      &TablesTest::scaling,    &TablesTest::volume,
-            &TablesTest::version_mark};
+        constexpr std::array<void (TablesTest::*)(), 23> kCommands = {
+            &TablesTest::job,          &TablesTest::plan,       &TablesTest::plan,
+            &TablesTest::node,         &TablesTest::client,     &TablesTest::client,
+            &TablesTest::services,     &TablesTest::reap,       &TablesTest::deregister,
+            &TablesTest::services,     &TablesTest::variable,   &TablesTest::variable,
+            &TablesTest::root_key,     &TablesTest::access,     &TablesTest::autopilot,
+            &TablesTest::signing_key,  &TablesTest::namespaces, &TablesTest::login,
+            &TablesTest::launch,       &TablesTest::scaling,    &TablesTest::volume,
+            &TablesTest::version_mark, &TablesTest::csi_volume};
         (this->*kCommands[pick(kCommands.size())])();
     }
 

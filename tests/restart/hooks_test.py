@@ -255,6 +255,7 @@ plugin "mock" {{
         for table in ("agent/task/hooks/order.cpp", "agent/alloc/hooks.cpp"):
             with open(os.path.join(SOURCE, table)) as f:
                 hooks |= set(re.findall(r'(?m)^ *{"(\w+)", ', f.read()))
+        hooks -= {"csi", "csi_plugin"}  # they need a storage plugin: tests/csi walks them
         walked = re.findall(r"(?m)^failpoint: hook (\w+) (.*)", agent.log())
         self.assertEqual({hook for hook, _ in walked}, hooks, "the job has to use every hook")
         turns = {"before prestart", "after prestart", "check", "running", "updated", "before_kill", "exited", "stop"}

@@ -114,11 +114,13 @@ Status isolation_hook(TaskContext& context);
 Status env_hook(TaskContext& context);
 Status resources_hook(TaskContext& context);
 Status volumes_hook(TaskContext& context);
+Status made_volumes_hook(TaskContext& context);  // refuses a volume that its plugin could not make again
 Status devices_hook(TaskContext& context);
 Status logs_hook(TaskContext& context);
 Status api_socket_hook(TaskContext& context);
 Status network_hook(TaskContext& context);
 Status dispatch_payload_hook(TaskContext& context);
+std::shared_ptr<LifeHook> make_csi_plugin_hook(TaskControl& control);
 std::shared_ptr<LifeHook> make_device_health_hook(TaskControl& control);
 std::shared_ptr<LifeHook> make_identity_hook(TaskControl& control);
 std::shared_ptr<LifeHook> make_vault_hook(TaskControl& control);

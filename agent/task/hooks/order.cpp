@@ -2,7 +2,6 @@
 // The order of the steps before a start. The driver's own config block is decoded after them (it needs the
 // environment).
 #include "agent/task/hooks/hook.h"
-#include "agent/task/hooks/made_volumes_hook.h"
 
 namespace drover::agent {
 
@@ -19,6 +18,7 @@ std::span<const Hook> task_hooks() {
         {"made_volumes", HookFailure::Setup, false, made_volumes_hook},
         {"devices", HookFailure::Setup, false, devices_hook},
         {"dispatch_payload", HookFailure::Setup, false, dispatch_payload_hook},
+        {"csi_plugin", HookFailure::Setup, false, nullptr, make_csi_plugin_hook},
         {"identity", HookFailure::Setup, false, nullptr, make_identity_hook},
         {"vault", HookFailure::Setup, false, nullptr, make_vault_hook},
         {"consul", HookFailure::Setup, false, nullptr, make_consul_hook},

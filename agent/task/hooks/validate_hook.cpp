@@ -19,10 +19,6 @@ bool same_user(const std::string& one, const std::string& other) {
 
 Status validate_hook(TaskContext& context) {
     const auto& task = *context.task;
-    if (task.has_csi_plugin_config()) {
-        return make_error(Code::Unimplemented,
-                          "task uses a csi_plugin block, which this agent does not support yet");
-    }
     for (const auto& network : context.group->networks()) {
         if (network.mode().empty() || network.mode() == "host") continue;
         if (&network == &context.group->networks(0) && context.network) continue;

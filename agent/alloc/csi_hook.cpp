@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "agent/alloc/csi_hook.h"
+
+#include "agent/csi/csi.h"
+#include "agent/task/runner_context.h"
+#include "base/clock.h"
+
+namespace drover::agent {
+namespace {
+
+// For a plugin that is away or busy. Another allocation's claim and a controller are waited for without an
+// end: no other node would do better.
+constexpr int64_t kPluginPatienceNs = kMinute;
+constexpr int64_t kMountPauseNs = 50 * kMillisecond;
+constexpr int64_t kMountPauseNsMax = 2 * kSecond;
+constexpr int64_t kMountQuietNs = kSecond;  // a shorter wait is not worth an event
+
+class CsiHook final : public LifeHook, public std::enable_shared_from_this<CsiHook> {
+ public:
+    CsiHook(AllocControl& control, std::vector<client::CSIMount> volumes)
+        : control_(control),
+          csi_(*control.agent().csi),
+          volumes_(std::move(volumes)),
+          timer_(control.strand()) {}
+    ~CsiHook() override { *cancelled_ = true; }
+
+    void prestart(Done done) override {
+        done_ = std::move(done);
+        cancelled_ = std::make_shared<std::atomic<bool>>(false);
+        mount(0);
+    }
+
+    void cancel() override {
+        *cancelled_ = true;
+        timer_.cancel();
+    }
+
+    void check(Done done) override {
+        for (const auto& volume : volumes_)
+            if (!csi_.mounts.is_mounted(volume))
+                return done(make_error(Code::NotFound, "volume {:?} is not mounted", volume.volume_id()));
+        done({});
+    }
+
+    void stop(Done done) override {
+        csi_.work.run([&csi = csi_, volumes = volumes_, done = std::move(done)] {
+            Status first;
+            for (const auto& volume : volumes)
+                if (auto status = csi.mounts.unmount(volume, [&] { return csi.work.ending(); });
+                    first && !status)
+                    first = std::move(status).context(fmt::format("volume {:?}", volume.volume_id()));
+            done(std::move(first));
+        });
+    }
+
+ private:
+    // Those before it are mounted.
+    void mount(size_t at) {
+        while (at < volumes_.size() && csi_.mounts.is_mounted(volumes_[at])) ++at;
+        if (at == volumes_.size()) return std::exchange(done_, nullptr)({});
+        began_ = mono_now();
+        failing_since_ = 0;
+        attempt(at, kMountPauseNs);
+    }
+
+    void attempt(size_t at, int64_t pause_ns) {
+        if (*cancelled_) return std::exchange(done_, nullptr)(make_error(Code::Cancelled, "it is to end"));
+        auto back = callback_on(control_.strand(), weak_from_this(),
+                                [at, pause_ns](CsiHook& self, Result<std::string> waits) {
+                                    self.attempted(at, pause_ns, waits);
+                                });
+        csi_.work.run([&csi = csi_, volume = volumes_[at], cancelled = cancelled_, back]() mutable {
+            back(csi.mounts.mount(volume, [&] { return *cancelled || csi.work.ending(); }));
+        });
+    }
+
+    void attempted(size_t at, int64_t pause_ns, const Result<std::string>& waits) {
+        if (waits && waits->empty()) return mount(at + 1);
+        const int64_t now = mono_now();
+        failing_since_ = waits ? 0 : failing_since_ == 0 ? now : failing_since_;
+        const auto what = fmt::format("volume {:?}", volumes_[at].volume_id());
+        if (!waits && (waits.error().retry() == Retry::No || now > failing_since_ + kPluginPatienceNs))
+            return std::exchange(done_, nullptr)(Error(waits.error()).context(what));
+        const auto why = fmt::format("Waiting for {}: {}", what, waits ? *waits : waits.error().message());
+        if (now > began_ + kMountQuietNs && std::exchange(shown_, why) != why) control_.show_wait(why);
+        timer_.expires_after(std::chrono::nanoseconds(*cancelled_ ? 0 : pause_ns));
+        timer_.async_wait([weak = weak_from_this(), at, pause_ns](const boost::system::error_code&) {
+            if (const auto self = weak.lock()) self->attempt(at, std::min(2 * pause_ns, kMountPauseNsMax));
+        });
+    }
+
+    AllocControl& control_;
+    Csi& csi_;
+    const std::vector<client::CSIMount> volumes_;
+    boost::asio::steady_timer timer_;
+    Done done_;  // of the prestart under way
+    std::shared_ptr<std::atomic<bool>> cancelled_ = std::make_shared<std::atomic<bool>>(false);
+    int64_t began_ = 0, failing_since_ = 0;
+    std::string shown_;
+};
+
+}  // namespace
+
+// By their ids: two allocations that want the same two volumes must not get one each.
+std::shared_ptr<LifeHook> make_csi_hook(AllocControl& control) {
+    const auto& alloc = *control.alloc();
+    std::map<std::string, client::CSIMount> by_id;
+    for (const auto& [block, given] : alloc.volumes())
+        if (!given.csi_plugin().empty()) by_id[given.id()] = csi_mount_of(alloc, given);
+    if (by_id.empty() || !control.agent().csi) return nullptr;
+    std::vector<client::CSIMount> volumes;
+    for (auto& [id, volume] : by_id) volumes.push_back(std::move(volume));
+    return std::make_shared<CsiHook>(control, std::move(volumes));
+}
+
+}  // namespace drover::agent

@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "agent/csi/call.h"
+
+#include <fcntl.h>
+#include <grpcpp/create_channel_posix.h>
+#include <grpcpp/generic/generic_stub.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+
+#include "base/files.h"
+
+namespace drover::agent {
+namespace {
+
+constexpr size_t kCsiErrorBytesMax = 1000;
+
+// By the descriptor of the file: its path may be too long for an address, and a link there is not followed.
+Result<UniqueFd> connect_to_plugin(const std::string& path) {
+    const UniqueFd file(::open(path.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
+    if (!file) return Error::from_errno(path);
+    sockaddr_un address{};
+    address.sun_family = AF_UNIX;
+    fmt::format_to_n(address.sun_path, sizeof address.sun_path - 1, "/proc/self/fd/{}", file.get());
+    UniqueFd fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+    if (!fd || ::connect(fd.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0)
+        return Error::from_errno(path);
+    return fd;
+}
+
+}  // namespace
+
+// A connection for each call: they are few, and a plugin that was restarted is found at once.
+Result<std::string> CsiEndpoint::call_bytes(const std::string& method, const std::string& request,
+                                            const GivenUp& given_up, int64_t timeout_ns) const {
+    const auto failed = [&](Code code, std::string_view why) {
+        return make_error(code, "plugin {:?}: {}: {}", plugin_id, method.substr(method.find('/') + 1),
+                          why.substr(0, kCsiErrorBytesMax));
+    };
+    auto fd = connect_to_plugin(socket);
+    if (!fd) return failed(Code::Unavailable, fd.error().message());
+    grpc::GenericStub stub(grpc::CreateInsecureChannelFromFd("localhost", fd->release()));
+    grpc::ClientContext context;
+    context.set_authority("localhost");
+    context.set_deadline(std::chrono::system_clock::now() + std::chrono::nanoseconds(timeout_ns));
+    const grpc::Slice slice(request);
+    grpc::ByteBuffer asked(&slice, 1), answered;
+    grpc::Status status;
+    grpc::CompletionQueue queue;
+    const auto call = stub.PrepareUnaryCall(&context, "/csi.v1." + method, asked, &queue);
+    call->StartCall();
+    call->Finish(&answered, &status, &status);
+    void* tag = nullptr;
+    bool ok = false;
+    while (queue.AsyncNext(&tag, &ok, std::chrono::system_clock::now() + std::chrono::milliseconds(200)) ==
+           grpc::CompletionQueue::TIMEOUT)
+        if (given_up()) context.TryCancel();
+    queue.Shutdown();
+    while (queue.Next(&tag, &ok)) {
+    }
+    if (!status.ok()) {
+        const auto code = static_cast<Code>(status.error_code());
+        return failed(code, status.error_message().empty() ? code_name(code) : status.error_message());
+    }
+    std::vector<grpc::Slice> parts;
+    static_cast<void>(answered.Dump(&parts));  // fails for an answer without bytes
+    std::string bytes;
+    for (const auto& part : parts) bytes.append(reinterpret_cast<const char*>(part.begin()), part.size());
+    return bytes;
+}
+
+}  // namespace drover::agent

@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+// Calls that block until the answer comes, or `given_up` says that nobody waits for it any more.
+#pragma once
+#include <functional>
+#include <future>
+#include <string>
+
+#include "base/result.h"
+#include "model/csi.h"
+#include "ports/cluster_port.h"
+
+namespace drover::agent {
+
+using GivenUp = std::function<bool()>;
+
+// A plugin's task, as it is called.
+struct CsiEndpoint {
+    std::string plugin_id;
+    std::string socket;    // on the host
+    std::string base_dir;  // what the task calls the directory of its mount points
+
+    // `method`: "Node/NodeStageVolume". Errors have the plugin's code; Unavailable: it does not listen.
+    Result<std::string> call_bytes(const std::string& method, const std::string& request,
+                                   const GivenUp& given_up, int64_t timeout_ns = model::kCsiCallNs) const;
+
+    template <class Response = csi::Nothing>
+    Result<Response> call(const std::string& method, const google::protobuf::Message& request,
+                          const GivenUp& given_up, int64_t timeout_ns = model::kCsiCallNs) const {
+        DROVER_TRY(const auto bytes, call_bytes(method, request.SerializeAsString(), given_up, timeout_ns));
+        if (Response response; response.ParseFromString(bytes)) return response;
+        return make_error(Code::Unknown, "plugin {:?}: the answer to {} is not one of CSI", plugin_id,
+                          method);
+    }
+};
+
+// The servers, as this node asks them.
+struct CsiServers {
+    ports::ClusterPort& cluster;
+    std::string node_id, secret_id;
+
+    template <class Response, class Request>
+    Result<Response> ask(std::string_view method, Request request, const GivenUp& given_up) const {
+        request.set_node_id(node_id);
+        request.set_secret_id(secret_id);
+        const auto promise = std::make_shared<std::promise<Result<Response>>>();
+        auto answer = promise->get_future();
+        const auto cancel = std::make_shared<ports::CancelToken>();
+        ports::call<Response>(
+            cluster, method, std::move(request),
+            [promise](Result<Response> result) { promise->set_value(std::move(result)); }, cancel);
+        while (answer.wait_for(std::chrono::milliseconds(200)) != std::future_status::ready)
+            if (given_up()) {
+                cancel->cancel();
+                return Error(Code::Cancelled, "cancelled");
+            }
+        return answer.get();
+    }
+};
+
+}  // namespace drover::agent

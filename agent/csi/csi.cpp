@@ -1,0 +1,22 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "agent/csi/csi.h"
+
+#include <thread>
+
+namespace drover::agent {
+
+void Csi::end_unknown(const std::function<bool(const std::string& alloc_id)>& known) {
+    auto left = mounts.all();
+    std::erase_if(left, [&](const client::CSIMount& mount) { return known(mount.alloc_id()); });
+    if (left.empty()) return;
+    work.run([this, left]() mutable {
+        const GivenUp ending = [this] { return work.ending(); };
+        while (!left.empty() && !ending()) {
+            std::erase_if(left, [&](const auto& mount) { return mounts.unmount(mount, ending).has_value(); });
+            for (int i = 0; i < 50 && !left.empty() && !ending(); ++i)
+                std::this_thread::sleep_for(std::chrono::milliseconds(100));
+        }
+    });
+}
+
+}  // namespace drover::agent

@@ -1,0 +1,268 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "agent/csi/mounts.h"
+
+#include <cstdio>
+
+#include "agent/failpoint.h"
+#include "base/files.h"
+#include "base/log.h"
+#include "base/uuid.h"
+#include "proto/cluster/csi.pb.h"
+
+namespace drover::agent {
+namespace {
+
+using client::CSIMount;
+
+// Both below the plugin's directory.
+std::string stage_of(const CSIMount& mount) {
+    return fmt::format("/staging/{}/{}", mount.namespace_(), mount.volume_id());
+}
+std::string target_of(const CSIMount& mount) {
+    return fmt::format("/per-alloc/{}/{}", mount.alloc_id(), mount.volume_id());
+}
+
+std::string parent_of(const std::string& path) {
+    return path.substr(0, path.rfind('/'));
+}
+
+// Never what is in it: if it is still mounted, that is the user's data.
+Status remove_mount_point(const std::string& path) {
+    if (std::remove(path.c_str()) != 0 && errno != ENOENT) return Error::from_errno("remove " + path);
+    return {};
+}
+
+Status check_mount_names(const CSIMount& mount) {
+    if (!is_uuid(mount.alloc_id()))
+        return make_error(Code::InvalidArgument, "{:?} is no UUID", mount.alloc_id());
+    DROVER_CHECK(model::check_csi_id("the namespace", mount.namespace_()));
+    DROVER_CHECK(model::check_csi_id("the volume's id", mount.volume_id()));
+    return model::check_csi_id("the plugin's id", mount.plugin_id());
+}
+
+cluster::CSIClaimRequest claim_request(const CSIMount& mount) {
+    cluster::CSIClaimRequest request;
+    request.set_alloc_id(mount.alloc_id());
+    request.set_namespace_(mount.namespace_());
+    request.set_volume_id(mount.volume_id());
+    return request;
+}
+
+// Aborted: another call for the volume is under way.
+Error may_pass(Error error) {
+    const auto code = error.code();
+    const bool passes = code == Code::Unavailable || code == Code::Aborted || code == Code::DeadlineExceeded;
+    return std::move(error).with_retry(passes ? Retry::Yes : Retry::No);
+}
+
+template <class Request>
+Request mount_request(const model::CSIVolume& volume) {
+    const auto& claim = volume.claims(0);
+    Request request;
+    request.set_volume_id(volume.external_id());
+    *request.mutable_publish_context() = volume.attachments(0).publish_context();
+    *request.mutable_volume_capability() = model::csi_capability(volume, claim.mode(), claim.mount_options());
+    *request.mutable_secrets() = volume.secrets();
+    *request.mutable_volume_context() = volume.context();
+    return request;
+}
+
+Status expand_mount(const CsiPlugin& plugin, const CSIMount& mount, csi::NodeExpandVolumeRequest request,
+                    const GivenUp& given_up) {
+    const auto& base = plugin.endpoint.base_dir;
+    request.set_volume_path(base + target_of(mount));
+    if (plugin.info.node_info().requires_node_stage_volume())
+        request.set_staging_target_path(base + stage_of(mount));
+    DROVER_CHECK(plugin.endpoint.call("Node/NodeExpandVolume", request, given_up));
+    return {};
+}
+
+}  // namespace
+
+std::string csi_plugin_dir(const std::string& state_dir, const std::string& plugin_id) {
+    return fmt::format("{}/csi/node/{}", state_dir, plugin_id);
+}
+
+std::string csi_mount_point(const std::string& state_dir, const CSIMount& mount) {
+    return csi_plugin_dir(state_dir, mount.plugin_id()) + target_of(mount);
+}
+
+CSIMount csi_mount_of(const model::Allocation& alloc, const model::AllocVolume& given) {
+    CSIMount mount;
+    mount.set_alloc_id(alloc.id());
+    mount.set_namespace_(alloc.namespace_());
+    mount.set_volume_id(given.id());
+    mount.set_plugin_id(given.csi_plugin());
+    return mount;
+}
+
+// ---- records
+
+std::shared_ptr<void> CsiMounts::lock(const CSIMount& of) {
+    const std::pair key(of.namespace_(), of.volume_id());
+    std::unique_lock held(mutex_);
+    freed_.wait(held, [&] { return busy_.insert(key).second; });
+    return {nullptr, [this, key](void*) {
+                const std::lock_guard again(mutex_);
+                busy_.erase(key);
+                freed_.notify_all();
+            }};
+}
+
+std::string CsiMounts::record_path(const CSIMount& mount) const {
+    return fmt::format("{}/csi/mounts/{}.{}.record", state_dir_, mount.alloc_id(), mount.volume_id());
+}
+
+std::optional<CSIMount> CsiMounts::recorded(const CSIMount& mount) const {
+    const auto bytes = read_file(record_path(mount));
+    if (CSIMount found; bytes && found.ParseFromString(*bytes) && !found.alloc_id().empty()) return found;
+    return std::nullopt;
+}
+
+Status CsiMounts::write(const CSIMount& mount) const {
+    DROVER_CHECK(make_dirs(state_dir_ + "/csi/mounts"));
+    DROVER_CHECK(write_file_durable(record_path(mount), mount.SerializeAsString()));
+    failpoint("csi_record");
+    return {};
+}
+
+std::vector<CSIMount> CsiMounts::all() const {
+    const auto folder = state_dir_ + "/csi/mounts/";
+    std::vector<CSIMount> out;
+    for (const auto& name : list_dir(folder).value_or(std::vector<std::string>()))
+        if (CSIMount one; name.ends_with(".record") &&
+                          one.ParseFromString(read_file(folder + name).value_or("")) &&
+                          check_mount_names(one))
+            out.push_back(std::move(one));
+    return out;
+}
+
+std::vector<CSIMount> CsiMounts::others_of(const CSIMount& mount) const {
+    auto others = all();
+    std::erase_if(others, [&](const CSIMount& one) {
+        return one.alloc_id() == mount.alloc_id() || stage_of(one) != stage_of(mount) ||
+               one.external_id().empty();
+    });
+    return others;
+}
+
+bool CsiMounts::is_mounted(const CSIMount& wanted) const {
+    const auto found = recorded(wanted);
+    return found && found->mounted() && found->boot_id() == boot_id_;
+}
+
+// ---- mount
+
+Result<std::string> CsiMounts::mount(CSIMount wanted, const GivenUp& given_up) {
+    DROVER_CHECK(check_mount_names(wanted));
+    const auto held = lock(wanted);
+    if (is_mounted(wanted)) return "";
+    const auto plugin = plugins_.find(wanted.plugin_id(), CsiRole::Node);
+    if (!plugin) return may_pass(plugin.error());
+    if (!recorded(wanted)) DROVER_CHECK(write(wanted));
+    auto claim = servers_.ask<cluster::CSIClaimResponse>("CSI.Claim", claim_request(wanted), given_up);
+    if (!claim && claim.error().code() == Code::FailedPrecondition) return std::move(claim).error();
+    if (!claim) return "the servers do not answer: " + claim.error().message();
+    if (!claim->waits().empty()) return claim->waits();
+    const auto& volume = claim->volume();
+    if (volume.plugin_id() != wanted.plugin_id() || volume.claims().empty() || volume.attachments().empty())
+        return make_error(Code::FailedPrecondition, "it was registered anew, for plugin {:?}",
+                          volume.plugin_id());
+    if (auto published = publish(wanted, *plugin, volume, given_up); !published)
+        return may_pass(std::move(published).error());
+    return "";
+}
+
+Status CsiMounts::publish(CSIMount& mount, const CsiPlugin& plugin, const model::CSIVolume& volume,
+                          const GivenUp& given_up) {
+    mount.set_external_id(volume.external_id());
+    mount.set_boot_id(boot_id_);
+    DROVER_CHECK(write(mount));
+    const auto here = csi_plugin_dir(state_dir_, mount.plugin_id());
+    const auto& endpoint = plugin.endpoint;
+    const auto& can = plugin.info.node_info();
+    const auto stage = can.requires_node_stage_volume() ? endpoint.base_dir + stage_of(mount) : "";
+    if (!stage.empty() &&
+        std::ranges::none_of(others_of(mount), [this](const auto& one) { return is_mounted(one); })) {
+        DROVER_CHECK(make_dirs(here + stage_of(mount)));
+        auto request = mount_request<csi::NodeStageVolumeRequest>(volume);
+        request.set_staging_target_path(stage);
+        DROVER_CHECK(endpoint.call("Node/NodeStageVolume", request, given_up));
+        failpoint("csi_called");
+    }
+    DROVER_CHECK(make_dirs(parent_of(here + target_of(mount))));
+    auto request = mount_request<csi::NodePublishVolumeRequest>(volume);
+    request.set_staging_target_path(stage);
+    request.set_target_path(endpoint.base_dir + target_of(mount));
+    request.set_readonly(!volume.claims(0).writes());
+    DROVER_CHECK(endpoint.call("Node/NodePublishVolume", request, given_up));
+    failpoint("csi_called");
+    if (volume.node_expansion() && can.supports_expand() && !request.readonly()) {
+        csi::NodeExpandVolumeRequest grow;
+        grow.set_volume_id(volume.external_id());
+        grow.mutable_capacity_range()->set_required_bytes(volume.capacity());
+        *grow.mutable_volume_capability() = request.volume_capability();
+        *grow.mutable_secrets() = volume.secrets();
+        if (const auto grown = expand_mount(plugin, mount, std::move(grow), given_up); !grown)
+            log::warn("client.csi", "a volume may not have its new size",
+                      {{"volume_id", mount.volume_id()}, {"error", grown.error().message()}});
+    }
+    mount.set_mounted(true);
+    return write(mount);
+}
+
+Status CsiMounts::expand(const std::string& plugin_id, csi::NodeExpandVolumeRequest request,
+                         const GivenUp& given_up) {
+    DROVER_TRY(const auto plugin, plugins_.find(plugin_id, CsiRole::Node));
+    for (const auto& mount : all()) {
+        if (mount.plugin_id() != plugin_id || mount.external_id() != request.volume_id()) continue;
+        const auto held = lock(mount);
+        if (is_mounted(mount)) return expand_mount(plugin, mount, std::move(request), given_up);
+    }
+    return {};
+}
+
+// ---- unmount
+
+Status CsiMounts::unmount(const CSIMount& wanted, const GivenUp& given_up) {
+    if (!check_mount_names(wanted)) return {};  // it was never mounted
+    const auto held = lock(wanted);
+    auto mount = recorded(wanted);
+    if (!mount) return {};
+    if (!mount->external_id().empty()) {
+        mount->set_mounted(false);
+        DROVER_CHECK(write(*mount));
+        DROVER_CHECK(unpublish(*mount, given_up));
+        mount->clear_external_id();
+        DROVER_CHECK(write(*mount));
+    }
+    DROVER_CHECK(servers_.ask<cluster::WriteMeta>("CSI.Release", claim_request(*mount), given_up)
+                     .context("give the claim back"));
+    failpoint("csi_called");
+    return remove_tree(record_path(*mount));
+}
+
+Status CsiMounts::unpublish(const CSIMount& mount, const GivenUp& given_up) {
+    const auto plugin = plugins_.find(mount.plugin_id(), CsiRole::Node);
+    if (!plugin && mount.boot_id() == boot_id_) return plugin.error();  // else a reboot has unmounted it
+    const auto undo = [&](const std::string& method, const std::string& path, bool asks) -> Status {
+        if (asks) {
+            csi::UnmountRequest request;
+            request.set_volume_id(mount.external_id());
+            request.set_path(plugin->endpoint.base_dir + path);
+            if (auto done = plugin->endpoint.call(method, request, given_up);
+                !done && done.error().code() != Code::NotFound)
+                return std::move(done).error();
+            failpoint("csi_called");
+        }
+        return remove_mount_point(csi_plugin_dir(state_dir_, mount.plugin_id()) + path);
+    };
+    DROVER_CHECK(undo("Node/NodeUnpublishVolume", target_of(mount), plugin.has_value()));
+    // With the allocation's last volume. Its hook mounts and unmounts one after the other.
+    ::rmdir(parent_of(csi_mount_point(state_dir_, mount)).c_str());
+    if (!others_of(mount).empty()) return {};
+    return undo("Node/NodeUnstageVolume", stage_of(mount),
+                plugin && plugin->info.node_info().requires_node_stage_volume());
+}
+
+}  // namespace drover::agent

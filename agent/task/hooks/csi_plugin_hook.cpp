@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: Apache-2.0
+// A task with a csi_plugin block: it gets a directory for its socket and one for its mount points, and is
+// probed for as long as it runs. One that is not healthy within its health_timeout fails.
+#include <unistd.h>
+
+#include "agent/csi/csi.h"
+#include "agent/task/events.h"
+#include "agent/task/hooks/hook.h"
+#include "agent/task/runner_context.h"
+#include "base/clock.h"
+#include "base/files.h"
+#include "proto/agent/config.pb.h"
+
+namespace drover::agent {
+namespace {
+
+constexpr auto kProbeAtFirst = std::chrono::milliseconds(200);
+constexpr auto kProbeWhenIll = std::chrono::milliseconds(2000);
+constexpr auto kProbeWhenWell = std::chrono::milliseconds(30'000);
+
+class CsiPluginHook final : public LifeHook, public std::enable_shared_from_this<CsiPluginHook> {
+ public:
+    CsiPluginHook(TaskControl& control, const TaskContext& context)
+        : control_(control),
+          csi_(*control.agent().csi),
+          block_(context.task->csi_plugin_config()),
+          alloc_id_(context.alloc->id()),
+          // Short: a plugin without a root of its own listens at this path, which may have 107 bytes.
+          socket_dir_(fmt::format("{}/csi/sockets/{}.{}", control.agent().client.state_dir(),
+                                  alloc_id_.substr(0, 13), context.task->name())),
+          socket_(socket_dir_ + "/csi.sock"),
+          mounts_dir_(csi_plugin_dir(control.agent().client.state_dir(), block_.id())),
+          timer_(control.strand()) {}
+
+    void prestart(Done done) override {
+        starts_ = true;
+        done(prepare(*control_.context()).context("csi_plugin"));
+    }
+
+    void running() override {
+        CsiPlugin plugin;
+        plugin.endpoint = {block_.id(), socket_, has_root() ? block_.stage_publish_base_dir() : mounts_dir_};
+        plugin.is_node = block_.type() != "controller";
+        plugin.is_controller = block_.type() != "node";
+        plugin.info.set_plugin_id(block_.id());
+        plugin.info.set_alloc_id(alloc_id_);
+        // One that an agent before this one has started is not ended for being ill.
+        healthy_by_ = std::exchange(starts_, false) ? mono_now() + block_.health_timeout() : INT64_MAX;
+        ++run_;
+        probe(std::move(plugin));
+    }
+
+    void exited() override {
+        ++run_;
+        timer_.cancel();
+        csi_.plugins.remove(socket_);
+    }
+
+    void stop(Done done) override {
+        exited();
+        done(remove_tree(socket_dir_));
+    }
+
+ private:
+    bool has_root() const {
+        const auto isolation = control_.context()->capabilities.fs_isolation;
+        return isolation == sdk::FsIsolation::Image || isolation == sdk::FsIsolation::Chroot;
+    }
+
+    Status prepare(TaskContext& context) {
+        DROVER_CHECK(model::check_csi_id("its id", block_.id()));
+        DROVER_CHECK(remove_tree(socket_dir_));
+        DROVER_CHECK(make_dirs(socket_dir_.substr(0, socket_dir_.rfind('/'))));
+        DROVER_CHECK(make_dirs(socket_dir_, 0777));  // an image may have any user; nobody else gets here
+        const bool mounts = block_.type() != "controller";
+        if (mounts) DROVER_CHECK(make_dirs(mounts_dir_));
+        if (!context.task->env().contains("CSI_ENDPOINT"))
+            context.env.env["CSI_ENDPOINT"] = context.config.env["CSI_ENDPOINT"] =
+                "unix://" + (has_root() ? block_.mount_dir() + "/csi.sock" : socket_);
+        if (!has_root()) return {};
+        if (!context.capabilities.accepts_mounts)
+            return make_error(Code::FailedPrecondition, "driver {:?} does not support mounts",
+                              context.task->driver());
+        const auto show = [&](const std::string& host, const std::string& inside, const char* propagation) {
+            auto& mount = context.config.mounts.emplace_back();
+            mount.host_path = host;
+            mount.task_path = inside;
+            mount.propagation_mode = propagation;
+        };
+        show(socket_dir_, block_.mount_dir(), "");
+        if (mounts) show(mounts_dir_, block_.stage_publish_base_dir(), "bidirectional");
+        // Disks that are attached later must appear there.
+        if (mounts && context.capabilities.fs_isolation == sdk::FsIsolation::Image) show("/dev", "/dev", "");
+        return {};
+    }
+
+    void probe(CsiPlugin plugin) {
+        auto back = callback_on(control_.strand(), weak_from_this(),
+                                [run = run_](CsiPluginHook& self, CsiPlugin found) {
+                                    if (self.run_ == run) self.probed(std::move(found));
+                                });
+        csi_.probes.run([&probes = csi_.probes, plugin = std::move(plugin), back]() mutable {
+            plugin.probe([&] { return probes.ending(); });
+            back(std::move(plugin));
+        });
+    }
+
+    void probed(CsiPlugin plugin) {
+        const bool healthy = plugin.info.healthy();
+        if (healthy) healthy_by_ = INT64_MAX;
+        if (mono_now() > healthy_by_)
+            return control_.fail(events::hook_failed(
+                unix_now(),
+                fmt::format("CSI plugin is not healthy after {} (health_timeout): {}",
+                            format_duration(block_.health_timeout()), plugin.info.health_description())));
+        const bool at_first = healthy_by_ != INT64_MAX;
+        if (!at_first) csi_.plugins.put(plugin);
+        timer_.expires_after(healthy ? kProbeWhenWell : at_first ? kProbeAtFirst : kProbeWhenIll);
+        timer_.async_wait(
+            [weak = weak_from_this(), run = run_, plugin](const boost::system::error_code& cancelled) {
+                if (const auto self = weak.lock(); self && !cancelled && self->run_ == run)
+                    self->probe(plugin);
+            });
+    }
+
+    TaskControl& control_;
+    Csi& csi_;
+    const model::TaskCSIPluginConfig block_;
+    const std::string alloc_id_, socket_dir_, socket_, mounts_dir_;
+    boost::asio::steady_timer timer_;
+    bool starts_ = false;
+    int64_t healthy_by_ = INT64_MAX;
+    uint64_t run_ = 0;  // which run of the task a probe belongs to
+};
+
+}  // namespace
+
+std::shared_ptr<LifeHook> make_csi_plugin_hook(TaskControl& control) {
+    const auto& context = *control.context();
+    if (!context.task->has_csi_plugin_config() || !control.agent().csi) return nullptr;
+    return std::make_shared<CsiPluginHook>(control, context);
+}
+
+}  // namespace drover::agent

@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+// CsiCalls: how the leader asks a storage plugin. Nodes that run one poll for calls and bring the answers.
+// Nothing of it is stored: every call of CSI may be repeated, and whoever needs one done asks the next
+// leader.
+#pragma once
+#include <functional>
+#include <map>
+#include <mutex>
+#include <string>
+
+#include "base/result.h"
+#include "proto/cluster/csi.pb.h"
+#include "server-lite/leader/duty.h"
+
+namespace drover::server {
+
+class CsiCalls final : public Duty {
+ public:
+    using Duty::Duty;
+    void begin(const State&) override {}
+    void end() override;  // what waits, and what comes later, is answered with Cancelled
+
+    // Goes to the first node with a healthy controller of the plugin that asks; with a `node_id`, to that
+    // node. Of the plugin's errors NotFound stays, a refused request is InvalidArgument, all else Unknown.
+    template <class Response>
+    void call(const std::string& plugin_id, const std::string& method,
+              const google::protobuf::Message& request, std::function<void(Result<Response>)> done,
+              const std::string& node_id = {}) {
+        cluster::CSICall call;
+        call.set_plugin_id(plugin_id);
+        call.set_method(method);
+        call.set_request(request.SerializeAsString());
+        add(std::move(call), node_id, [done = std::move(done), plugin_id, method](Result<std::string> bytes) {
+            if (!bytes) return done(std::move(bytes).error());
+            if (Response response; response.ParseFromString(*bytes)) return done(std::move(response));
+            done(make_error(Code::Unknown, "plugin {:?}: the answer to {} is not one of CSI", plugin_id,
+                            method));
+        });
+    }
+
+    using Polled = std::function<void(Result<cluster::CSICallsResponse>)>;
+    void poll(const cluster::CSICallsRequest& request, Polled done);
+    void answer(const cluster::CSIAnswerRequest& request);
+
+ private:
+    using Done = std::function<void(Result<std::string>)>;
+    using Later = std::vector<std::function<void()>>;  // what is told once the lock is given back
+    struct Open {
+        cluster::CSICall call;
+        std::string only_node;
+        Done done;
+        std::string node = {};  // that it was handed to
+        bool taken = false;     // that node has said that it has it
+        int64_t age_ns = 0;
+    };
+    struct Poll {
+        Polled done;
+        uint64_t timer = 0;
+    };
+
+    void add(cluster::CSICall call, const std::string& node_id, Done done);
+    void look_later(const std::string& id);
+    void hand_out(Later& later);
+    void end_poll(const std::string& node_id, cluster::CSICallsResponse response, Later& later);
+    void with_lock(const std::function<void(Later&)>& change);
+
+    std::mutex mutex_;
+    bool over_ = false;
+    std::map<std::string, Open> calls_;  // by id
+    std::map<std::string, Poll> polls_;  // by node
+};
+
+}  // namespace drover::server

@@ -1,0 +1,455 @@
+// SPDX-License-Identifier: Apache-2.0
+// The CSIController service: what operators ask of a storage plugin. The plugin acts first and the log hears
+// of it afterwards; when a leader is lost in between, the same request finds what the plugin has done.
+#include "base/uuid.h"
+#include "model/csi.h"
+#include "server-lite/leader/term.h"
+#include "server-lite/rpc/endpoints.h"
+#include "server-lite/state/csi_plugins.h"
+
+namespace drover::server {
+namespace {
+
+using cluster::CSISnapshotsResponse;
+using cluster::CSIVolumeWriteRequest;
+using cluster::CSIVolumeWriteResponse;
+using model::CSIControllerInfo;
+using model::CSIVolume;
+template <class T>
+using CsiDone = std::function<void(Result<T>)>;
+using CsiText = google::protobuf::Map<std::string, std::string>;
+
+// The term in which to ask the plugin, if a controller of it runs that `can` do `what`.
+Result<std::shared_ptr<Term>> able_controller(const Core& core, const std::string& plugin_id,
+                                              bool (CSIControllerInfo::*can)() const, std::string_view what) {
+    DROVER_CHECK(model::check_csi_id("plugin_id", plugin_id));
+    DROVER_TRY(const auto controller, csi_controller(*core.store.snapshot(), plugin_id));
+    if (can && !(controller.*can)())
+        return make_error(Code::InvalidArgument, "plugin {:?} cannot {}", plugin_id, what);
+    auto term = core.term();
+    if (!term) return Core::not_leading();
+    return term;
+}
+
+CsiText overlaid(CsiText own, const CsiText& given) {
+    for (const auto& [name, value] : given) own[name] = value;
+    return own;
+}
+
+void set_capacity_range(const CSIVolume& volume, csi::CapacityRange& range) {
+    range.set_required_bytes(volume.requested_capacity_min());
+    range.set_limit_bytes(volume.requested_capacity_max());
+}
+
+// ---- create and register
+
+CSIVolumeWriteResponse csi_volume_written(const CSIVolumeWriteRequest& r, const State& state,
+                                          uint64_t index) {
+    CSIVolumeWriteResponse response;
+    response.mutable_meta()->set_index(index);
+    for (const auto& asked : r.volumes())
+        if (const auto volume = state.csi_volumes.get(pair_key(namespace_of(r.write()), asked.id())))
+            *response.add_volumes() = shown_csi_volume(*volume);
+    return response;
+}
+
+// One request on its way: the steps call one another as the plugin answers.
+class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
+ public:
+    CsiVolumeWrite(Core& core, std::shared_ptr<const CSIVolumeWriteRequest> request,
+                   CsiDone<CSIVolumeWriteResponse> done)
+        : core_(core), request_(std::move(request)), done_(std::move(done)) {}
+
+    void start(bool creates) {
+        auto status = admit(creates);
+        if (status) status = creates && !before_ ? create() : validate();
+        if (!status) done_(std::move(status).error());
+    }
+
+ private:
+    Status admit(bool creates) {
+        DROVER_CHECK(may_read_plugins(core_, request_->write().auth_token()));
+        if (request_->volumes_size() != 1)
+            return make_error(Code::InvalidArgument, "Volumes has {} entries: one is expected",
+                              request_->volumes_size());
+        const auto& asked = request_->volumes(0);
+        DROVER_CHECK(model::validate_csi_volume(asked));
+        const auto state = core_.store.snapshot();
+        volume_.set_namespace_(namespace_of(request_->write()));
+        if (!state->namespaces.get(volume_.namespace_()))
+            return make_error(Code::InvalidArgument, "nonexistent namespace \"{}\"", volume_.namespace_());
+        volume_.set_id(asked.id());
+        volume_.set_name(asked.name().empty() ? asked.id() : asked.name());
+        volume_.set_plugin_id(asked.plugin_id());
+        volume_.set_requested_capacity_min(asked.requested_capacity_min());
+        volume_.set_requested_capacity_max(asked.requested_capacity_max());
+        volume_.set_snapshot_id(asked.snapshot_id());
+        volume_.set_clone_id(asked.clone_id());
+        if (asked.has_mount_options()) *volume_.mutable_mount_options() = asked.mount_options();
+        if (asked.has_requested_topologies())
+            *volume_.mutable_requested_topologies() = asked.requested_topologies();
+        *volume_.mutable_requested_capabilities() = asked.requested_capabilities();
+        *volume_.mutable_secrets() = asked.secrets();
+        *volume_.mutable_parameters() = asked.parameters();
+        if (!creates) {
+            volume_.set_external_id(asked.external_id());
+            *volume_.mutable_context() = asked.context();
+            *volume_.mutable_topologies() = asked.requested_topologies().required();
+        }
+        before_ = state->csi_volumes.get(CsiVolumes::key(volume_));
+        if (before_) return keep_what_is_known();
+        if (!creates && volume_.external_id().empty())
+            return make_error(Code::InvalidArgument,
+                              "external_id is missing: what the storage system calls the volume");
+        return {};
+    }
+
+    Status keep_what_is_known() {
+        if (volume_.external_id().empty()) volume_.set_external_id(before_->external_id());
+        if (volume_.plugin_id() != before_->plugin_id() || volume_.external_id() != before_->external_id())
+            return make_error(
+                Code::InvalidArgument,
+                "volume {:?} is {:?} of plugin {:?}: deregister it before its id stands for another",
+                volume_.id(), before_->external_id(), before_->plugin_id());
+        if (volume_.context().empty()) *volume_.mutable_context() = before_->context();
+        if (!before_->topologies().empty()) *volume_.mutable_topologies() = before_->topologies();
+        volume_.set_capacity(before_->capacity());
+        if (const int64_t most = volume_.requested_capacity_max(); most > 0 && most < volume_.capacity())
+            return make_error(Code::InvalidArgument,
+                              "capacity_max is {} bytes, volume {:?} has {}: it cannot shrink", most,
+                              volume_.id(), volume_.capacity());
+        return {};
+    }
+
+    template <class Request>
+    Request described() const {
+        Request request;
+        for (const auto& mode : volume_.requested_capabilities())
+            *request.add_volume_capabilities() = model::csi_capability(volume_, mode);
+        *request.mutable_parameters() = volume_.parameters();
+        *request.mutable_secrets() = volume_.secrets();
+        return request;
+    }
+
+    template <class Response>
+    void ask(Term& term, const std::string& method, const google::protobuf::Message& request,
+             Status (CsiVolumeWrite::*next)(const Response&)) {
+        term.csi_calls.call<Response>(volume_.plugin_id(), "Controller/" + method, request,
+                                      [self = shared_from_this(), next](const Result<Response>& answer) {
+                                          const Status status =
+                                              answer ? (*self.*next)(*answer) : Status(answer.error());
+                                          if (!status) self->done_(status.error());
+                                      });
+    }
+
+    Status create() {
+        DROVER_TRY(const auto term,
+                   able_controller(core_, volume_.plugin_id(), &CSIControllerInfo::supports_create_delete,
+                                   "make volumes: register one that exists"));
+        bool taken = false;  // a plugin knows its volumes by name, and would answer with the other one
+        core_.store.snapshot()->csi_volumes.each([&](const std::string&, const RowPtr<CsiVolumes>& other) {
+            return !(taken = other->plugin_id() == volume_.plugin_id() && other->name() == volume_.name());
+        });
+        if (taken)
+            return make_error(Code::InvalidArgument,
+                              "plugin {:?} has a volume named {:?} already: give this another name",
+                              volume_.plugin_id(), volume_.name());
+        auto request = described<csi::CreateVolumeRequest>();
+        request.set_name(volume_.name());
+        if (volume_.requested_capacity_min() > 0 || volume_.requested_capacity_max() > 0)
+            set_capacity_range(volume_, *request.mutable_capacity_range());
+        if (!volume_.snapshot_id().empty())
+            request.mutable_volume_content_source()->mutable_snapshot()->set_id(volume_.snapshot_id());
+        if (!volume_.clone_id().empty())
+            request.mutable_volume_content_source()->mutable_volume()->set_id(volume_.clone_id());
+        if (volume_.has_requested_topologies())
+            *request.mutable_accessibility_requirements() = volume_.requested_topologies();
+        ask(*term, "CreateVolume", request, &CsiVolumeWrite::created);
+        return {};
+    }
+
+    Status created(const csi::CreateVolumeResponse& answer) {
+        const auto& made = answer.volume();
+        if (made.volume_id().empty())
+            return make_error(Code::Unknown, "plugin {:?} has made a volume without an id",
+                              volume_.plugin_id());
+        volume_.set_external_id(made.volume_id());
+        volume_.set_capacity(made.capacity_bytes());
+        *volume_.mutable_context() = made.volume_context();
+        *volume_.mutable_topologies() = made.accessible_topology();
+        return store();
+    }
+
+    Status validate() {
+        const auto plugin = csi_plugins(*core_.store.snapshot()).extract(volume_.plugin_id());
+        if (!plugin)
+            return make_error(
+                Code::InvalidArgument,
+                "no node runs plugin {:?}: `drover plugin status -type csi` lists those that run",
+                volume_.plugin_id());
+        if (!plugin.mapped().controller_required()) return store();
+        DROVER_TRY(const auto term, able_controller(core_, volume_.plugin_id(), nullptr, ""));
+        auto request = described<csi::ValidateVolumeCapabilitiesRequest>();
+        request.set_volume_id(volume_.external_id());
+        *request.mutable_volume_context() = volume_.context();
+        ask(*term, "ValidateVolumeCapabilities", request, &CsiVolumeWrite::validated);
+        return {};
+    }
+
+    // Many plugins confirm nothing and say nothing, which is no refusal.
+    Status validated(const csi::ValidateVolumeCapabilitiesResponse& answer) {
+        if (!answer.has_confirmed() && !answer.message().empty())
+            return make_error(Code::InvalidArgument, "plugin {:?} refuses the capabilities: {}",
+                              volume_.plugin_id(), answer.message());
+        if (!before_ || volume_.requested_capacity_min() <=
+                            std::max(volume_.capacity(), before_->requested_capacity_min()))
+            return store();
+        DROVER_TRY(const auto term, able_controller(core_, volume_.plugin_id(),
+                                                    &CSIControllerInfo::supports_expand, "let volumes grow"));
+        csi::ControllerExpandVolumeRequest request;
+        request.set_volume_id(volume_.external_id());
+        set_capacity_range(volume_, *request.mutable_capacity_range());
+        *request.mutable_secrets() = volume_.secrets();
+        if (!before_->claims().empty())
+            *request.mutable_volume_capability() = model::csi_capability(volume_, before_->claims(0).mode());
+        ask(*term, "ControllerExpandVolume", request, &CsiVolumeWrite::expanded);
+        return {};
+    }
+
+    Status expanded(const csi::ControllerExpandVolumeResponse& answer) {
+        volume_.set_capacity(answer.capacity_bytes());
+        volume_.set_node_expansion(answer.node_expansion_required());
+        return store();
+    }
+
+    Status store() {
+        cmd::Command command;
+        command.set_request_id(request_->write().request_id());
+        command.set_in_namespace(volume_.namespace_());
+        command.mutable_csi_change()->set_namespace_(volume_.namespace_());
+        command.mutable_csi_change()->set_id(volume_.id());
+        *command.mutable_csi_change()->mutable_put() = volume_;
+        core_.propose(std::move(command), [self = shared_from_this()](const Result<uint64_t>& index) {
+            if (!index) return self->done_(index.error());
+            const auto state = self->core_.store.snapshot();
+            self->response_ = csi_volume_written(*self->request_, *state, *index);
+            self->stored_ = state->csi_volumes.get(CsiVolumes::key(self->volume_));
+            self->expand_on_node(0);
+        });
+        return {};
+    }
+
+    // A node that misses this does it when it next mounts the volume.
+    void expand_on_node(int at) {
+        const auto term = core_.term();
+        if (!term || !volume_.node_expansion() || !stored_ || at >= stored_->attachments_size())
+            return done_(response_);
+        const auto& node_id = stored_->attachments(at).node_id();
+        const auto claim = std::ranges::find(stored_->claims(), node_id, &model::CSIClaim::node_id);
+        if (claim == stored_->claims().end()) return expand_on_node(at + 1);
+        csi::NodeExpandVolumeRequest request;
+        request.set_volume_id(volume_.external_id());
+        request.mutable_capacity_range()->set_required_bytes(volume_.capacity());
+        *request.mutable_volume_capability() =
+            model::csi_capability(volume_, claim->mode(), claim->mount_options());
+        *request.mutable_secrets() = volume_.secrets();
+        term->csi_calls.call<csi::Nothing>(
+            volume_.plugin_id(), "Node/NodeExpandVolume", request,
+            [self = shared_from_this(), at, node_id](const Result<csi::Nothing>& answer) {
+                if (!answer)
+                    *self->response_.mutable_warnings() +=
+                        fmt::format("node {} has not made use of the new size: {}\n", short_id(node_id),
+                                    answer.error().message());
+                self->expand_on_node(at + 1);
+            },
+            node_id);
+    }
+
+    Core& core_;
+    const std::shared_ptr<const CSIVolumeWriteRequest> request_;
+    const CsiDone<CSIVolumeWriteResponse> done_;
+    CSIVolume volume_;
+    RowPtr<CsiVolumes> before_, stored_;
+    CSIVolumeWriteResponse response_;
+};
+
+// ---- delete
+
+// The volume is marked first, so that no allocation gets it while its plugin deletes it.
+Status delete_csi_volume(Core& core, const std::shared_ptr<const cluster::CSIRequest>& r,
+                         const CsiDone<cluster::WriteMeta>& done) {
+    DROVER_CHECK(may_read_plugins(core, r->write().auth_token()));
+    const auto volume = core.store.snapshot()->csi_volumes.get(pair_key(namespace_of(r->write()), r->id()));
+    if (!volume) return make_error(Code::NotFound, "volume not found: {}", r->id());
+    DROVER_TRY(const auto term,
+               able_controller(core, volume->plugin_id(), &CSIControllerInfo::supports_create_delete,
+                               "delete volumes: deregister it"));
+    cmd::Command mark;
+    mark.mutable_csi_change()->set_namespace_(volume->namespace_());
+    mark.mutable_csi_change()->set_id(volume->id());
+    mark.mutable_csi_change()->set_deleting(true);
+    const auto deleted = [&core, r, mark, done](const Result<csi::Nothing>& answer) {
+        auto command = mark;
+        if (!answer && answer.error().code() != Code::NotFound) {
+            command.mutable_csi_change()->set_deleting(false);
+            return core.propose(std::move(command),
+                                [done, answer](const Result<uint64_t>&) { done(answer.error()); });
+        }
+        command.set_request_id(r->write().request_id());
+        command.mutable_csi_change()->set_remove(false);
+        propose_for_index(core, std::move(command), done);
+    };
+    core.propose(mark, [term, volume, r, deleted, done](const Result<uint64_t>& index) {
+        if (!index) return done(index.error());
+        csi::DeleteRequest request;
+        request.set_id(volume->external_id());
+        *request.mutable_secrets() = overlaid(volume->secrets(), r->secrets());
+        term->csi_calls.call<csi::Nothing>(volume->plugin_id(), "Controller/DeleteVolume", request, deleted);
+    });
+    return {};
+}
+
+// ---- what only the storage system keeps
+
+model::CSISnapshot snapshot_of_plugin(const csi::Snapshot& told, const std::string& plugin_id) {
+    model::CSISnapshot out;
+    out.set_id(told.snapshot_id());
+    out.set_external_source_volume_id(told.source_volume_id());
+    out.set_size_bytes(told.size_bytes());
+    out.set_create_time(told.creation_time().seconds());
+    out.set_is_ready(told.ready_to_use());
+    out.set_plugin_id(plugin_id);
+    return out;
+}
+
+Status create_csi_snapshot(Core& core, const std::shared_ptr<const cluster::CSISnapshotRequest>& r,
+                           const CsiDone<CSISnapshotsResponse>& done) {
+    DROVER_CHECK(may_read_plugins(core, r->write().auth_token()));
+    if (r->snapshots_size() != 1)
+        return make_error(Code::InvalidArgument, "Snapshots has {} entries: one is expected",
+                          r->snapshots_size());
+    const auto& asked = r->snapshots(0);
+    const auto volume =
+        core.store.snapshot()->csi_volumes.get(pair_key(namespace_of(r->write()), asked.source_volume_id()));
+    if (!volume) return make_error(Code::NotFound, "volume not found: {}", asked.source_volume_id());
+    DROVER_TRY(const auto term,
+               able_controller(core, volume->plugin_id(), &CSIControllerInfo::supports_create_delete_snapshot,
+                               "make snapshots"));
+    csi::CreateSnapshotRequest request;
+    request.set_source_volume_id(volume->external_id());
+    request.set_name(asked.name().empty() ? r->write().request_id() : asked.name());
+    *request.mutable_secrets() = overlaid(volume->secrets(), asked.secrets());
+    *request.mutable_parameters() = asked.parameters();
+    term->csi_calls.call<csi::OneSnapshot>(
+        volume->plugin_id(), "Controller/CreateSnapshot", request,
+        [volume, name = request.name(), done](const Result<csi::OneSnapshot>& answer) {
+            if (!answer) return done(answer.error());
+            CSISnapshotsResponse response;
+            auto& made = *response.add_snapshots() =
+                snapshot_of_plugin(answer->snapshot(), volume->plugin_id());
+            made.set_source_volume_id(volume->id());
+            made.set_name(name);
+            done(std::move(response));
+        });
+    return {};
+}
+
+Status delete_csi_snapshot(Core& core, const std::shared_ptr<const cluster::CSIRequest>& r,
+                           const CsiDone<cluster::WriteMeta>& done) {
+    DROVER_CHECK(may_read_plugins(core, r->write().auth_token()));
+    if (r->id().empty()) return make_error(Code::InvalidArgument, "snapshot_id is missing");
+    DROVER_TRY(const auto term,
+               able_controller(core, r->plugin_id(), &CSIControllerInfo::supports_create_delete_snapshot,
+                               "delete snapshots"));
+    csi::DeleteRequest request;
+    request.set_id(r->id());
+    *request.mutable_secrets() = r->secrets();
+    term->csi_calls.call<csi::Nothing>(r->plugin_id(), "Controller/DeleteSnapshot", request,
+                                       [done](const Result<csi::Nothing>& answer) {
+                                           answer ? done(cluster::WriteMeta()) : done(answer.error());
+                                       });
+    return {};
+}
+
+csi::ListRequest csi_page(const cluster::CSIQuery& r) {
+    csi::ListRequest request;
+    request.set_max_entries(r.query().per_page());
+    request.set_starting_token(r.query().next_token());
+    return request;
+}
+
+Status list_csi_snapshots(Core& core, const std::shared_ptr<const cluster::CSIQuery>& r,
+                          const CsiDone<CSISnapshotsResponse>& done) {
+    DROVER_TRY(
+        const auto term,
+        able_controller(core, r->plugin_id(), &CSIControllerInfo::supports_list_snapshots, "list snapshots"));
+    auto request = csi_page(*r);
+    *request.mutable_secrets() = r->secrets();
+    term->csi_calls.call<csi::ListSnapshotsResponse>(
+        r->plugin_id(), "Controller/ListSnapshots", request,
+        [r, done](const Result<csi::ListSnapshotsResponse>& answer) {
+            if (!answer) return done(answer.error());
+            CSISnapshotsResponse response;
+            response.mutable_meta()->set_next_token(answer->next_token());
+            for (const auto& entry : answer->entries())
+                *response.add_snapshots() = snapshot_of_plugin(entry.snapshot(), r->plugin_id());
+            done(std::move(response));
+        });
+    return {};
+}
+
+Status list_external_volumes(Core& core, const std::shared_ptr<const cluster::CSIQuery>& r,
+                             const CsiDone<cluster::CSIExternalVolumesResponse>& done) {
+    DROVER_TRY(
+        const auto term,
+        able_controller(core, r->plugin_id(), &CSIControllerInfo::supports_list_volumes, "list its volumes"));
+    term->csi_calls.call<csi::ListVolumesResponse>(
+        r->plugin_id(), "Controller/ListVolumes", csi_page(*r),
+        [done](const Result<csi::ListVolumesResponse>& answer) {
+            if (!answer) return done(answer.error());
+            cluster::CSIExternalVolumesResponse response;
+            response.mutable_meta()->set_next_token(answer->next_token());
+            for (const auto& entry : answer->entries()) {
+                auto& one = *response.add_volumes();
+                one.set_external_id(entry.volume().volume_id());
+                one.set_capacity_bytes(entry.volume().capacity_bytes());
+                *one.mutable_volume_context() = entry.volume().volume_context();
+                *one.mutable_published_external_node_ids() = entry.status().published_node_ids();
+                one.set_is_abnormal(entry.status().volume_condition().abnormal());
+                one.set_status(entry.status().volume_condition().message());
+            }
+            done(std::move(response));
+        });
+    return {};
+}
+
+// `begin` answers later, unless it returns an error.
+template <class Request, class Response>
+Endpoints::Act<Request, Response> begun_by(Core& core,
+                                           Status (*begin)(Core&, const std::shared_ptr<const Request>&,
+                                                           const CsiDone<Response>&)) {
+    return [&core, begin](std::shared_ptr<const Request> request, CsiDone<Response> done) {
+        if (auto begun = begin(core, request, done); !begun) done(std::move(begun).error());
+    };
+}
+
+}  // namespace
+
+void register_csi_controller_endpoints(Endpoints& e) {
+    auto& core = e.core();
+    for (const bool creates : {true, false})
+        e.write<CSIVolumeWriteRequest, CSIVolumeWriteResponse>(
+            creates ? "CSIController.Create" : "CSIController.Register",
+            [&core, creates](auto r, auto done) {
+                std::make_shared<CsiVolumeWrite>(core, r, done)->start(creates);
+            },
+            csi_volume_written);
+    e.write<cluster::CSIRequest, cluster::WriteMeta>("CSIController.Delete",
+                                                     begun_by(core, delete_csi_volume));
+    e.answer("CSIController.CreateSnapshot", begun_by(core, create_csi_snapshot));
+    e.answer("CSIController.DeleteSnapshot", begun_by(core, delete_csi_snapshot));
+    e.answer("CSIController.ListSnapshots", begun_by(core, list_csi_snapshots));
+    e.answer("CSIController.ListExternal", begun_by(core, list_external_volumes));
+}
+
+}  // namespace drover::server

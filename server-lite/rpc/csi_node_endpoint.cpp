@@ -1,0 +1,143 @@
+// SPDX-License-Identifier: Apache-2.0
+// What nodes ask of the CSI service: claims for their allocations, and the calls for their plugins.
+#include "base/uuid.h"
+#include "model/csi.h"
+#include "model/status.h"
+#include "server-lite/leader/term.h"
+#include "server-lite/rpc/endpoints.h"
+
+namespace drover::server {
+namespace {
+
+using cluster::CSIClaimRequest;
+using cluster::CSIClaimResponse;
+
+// What the allocation's blocks ask of the volume; one that writes speaks for all.
+Result<model::CSIClaim> claim_of_alloc(const State& state, const CSIClaimRequest& r) {
+    const auto record = state.alloc(r.alloc_id());
+    if (!record || record->alloc->node_id() != r.node_id() || record->alloc->namespace_() != r.namespace_() ||
+        model::client_terminal(*record->alloc))
+        return make_error(Code::FailedPrecondition, "allocation {} does not run on this node",
+                          short_id(r.alloc_id()));
+    const auto* group = model::find_group(*record->job, record->alloc->task_group());
+    const model::VolumeRequest* asked = nullptr;
+    for (const auto& [block, given] : record->alloc->volumes())
+        if (group && !given.csi_plugin().empty() && given.id() == r.volume_id() &&
+            group->volumes().contains(block) && (!asked || asked->read_only()))
+            asked = &group->volumes().at(block);
+    if (!asked)
+        return make_error(Code::FailedPrecondition, "allocation {} was not given volume {:?}",
+                          short_id(r.alloc_id()), r.volume_id());
+    auto claim = model::csi_claim_of(*asked);
+    claim.set_alloc_id(r.alloc_id());
+    claim.set_job_id(record->alloc->job_id());
+    claim.set_node_id(r.node_id());
+    return claim;
+}
+
+CSIClaimResponse claim_waits(std::string why) {
+    CSIClaimResponse response;
+    response.set_waits(std::move(why));
+    return response;
+}
+
+// Of a claim that was granted.
+CSIClaimResponse claim_stands(const model::CSIVolume& volume, const model::CSIClaim& claim) {
+    const auto& attachment = *model::find_csi_attachment(volume, claim.node_id());
+    if (attachment.state() != model::CSIAttachment::ATTACHED)
+        return claim_waits("it is being attached" +
+                           (attachment.error().empty() ? "" : ": " + attachment.error()));
+    CSIClaimResponse response;
+    auto& told = *response.mutable_volume() = volume;
+    told.clear_claims();
+    told.clear_attachments();
+    *told.add_claims() = claim;
+    *told.add_attachments() = attachment;
+    return response;
+}
+
+void claim_csi_volume(Core& core, const std::shared_ptr<const CSIClaimRequest>& r,
+                      const std::function<void(Result<CSIClaimResponse>)>& done) {
+    const auto state = core.store.snapshot();
+    const auto node = asking_node(*state, r->node_id(), r->secret_id());
+    if (!node) return done(node.error());
+    auto claim = claim_of_alloc(*state, *r);
+    if (!claim) return done(std::move(claim).error());
+    const auto key = pair_key(r->namespace_(), r->volume_id());
+    const auto volume = state->csi_volumes.get(key);
+    if (!volume) return done(make_error(Code::FailedPrecondition, "it was deregistered"));
+    if (const auto* granted = model::find_csi_claim(*volume, r->alloc_id()))
+        return done(claim_stands(*volume, *granted));
+    if (auto why = model::csi_claim_waits(*volume, *claim); !why.empty())
+        return done(claim_waits(std::move(why)));
+    const auto plugin = (*node)->csi_node_plugins().find(volume->plugin_id());
+    if (plugin == (*node)->csi_node_plugins().end() || plugin->second.node_info().id().empty())
+        return done(claim_waits(
+            fmt::format("the servers have not heard of plugin {:?} on this node", volume->plugin_id())));
+
+    cmd::Command command;
+    auto& change = *command.mutable_csi_change();
+    change.set_namespace_(volume->namespace_());
+    change.set_id(volume->id());
+    *change.mutable_claim()->mutable_claim() = std::move(*claim);
+    auto& attachment = *change.mutable_claim()->mutable_attachment();
+    attachment.set_node_id(r->node_id());
+    attachment.set_external_node_id(plugin->second.node_info().id());
+    attachment.set_by_controller(plugin->second.requires_controller_plugin());
+    if (!attachment.by_controller()) attachment.set_state(model::CSIAttachment::ATTACHED);
+    core.propose(std::move(command), [&core, r, key, done](const Result<uint64_t>& index) {
+        if (!index && index.error().code() != Code::FailedPrecondition) return done(index.error());
+        const auto now = core.store.snapshot()->csi_volumes.get(key);
+        const auto* granted = now ? model::find_csi_claim(*now, r->alloc_id()) : nullptr;
+        done(granted ? claim_stands(*now, *granted) : claim_waits("another allocation was faster"));
+    });
+}
+
+// Written also when this leader knows no such claim: a request for it may still be on its way into the log.
+void release_csi_volume(Core& core, const CSIClaimRequest& r,
+                        const std::function<void(Result<cluster::WriteMeta>)>& done) {
+    const auto state = core.store.snapshot();
+    if (const auto node = asking_node(*state, r.node_id(), r.secret_id()); !node) return done(node.error());
+    const auto volume = state->csi_volumes.get(pair_key(r.namespace_(), r.volume_id()));
+    if (!volume) return done(cluster::WriteMeta());
+    const auto* claim = model::find_csi_claim(*volume, r.alloc_id());
+    const auto record = state->alloc(r.alloc_id());
+    if ((claim ? claim->node_id() : record ? record->alloc->node_id() : "") != r.node_id())
+        return done(cluster::WriteMeta());
+    cmd::Command command;
+    command.mutable_csi_change()->set_namespace_(volume->namespace_());
+    command.mutable_csi_change()->set_id(volume->id());
+    command.mutable_csi_change()->mutable_release()->add_alloc_ids(r.alloc_id());
+    propose_for_index(core, std::move(command), done);
+}
+
+template <class Request>
+Result<std::shared_ptr<Term>> term_for_node(const Core& core, const Request& r) {
+    DROVER_CHECK(asking_node(*core.store.snapshot(), r.node_id(), r.secret_id()));
+    auto term = core.term();
+    if (!term) return Core::not_leading();
+    return term;
+}
+
+}  // namespace
+
+void register_csi_node_endpoints(Endpoints& e) {
+    using namespace cluster;
+    auto& core = e.core();
+    e.answer<CSIClaimRequest, CSIClaimResponse>(
+        "CSI.Claim", [&core](auto r, auto done) { claim_csi_volume(core, r, done); });
+    e.write<CSIClaimRequest, WriteMeta>("CSI.Release",
+                                        [&core](auto r, auto done) { release_csi_volume(core, *r, done); });
+    e.answer<CSICallsRequest, CSICallsResponse>("CSI.Calls", [&core](auto r, auto done) {
+        const auto term = term_for_node(core, *r);
+        term ? (*term)->csi_calls.poll(*r, std::move(done)) : done(term.error());
+    });
+    e.answer<CSIAnswerRequest, Empty>("CSI.Answer", [&core](auto r, auto done) {
+        const auto term = term_for_node(core, *r);
+        if (!term) return done(term.error());
+        (*term)->csi_calls.answer(*r);
+        done(Empty());
+    });
+}
+
+}  // namespace drover::server

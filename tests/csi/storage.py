@@ -1,0 +1,103 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The storage system of plugin/ and what tests do with it: jobs that run the plugin, files of volumes, jobs that use
+them."""
+import functools
+import os
+import shutil
+import sys
+import tempfile
+from typing import Any
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [os.path.join(HERE, "..", "support"), os.path.join(HERE, "..", "interop")]
+import build  # noqa: E402
+from drover import BUILD, job, task, wait_for  # noqa: E402
+
+ALONE = "single-node-writer"
+VOLUME = """
+type      = "csi"
+id        = "%s"
+plugin_id = "dirs"
+capability {
+  access_mode     = "%s"
+  attachment_mode = "file-system"
+}
+mount_options {
+  fs_type     = "ext4"
+  mount_flags = ["password=hunter2"]
+}
+parameters { kind = "fast" }
+secrets { key = "sesame" }
+%s
+"""
+
+
+@functools.cache
+def program() -> str:
+    module = os.path.join(BUILD, "csi", "plugin")
+    shutil.rmtree(module, ignore_errors=True)
+    shutil.copytree(os.path.join(HERE, "plugin"), module)
+    env = dict(os.environ, GOFLAGS="-mod=readonly -buildvcs=false", HOME="/root", CGO_ENABLED="0")
+    build.run(build.go(), "build", "-o", "csi-dirs", ".", cwd=module, env=env)
+    return os.path.join(module, "csi-dirs")
+
+
+def volume_file(name: str, more: str = "", mode: str = ALONE) -> str:
+    return VOLUME % (name, mode, more)
+
+
+def user(name: str, source: str, script: str = "sleep 3600", mode: str = ALONE, count: int = 1,
+         read_only: bool = False, kind: str = "service", **more: Any) -> dict[str, Any]:
+    """A job whose task has the volume at /data."""
+    one = task(driver="exec", command="/bin/sh", args=["-c", script],
+               VolumeMounts=[{"Volume": "v", "Destination": "/data"}])
+    block = {"Name": "v", "Type": "csi", "Source": source, "AccessMode": mode, "AttachmentMode": "file-system",
+             "ReadOnly": read_only}
+    return dict(job(name, [one], kind=kind, count=count, Volumes={"v": block}, **more))
+
+
+class Storage:
+    def __init__(self) -> None:
+        self.root = tempfile.mkdtemp(prefix="drover-storage-")
+
+    def destroy(self) -> None:
+        shutil.rmtree(self.root, ignore_errors=True)
+
+    def plugin(self, role: str = "monolith", *flags: str, kind: str = "system", **block: Any) -> dict[str, Any]:
+        args = ["-root", self.root, "-node", "${node.unique.name}", *flags]
+        one = task(command=program(), args=args, CSIPluginConfig={"ID": "dirs", "Type": role, **block})
+        one["Resources"]["MemoryMB"] = 128
+        return dict(job("dirs-" + role, [one], kind=kind))
+
+    def run(self, agent: Any, *flags: str, kind: str = "system") -> None:
+        agent.run_job(self.plugin("monolith", *flags, kind=kind))
+        self.wait_healthy(agent, 1)
+
+    @staticmethod
+    def wait_healthy(agent: Any, nodes: int) -> None:
+        def healthy() -> bool:
+            found = agent.get("/v1/plugin/csi/dirs")
+            return bool(found["NodesHealthy"] == nodes and (found["ControllersHealthy"] or
+                                                            not found["ControllerRequired"]))
+        wait_for("a healthy plugin", healthy)
+
+    def read(self, *parts: str) -> str:
+        try:
+            with open(os.path.join(self.root, *parts), encoding="utf-8") as file:
+                return file.read()
+        except FileNotFoundError:
+            return ""
+
+    def names(self, *parts: str) -> list[str]:
+        return sorted(os.listdir(os.path.join(self.root, *parts)))
+
+    def calls(self) -> list[str]:
+        """Those that have changed something, without their nodes."""
+        return [line.split()[1] for line in self.read("calls").splitlines()]
+
+    def fail(self, method: str, code: int | None) -> None:
+        path = os.path.join(self.root, "fail." + method)
+        if code is None:
+            return os.remove(path)
+        with open(path, "w", encoding="utf-8") as file:
+            file.write(str(code))
