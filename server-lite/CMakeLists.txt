@@ -36,7 +36,7 @@ drover_room(NAME server-lite PCH FULL SUBS etcd gossip
     scheduler/gang_ranks.cpp scheduler/hardware.cpp scheduler/locality.cpp
     leader/journeys.cpp telemetry/journey.cpp telemetry/measures.cpp telemetry/trace_sender.cpp
     rpc/job_status_endpoint.cpp rpc/node_eval_endpoint.cpp
-    fsm/apply_csi.cpp leader/csi_attacher.cpp leader/csi_calls.cpp state/csi_plugins.cpp
+    broker/rejections.cpp fsm/apply_csi.cpp leader/csi_attacher.cpp leader/csi_calls.cpp state/csi_plugins.cpp
     rpc/csi_controller_endpoint.cpp rpc/csi_endpoint.cpp rpc/csi_node_endpoint.cpp
   DEPS base proto model acl http jwt ports sqlite
   LIBS drover_proto_peer drover_proto_raft PkgConfig::SQLITE3 PkgConfig::OPENSSL PkgConfig::ARCHIVE ZLIB::ZLIB re2)

@@ -76,6 +76,7 @@ CheckedPlan check_plan(const State& state, cmd::Plan plan) {
     CheckedPlan checked;
     std::set<std::string> refused;
     const auto over_quota = quota_refusal(state, plan);
+    checked.over_quota = !over_quota.empty();
     for (const auto& [node_id, part] : parts) {
         auto reason = part.placed.empty() || over_quota.empty() ? refusal(state, node_id, part) : over_quota;
         if (reason.empty()) continue;

@@ -12,6 +12,7 @@ namespace drover::server {
 struct CheckedPlan {
     cmd::Plan accepted;  // without what the refused nodes would have got
     std::vector<std::pair<std::string, std::string>> refused;  // node id, reason
+    bool over_quota = false;                                   // then that is the reason for all of them
     bool full() const { return refused.empty(); }
     bool empty() const;  // nothing to write
 };

@@ -2,6 +2,7 @@
 #include "server-lite/leader/plan_applier.h"
 
 #include "base/log.h"
+#include "proto/agent/config.pb.h"
 #include "server-lite/broker/plan_check.h"
 #include "server-lite/fsm/apply.h"
 #include "server-lite/leader/term.h"
@@ -9,6 +10,11 @@
 namespace drover::server {
 namespace {
 constexpr size_t kBatchMax = 256;
+}
+
+void PlanApplier::begin(const State&) {
+    if (const auto& tracker = term_.core.config.plan_rejection_tracker(); tracker.enabled())
+        rejections_.emplace(tracker.node_threshold(), tracker.node_window());
 }
 
 Result<PlanResult> PlanApplier::submit(cmd::Plan plan) {
@@ -60,6 +66,12 @@ void PlanApplier::apply(const std::vector<Pending*>& batch) {
         for (const auto& [node, reason] : checked.refused)
             log::debug("server.planner", "plan for node rejected",
                        {{"node_id", node}, {"reason", reason}, {"eval_id", checked.accepted.eval_id()}});
+        if (rejections_)
+            for (auto& mark : rejections_->count(working, checked, core.runtime.unix_now())) {
+                log::warn("server.planner", mark.node_eligibility().event().message(),
+                          {{"node_id", mark.node_eligibility().node_id()}});
+                term_.propose_quietly(std::move(mark), "mark a node as ineligible");
+            }
         const PlanResult result{checked.full(), !checked.empty()};
         if (checked.empty()) {
             answer(*pending, result);

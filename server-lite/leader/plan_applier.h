@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "proto/raft/command.pb.h"
+#include "server-lite/broker/rejections.h"
 #include "server-lite/leader/duty.h"
 
 namespace drover::server {
@@ -22,7 +23,7 @@ struct PlanResult {
 class PlanApplier final : public Duty {
  public:
     using Duty::Duty;
-    void begin(const State& /*state*/) override {}
+    void begin(const State& state) override;
     void end() override;  // what waits is answered with Cancelled
 
     // Blocks until the plan is applied here, or refused. Higher priority first, then first come first served.
@@ -42,6 +43,7 @@ class PlanApplier final : public Duty {
     std::multimap<int64_t, Pending*, std::greater<>> queue_;
     size_t unanswered_ = 0;  // of the batch that is under way
     bool over_ = false;
+    std::optional<Rejections> rejections_;  // with plan_rejection_tracker; of whoever applies a batch
 };
 
 }  // namespace drover::server

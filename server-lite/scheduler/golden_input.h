@@ -91,6 +91,14 @@ inline void fill_node(model::Node& n, const std::string& name, Args& args) {
             topology.mutable_cores()->rbegin()->set_node_id(id);
         }
     }
+    if (args.contains("pool")) n.set_node_pool(args["pool"]);
+    if (args.contains("csi")) {  // "healthy", or anything else
+        auto& plugin = (*n.mutable_csi_node_plugins())["disks"];
+        plugin.set_healthy(args["csi"] == "healthy");
+        plugin.mutable_node_info()->set_max_volumes(number(args, "volumes", 0));
+        (*plugin.mutable_node_info()->mutable_accessible_topology()->mutable_segments())["zone"] =
+            args["zone"];
+    }
     auto& driver = (*n.mutable_drivers())["mock"];
     driver.set_detected(true);
     driver.set_healthy(!args.contains("sick"));
@@ -178,7 +186,7 @@ inline model::Job job_of(const std::string& name, Args& args) {
     j.set_id(name);
     j.set_name(name);
     j.set_namespace_(args.contains("namespace") ? args["namespace"] : "default");
-    j.set_node_pool("default");
+    j.set_node_pool(args.contains("pool") ? args["pool"] : "default");
     j.set_type(args.contains("type") ? args["type"] : "service");
     j.set_priority(number(args, "priority", 50));
     j.add_datacenters(args.contains("dc") ? args["dc"] : "*");
@@ -204,7 +212,9 @@ inline model::Job job_of(const std::string& name, Args& args) {
     if (args.contains("all_at_once")) j.set_all_at_once(true);
     if (args.contains("volume")) {
         auto& request = (*g.mutable_volumes())["v"];
-        request.set_type("host");
+        request.set_type(args.contains("csi") ? "csi" : "host");
+        if (args.contains("csi")) request.set_attachment_mode("file-system");
+        request.set_read_only(args.contains("read_only"));
         request.set_source(args["volume"]);
         request.set_access_mode(args["access"]);
         request.set_sticky(args.contains("sticky"));
@@ -223,6 +233,17 @@ inline model::HostVolume volume_of(const std::string& name, Args& args) {
     auto& can = *volume.add_requested_capabilities();
     can.set_attachment_mode("file-system");
     can.set_access_mode(args.contains("access") ? args["access"] : "single-node-writer");
+    return volume;
+}
+
+inline model::CSIVolume csi_volume_of(const std::string& name, Args& args) {
+    model::CSIVolume volume;
+    volume.set_namespace_("default");
+    volume.set_id(name);
+    volume.set_plugin_id("disks");
+    volume.add_requested_capabilities()->set_access_mode(args["access"]);
+    volume.mutable_requested_capabilities(0)->set_attachment_mode("file-system");
+    if (args.contains("zone")) (*volume.add_topologies()->mutable_segments())["zone"] = args["zone"];
     return volume;
 }
 

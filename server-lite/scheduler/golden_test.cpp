@@ -5,11 +5,14 @@
 
 #include "base/clock.h"
 #include "base/strings.h"
+#include "model/csi.h"
 #include "model/status.h"
 #include "server-lite/broker/plan_check.h"
+#include "server-lite/broker/rejections.h"
 #include "server-lite/fsm/apply.h"
 #include "server-lite/leader/janitor.h"
 #include "server-lite/scheduler/golden_input.h"
+#include "server-lite/scheduler/golden_queue.h"
 #include "server-lite/scheduler/golden_text.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "tests/support/golden.h"
@@ -56,7 +59,12 @@ class Story {
         if (verb == "wait") return now_ += *parse_duration(name), "";
         if (verb == "allocs") return allocs(name);
         if (verb == "why") return why(name);
-        return "unknown command " + verb + "\n";
+        if (verb == "csi") return csi_volume(name, args);
+        if (verb == "claim" || verb == "release") return claim(name, verb == "claim");
+        if (verb == "nodes") return nodes();
+        if (verb == "track")
+            return rejections_.emplace(number(args, "threshold", 1), *parse_duration(name)), "";
+        return queue_.act(verb, name, args, now_).value_or("unknown command " + verb + "\n");
     }
 
     uint64_t apply(cmd::Command command) {
@@ -119,6 +127,47 @@ class Story {
         *command.mutable_volume_change()->mutable_put() = volume_of(name, args);
         apply(std::move(command));
         return "";
+    }
+
+    std::string csi_volume(const std::string& name, Args args) {
+        cmd::Command command;
+        command.mutable_csi_change()->set_namespace_("default");
+        command.mutable_csi_change()->set_id(name);
+        *command.mutable_csi_change()->mutable_put() = csi_volume_of(name, args);
+        apply(std::move(command));
+        return "";
+    }
+
+    // What the nodes of the allocations of this name ask for their CSI volume. What is refused is said.
+    std::string claim(const std::string& name, bool takes) {
+        std::string out;
+        for (const auto& record : named(name)) {
+            cmd::Command command;
+            auto& change = *command.mutable_csi_change();
+            change.set_namespace_("default");
+            change.set_id(record->alloc->volumes().at("v").id());
+            auto& claim = *change.mutable_claim()->mutable_claim() =
+                model::csi_claim_of(record->job->task_groups(0).volumes().at("v"));
+            claim.set_alloc_id(record->alloc->id());
+            claim.set_job_id(record->alloc->job_id());
+            claim.set_node_id(record->alloc->node_id());
+            change.mutable_claim()->mutable_attachment()->set_node_id(claim.node_id());
+            if (!takes) change.mutable_release()->add_alloc_ids(record->alloc->id());
+            Changes changes;
+            if (const auto status = apply_command(state_, state_.index + 1, command, changes); !status)
+                out += status.error().message() + "\n";
+        }
+        return out;
+    }
+
+    std::string nodes() {
+        std::string out;
+        state_.nodes.each([&](const std::string& id, const NodePtr& node) {
+            out += fmt::format("{}: {}, {}{}; {}\n", id, node->status(), node->scheduling_eligibility(),
+                               node->has_drain_strategy() ? ", draining" : "",
+                               node->events().rbegin()->message());
+        });
+        return out;
     }
 
     // Of the namespace in which all of this happens.
@@ -304,6 +353,8 @@ class Story {
         for (const auto& [node, reason] : checked.refused)
             out += fmt::format("refused {}: {}\n", node, reason);
         out += describe(state_, decision, now_);
+        if (rejections_)
+            for (auto& mark : rejections_->count(state_, checked, now_)) apply(std::move(mark));
         cmd::Command command;
         *command.mutable_plan() = checked.accepted;
         apply(std::move(command));
@@ -343,6 +394,8 @@ class Story {
     }
 
     State state_;
+    Queue queue_;
+    std::optional<Rejections> rejections_;
     std::map<std::string, std::string> namespaces_;  // of jobs
     int64_t now_ = 1000 * kHour;
     int ids_ = 0;
