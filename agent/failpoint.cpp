@@ -41,7 +41,8 @@ const bool failpoint_armed = !armed().name.empty();
 
 void failpoint_hit(const char* name, const char* hook, const char* turn) {
     static std::atomic<int> passed{0};
-    if (armed().name != name || ++passed != armed().nth) return;
+    if (armed().name != name && armed().name != fmt::format("{}/{}", name, hook)) return;
+    if (++passed != armed().nth) return;
     const std::string text = fmt::format("\nfailpoint: {} {} {}\n", name, hook, turn);
     std::fputs(text.c_str(), stderr);
     std::fflush(stderr);

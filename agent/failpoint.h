@@ -6,7 +6,7 @@
 // networks network_intended, netns_made, network_made, network_stored, network_deleted, network_removed.
 // csi_record: a step for a volume is written down; csi_called: it is done.
 // "hook" is passed before and after each turn of each hook of tasks and allocations, and says on stderr which
-// one it was.
+// one it was; "hook/NAME" only those of that hook.
 #pragma once
 
 namespace drover::agent {

@@ -4,7 +4,6 @@ forbids at that moment: no test may leave such a note."""
 import http.client
 import json
 import os
-import re
 import signal
 import subprocess
 import sys
@@ -246,16 +245,10 @@ class OneNode(WithStorage):
         agent.run_job(user("db", "db"))
         agent.wait_running("db", 1)
         calls = storage.calls()
-        for turn in range(1, 50):
-            if agent.process.poll() is None:
-                agent.kill9()
-            before = agent.log().count("node registration complete")
-            agent.start(ready=False, env={"DROVER_FAILPOINT": f"hook:{turn}"})
-            if self.lives(lambda: agent.log().count("node registration complete") > before and
-                          agent.put("/v1/volume/csi/db", {"Volumes": [self.as_registered()]})):
-                break
-        self.assertLessEqual({"csi", "csi_plugin"}, set(re.findall(r"(?m)^failpoint: hook (\w+) ", agent.log())))
         agent.kill9()
+        for place in ("csi:1", "csi:2", "csi:3", "csi_plugin:1"):  # around prestart, and when they hear of running
+            agent.start(ready=False, env={"DROVER_FAILPOINT": "hook/" + place})
+            self.assertFalse(self.lives(lambda: False))
         agent.start()
         self.assertEqual([alloc["TaskStates"]["t"]["Restarts"] for alloc in agent.allocs("db")], [0])
         self.assertEqual(storage.calls(), calls)

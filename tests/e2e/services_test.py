@@ -66,6 +66,7 @@ class Services(unittest.TestCase):
         old = self.wait_status("passing")
         changed = job.replace("kill_timeout =", 'env { NEW = "1" }\n kill_timeout =')
         self.agent.cli("job", "run", "-detach", self.agent.job_file(changed))
+        wait_for("its deployment", lambda: self.agent.get("/v1/job/web/deployment")["JobVersion"] == 1)
         wait_for("a healthy canary",
                  lambda: self.agent.get("/v1/job/web/deployment")["TaskGroups"]["g"]["HealthyAllocs"])
         self.agent.kill9()

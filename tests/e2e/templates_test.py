@@ -221,7 +221,7 @@ class Templates(unittest.TestCase):
 
         put("good")
         agent.cli("job", "run", "-detach", agent.job_file(GROUP))
-        wait_for("the deployment", lambda: agent.get("/v1/job/many/deployment")["Status"] == "successful")
+        wait_for("the deployment", lambda: (agent.get("/v1/job/many/deployment") or {}).get("Status") == "successful")
         before = agent.wait_processes("sleep 4713", 3)
         put("bad")
         wait_for("one to fail again and again", lambda: restarts()[2] > 2)

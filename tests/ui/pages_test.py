@@ -111,7 +111,8 @@ class Pages(PageTest):
         self.assertEqual(self.agent.get("/v1/jobs?prefix=typed"), [])
         page.click("Run", ".desk button")
         page.see("1 running")
-        wait_for("the first is healthy", lambda: self.agent.get("/v1/job/typed/deployment")["Status"] == "successful")
+        wait_for("the first is healthy",
+                 lambda: (self.agent.get("/v1/job/typed/deployment") or {}).get("Status") == "successful")
         page.click("Edit")
         page.see("var.word", within=".cm-content")
         page.fill("textarea", f'word = "{HTML}"')
