@@ -3,6 +3,8 @@
 // which must hold up nothing else of the agent. The threads are made when the first call comes.
 #pragma once
 #include <atomic>
+#include <chrono>
+#include <thread>
 
 #include <boost/asio/thread_pool.hpp>
 
@@ -24,6 +26,12 @@ class PluginCalls {
         run_on(*pool_, std::move(call));
     }
     bool ending() const { return ending_; }
+    // For a call between two tries: sleeps so long, or until ending().
+    void pause(std::chrono::seconds some) const {
+        const auto until = std::chrono::steady_clock::now() + some;
+        while (!ending_ && std::chrono::steady_clock::now() < until)
+            std::this_thread::sleep_for(std::chrono::milliseconds(100));
+    }
 
  private:
     static constexpr size_t kThreads = 8;

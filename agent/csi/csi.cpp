@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/csi/csi.h"
 
-#include <thread>
-
 namespace drover::agent {
 
 void Csi::end_unknown(const std::function<bool(const std::string& alloc_id)>& known) {
@@ -13,8 +11,7 @@ void Csi::end_unknown(const std::function<bool(const std::string& alloc_id)>& kn
         const GivenUp ending = [this] { return work.ending(); };
         while (!left.empty() && !ending()) {
             std::erase_if(left, [&](const auto& mount) { return mounts.unmount(mount, ending).has_value(); });
-            for (int i = 0; i < 50 && !left.empty() && !ending(); ++i)
-                std::this_thread::sleep_for(std::chrono::milliseconds(100));
+            if (!left.empty()) work.pause(std::chrono::seconds(5));
         }
     });
 }

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/csi/relay.h"
 
-#include <thread>
-
 #include "base/log.h"
 
 namespace drover::agent {
@@ -24,8 +22,7 @@ void CsiRelay::poll() {
         const auto got = servers_.ask<cluster::CSICallsResponse>("CSI.Calls", std::move(request), ending);
         if (!got) {
             log::debug("client.csi", "cannot ask for calls", {{"error", got.error().message()}});
-            for (int i = 0; i < 10 && !ending(); ++i)
-                std::this_thread::sleep_for(std::chrono::milliseconds(100));
+            poller_.pause(std::chrono::seconds(1));
             continue;
         }
         const std::lock_guard lock(mutex_);
