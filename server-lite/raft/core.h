@@ -109,6 +109,8 @@ class Core {
 
     // Followers learn what is committed with the next entries. Without `news` those that get none are not
     // told of it until their heartbeat: when more is about to come, a message each and its answer are saved.
+    // So too, those whom a majority does not need get a few entries together. Who asks without `news` asks
+    // with it a moment later, as long as has_news().
     Ready ready(bool news = true);
     bool has_news() const;  // somebody has not been told
     void advance();
@@ -145,6 +147,7 @@ class Core {
         };
         State state = State::Replicate;
         uint64_t match = 0;   // both logs are the same up to here
+        uint64_t place = 0;   // among all answers, of the one that said so
         uint64_t next = 0;    // the next entry to send
         uint64_t commit = 0;  // what it was told
         uint64_t round = 0;   // the newest one that it answered
@@ -197,6 +200,8 @@ class Core {
     void replicate(const ServerId& id, Follower& follower, bool news, std::vector<Message>& out);
     bool send_entries(const ServerId& id, Follower& follower, bool news, std::vector<Message>& out);
     bool lacks_news(const Follower& follower) const;
+    bool takes_entries(const Follower& follower) const;
+    bool may_wait(const Follower& follower) const;
 
     Options options_;
     SnapshotMeta snapshot_;
@@ -222,6 +227,7 @@ class Core {
 
     std::map<ServerId, Follower> followers_;  // of a leader
     uint64_t term_start_ = 0;                 // its first entry
+    uint64_t answers_ = 0;
     uint32_t heartbeat_ = 0;
     size_t uncommitted_bytes_ = 0;
     uint64_t round_ = 0;

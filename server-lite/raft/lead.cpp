@@ -8,6 +8,8 @@
 namespace drover::server::raft {
 namespace {
 
+constexpr uint64_t kGatheredEntries = 8;
+
 size_t voters_apart(const Members& members, const Members& others) {
     return static_cast<size_t>(std::count_if(members.begin(), members.end(), [&](const Peer& member) {
         return member.voter && std::none_of(others.begin(), others.end(), [&](const Peer& other) {
@@ -181,7 +183,31 @@ void Core::replicate(const ServerId& id, Follower& follower, bool news, std::vec
 }
 
 bool Core::lacks_news(const Follower& follower) const {
-    return follower.state == Follower::State::Replicate && follower.commit < commit_;
+    return (follower.state == Follower::State::Replicate && follower.commit < commit_) ||
+           takes_entries(follower);
+}
+
+bool Core::takes_entries(const Follower& follower) const {
+    return follower.state == Follower::State::Replicate && follower.next <= log_.last_index() &&
+           follower.flights.size() < options_.in_flight_max &&
+           follower.flying_bytes < options_.in_flight_bytes_max;
+}
+
+// The voters that were quickest lately make the majority. Every few entries all get the same one at the same
+// time, so that a quicker one shows itself.
+bool Core::may_wait(const Follower& follower) const {
+    if (follower.due || !transfer_to_.empty() || log_.last_index() + 1 - follower.next >= kGatheredEntries)
+        return false;
+    size_t voters = 0, ahead = 0;
+    for (const auto& member : log_.members()) {
+        if (!member.voter) continue;
+        ++voters;
+        const auto other = followers_.find(member.id);
+        if (other == followers_.end() || other->second.match > follower.match ||
+            (other->second.match == follower.match && other->second.place < follower.place))
+            ++ahead;
+    }
+    return ahead > voters / 2;
 }
 
 bool Core::has_news() const {
@@ -195,8 +221,7 @@ bool Core::send_entries(const ServerId& id, Follower& follower, bool news, std::
         request.prev_index = follower.next - 1;
         request.prev_term = *log_.term_at(request.prev_index);
     }
-    if (follower.state == Follower::State::Replicate && follower.flights.size() < options_.in_flight_max &&
-        follower.flying_bytes < options_.in_flight_bytes_max)
+    if (takes_entries(follower) && (news || !may_wait(follower)))
         request.entries = log_.slice(follower.next, log_.last_index(), options_.message_bytes_max);
     if (request.entries.empty() && !follower.due && !(news && lacks_news(follower))) return false;
     if (!request.entries.empty()) {
@@ -221,6 +246,7 @@ void Core::on(const ServerId& from, const AppendReply& reply) {
     follower.round = std::max(follower.round, std::min(reply.round, round_));
     if (reply.ok) {
         if (reply.index > log_.last_index()) return;  // not of this cluster
+        if (reply.index > follower.match) follower.place = ++answers_;
         follower.match = std::max(follower.match, reply.index);
         while (!follower.flights.empty() && follower.flights.front().last <= follower.match) {
             follower.flying_bytes -= follower.flights.front().bytes;

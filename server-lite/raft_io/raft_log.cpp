@@ -145,7 +145,9 @@ int64_t RaftLog::turn() {
     const int64_t now = runtime_.mono_now();
     work(tell_at_ != 0 && now >= tell_at_);
     const bool waits = !thread_.gave_up() && !todo_ && core_->has_news();
-    tell_at_ = !waits ? 0 : tell_at_ == 0 ? now + kNewsLaterNs : tell_at_;
+    // More entries bring the news along, to each follower with the eighth at the latest.
+    const bool more = std::exchange(last_seen_, core_->log().last_index()) != core_->log().last_index();
+    tell_at_ = !waits ? 0 : tell_at_ == 0 || more ? now + kNewsLaterNs : tell_at_;
     return waits ? std::max<int64_t>(tell_at_ - now, 0) : LogThread::kNoHurry;
 }
 
@@ -173,7 +175,9 @@ void RaftLog::work(bool news) {
 
 // False: there is no room. What waits is told so, and the same write is tried again with the next event.
 bool RaftLog::write() {
-    auto status = store_->write(*todo_);
+    Status status;
+    if (options_.before_write && (todo_->state || !todo_->entries.empty())) status = options_.before_write();
+    if (status) status = store_->write(*todo_);
     if (status) {
         full_ = false;
         return true;

@@ -24,6 +24,8 @@ struct RaftLogOptions {
     // A new log is that of a cluster of one; else it waits for bootstrap() or a leader.
     bool founds = true;
     int64_t tick_ns = 50'000'000;  // a follower misses its leader after 10 to 20 of them
+    // Simulations let time pass here before entries or a vote are written, or fail that write.
+    std::function<Status()> before_write = {};
 };
 
 class RaftLog final : public Consensus {
@@ -106,6 +108,7 @@ class RaftLog final : public Consensus {
     std::set<std::string> refused_;  // has been logged
     uint64_t applied_ = 0;
     int64_t tell_at_ = 0;                  // that something is committed, unless entries do; 0: all know it
+    uint64_t last_seen_ = 0;               // the log's last index at the turn before
     uint64_t leading_ = 0;                 // the term between begin() and end()
     int64_t contact_ = 0;                  // when the leader was heard of last
     std::map<uint64_t, Waiting> waiting_;  // by the entry's index

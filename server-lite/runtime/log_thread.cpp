@@ -50,25 +50,26 @@ void LogThread::run(const std::function<int64_t()>& turn) {
 }
 
 void LogThread::ask(Done done, std::function<void(Done done)> event) {
-    bool ends = false;
-    {
-        const std::lock_guard lock(mutex_);
-        ends = stopping_;
-        if (!ends && events_.size() < kEventsMax) {
-            events_.emplace_back([this, done = std::move(done), event = std::move(event)] {
-                gave_up_ ? done(*gave_up_) : event(done);
-            });
-            wake_.notify_one();
-            return;
-        }
+    std::unique_lock lock(mutex_);
+    if (stopping_ || events_.size() >= kEventsMax) {
+        const Error why =
+            stopping_ ? log_stops() : Error(Code::ResourceExhausted, "too many requests are waiting");
+        lock.unlock();
+        return done(why);
     }
-    done(ends ? log_stops() : Error(Code::ResourceExhausted, "too many requests are waiting"));
+    events_.emplace_back([this, done = std::move(done), event = std::move(event)] {
+        gave_up_ ? done(*gave_up_) : event(done);
+    });
+    lock.unlock();  // or the thread would wake only to wait for it
+    wake_.notify_one();
 }
 
 bool LogThread::post(std::function<void()> event, size_t most) {
-    const std::lock_guard lock(mutex_);
-    if (stopping_ || events_.size() >= most) return false;
-    events_.push_back(std::move(event));
+    {
+        const std::lock_guard lock(mutex_);
+        if (stopping_ || events_.size() >= most) return false;
+        events_.push_back(std::move(event));
+    }
     wake_.notify_one();
     return true;
 }

@@ -4,6 +4,7 @@
 // all of it runs on the timers that it is given, and so must whoever calls it.
 #pragma once
 #include <map>
+#include <unordered_map>
 
 #include "base/clock.h"
 #include "ports/cluster_port.h"
@@ -49,7 +50,9 @@ class Machine {
 
     const model::Node& node() const { return node_; }
     bool is_on() const { return on_; }
-    const std::map<std::string, Task>& tasks() const { return tasks_; }  // by their allocations' ids
+    const std::unordered_map<std::string, Task>& tasks() const {
+        return tasks_;
+    }  // by their allocations' ids
 
  private:
     void after(int64_t delay, std::function<void()> work);
@@ -73,8 +76,8 @@ class Machine {
     bool on_ = false, cut_ = false, polls_ = false, reports_ = false;
     uint64_t life_ = 0;  // what an earlier one has begun comes to nothing
     uint64_t polled_ = 0;
-    std::map<std::string, uint64_t> fetched_;  // AllocModifyIndex
-    std::map<std::string, Task> tasks_;
+    std::unordered_map<std::string, uint64_t> fetched_;  // AllocModifyIndex
+    std::unordered_map<std::string, Task> tasks_;
     std::map<std::string, uint64_t> unreported_;  // with the number of the last change
     uint64_t changes_ = 0;
 };

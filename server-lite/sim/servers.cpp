@@ -43,6 +43,8 @@ struct Servers::One {
     bool leads() const { return core && core->leader(); }
 
     Wire wire;
+    Disk disk = Disk::Sound;
+    bool dies = false;
     std::unique_ptr<Core> core;  // null: it is dead
     std::unique_ptr<Door> door;
 };
@@ -85,12 +87,13 @@ Status Servers::revive(size_t which) {
     if (one.core) return {};
     auto options = options_;
     if (!options.data_dir.empty()) options.data_dir = join_path(options.data_dir, std::to_string(which));
-    const raft::RaftLogOptions of_log{
-        .dir = options.data_dir.empty() ? "" : join_path(options.data_dir, "server"),
-        .snapshot_threshold = options.snapshot_threshold,
-        .trailing_entries = options.snapshot_threshold / 4,
-        .founds = size() == 1,
-        .tick_ns = kSimulatedRaftTick};
+    raft::RaftLogOptions of_log{.dir = options.data_dir.empty() ? "" : join_path(options.data_dir, "server"),
+                                .snapshot_threshold = options.snapshot_threshold,
+                                .trailing_entries = options.snapshot_threshold / 4,
+                                .founds = size() == 1,
+                                .tick_ns = kSimulatedRaftTick};
+    if (size() > 1) of_log.before_write = [this, &one] { return pass_disk(one); };
+    one.dies = false;
     auto core = std::make_unique<Core>(std::move(options));
     core->set_bound_address(simulated_address(which));
     DROVER_TRY(auto log, raft::RaftLog::open(of_log, world_, &one.wire, core->fsm));
@@ -108,6 +111,7 @@ Status Servers::revive(size_t which) {
 void Servers::kill(size_t which) {
     auto& one = *servers_[which];
     if (!one.core) return;
+    one.dies = true;
     one.wire.stop();
     one.door->stop();
     one.core->stop();
@@ -117,6 +121,23 @@ void Servers::kill(size_t which) {
 
 void Servers::cut_off(size_t which, bool cut) {
     servers_[which]->wire.cut = cut;
+}
+
+void Servers::set_disk(size_t which, Disk disk) {
+    servers_[which]->disk = disk;
+}
+
+// On the thread of that server's log, while all else stands still.
+Status Servers::pass_disk(One& one) {
+    std::mutex mutex;
+    std::condition_variable never;
+    std::unique_lock lock(mutex);
+    world_.wait(
+        never, lock, [&] { return one.dies; }, latency());
+    world_.wait(
+        never, lock, [&] { return one.dies || one.disk != Disk::Hanging; }, Runtime::kNoLimit);
+    if (one.dies) return Error(Code::Cancelled, "the server was killed while it wrote");
+    return one.disk == Disk::Full ? Error(Code::ResourceExhausted, "the simulated disk is full") : Status();
 }
 
 std::vector<raft::Standing> Servers::standings() const {

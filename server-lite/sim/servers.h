@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Servers: the servers of a region on simulated time and a simulated network. Each is the product's own Core,
+// Servers: the servers of a region on simulated time, network and disks. Each is the product's own Core,
 // Raft and door; left out are gossip, and calls that one server passes on to another.
 #pragma once
 #include <map>
@@ -27,6 +27,9 @@ class Servers final : public ports::ClusterPort {
     void kill(size_t which);
     Status revive(size_t which);
     void cut_off(size_t which, bool cut);  // from the other servers
+    // Until it is Sound again, what the log writes hangs, or is refused. A kill loses what hangs.
+    enum class Disk { Sound, Hanging, Full };
+    void set_disk(size_t which, Disk disk);
 
     std::vector<raft::Standing> standings() const;  // of those that live
     StatePtr state() const;                         // of the newest leader; null without one
@@ -49,6 +52,7 @@ class Servers final : public ports::ClusterPort {
     struct One;
     Servers(SimulatedRuntime& world, ServerOptions options);
     int64_t latency();
+    Status pass_disk(One& one);
 
     SimulatedRuntime& world_;
     const ServerOptions options_;

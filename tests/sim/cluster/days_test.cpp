@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: a whole cluster keeps its promises while servers and nodes fail, drain and are cut off, and jobs are
-// updated, scaled and preempted. Method: three real servers and played machines on simulated time
+// Goal: a whole cluster keeps its promises while servers, disks and nodes fail, drain and are cut off, and
+// jobs are updated, scaled and preempted. Method: three real servers and played machines on simulated time
 // (server-lite/sim), trouble from a seed, checks.h twice a minute; then all is repaired, and every job must
 // be whole.
 //
@@ -86,7 +86,8 @@ class Days {
         constexpr std::array kTroubles = {
             &Days::kill_server,     &Days::cut_off_server, &Days::switch_off_machine,
             &Days::cut_off_machine, &Days::drain,          &Days::fail_task,
-            &Days::update,          &Days::scale,          &Days::train};
+            &Days::update,          &Days::scale,          &Days::train,
+            &Days::spoil_disk};
         for (const int64_t end = world_.mono_now() + time; world_.mono_now() < end && fine();) {
             (this->*kTroubles[pick(kTroubles.size())])();
             pass(pick(3) == 0 ? minutes(1) / 30 : minutes(30));  // some come on the heels of others
@@ -163,6 +164,13 @@ class Days {
         note(fmt::format("server {} is cut off", which));
         servers_->cut_off(which, true);
         world_.after(minutes(10), [this, which] { servers_->cut_off(which, false); });
+    }
+    void spoil_disk() {
+        const size_t which = pick(3);
+        const bool full = pick(2) == 0;
+        note(fmt::format("the disk of server {} {}", which, full ? "is full" : "hangs"));
+        servers_->set_disk(which, full ? Servers::Disk::Full : Servers::Disk::Hanging);
+        world_.after(minutes(10), [this, which] { servers_->set_disk(which, Servers::Disk::Sound); });
     }
     Machine& machine_that(std::string_view suffers) {
         auto& machine = machines_[pick(kMachines)];

@@ -59,7 +59,7 @@ bool Server::replaces() const {
 bool Server::work() {
     switch (next_) {
         case Step::Ask:
-            todo_ = core_->ready();
+            todo_ = core_->ready(news);
             if (todo_->empty()) {
                 todo_.reset();
                 return false;

@@ -64,6 +64,7 @@ class Server {
     const server::raft::Core& core() const { return *core_; }
     const Machine& machine() const { return machine_; }
     Disk disk;
+    bool news = true;                   // what its core is asked with
     uint64_t installed = 0;             // snapshots of leaders
     std::array<uint64_t, 7> checked{};  // how Cluster saw it last
 

@@ -151,6 +151,7 @@ class Simulation {
                 server.core().tick();
             cluster_.check(server);
             if (server.replaces() && chance(10 * hangs_)) hang(host);
+            server.news = chance(50);
             // The slower the disk, the fewer steps of the loop fit into a tick.
             const bool hangs = host.disk_hangs_until > now_ && server.writing();
             uint32_t steps = healing_ ? 30 : hangs ? 0 : below(12);

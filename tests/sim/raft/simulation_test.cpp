@@ -9,6 +9,7 @@
 
 #include <gtest/gtest.h>
 
+#include "tests/sim/raft/cluster.h"
 #include "tests/sim/raft/simulation.h"
 
 namespace drover::sim {
@@ -28,6 +29,61 @@ void tell_seed(int signal) {
         std::snprintf(text, sizeof text, "seed %llu\n", static_cast<unsigned long long>(running));
     (void)!::write(2, text, static_cast<size_t>(size));
     (void)std::raise(signal);
+}
+
+// Three servers whose messages arrive at once.
+class Trio : public ::testing::Test {
+ protected:
+    void SetUp() override {
+        for (const char* id : {"a", "b", "c"}) {
+            auto& server = cluster_.add({.id = id, .random = [](uint32_t) { return 0U; }});
+            server.disk.entries = {
+                server::raft::Core::first_entry({{"a", "", true}, {"b", "", true}, {"c", "", true}})};
+            server.disk.state.term = 1;
+            server.start();
+        }
+        for (int i = 0; i < 10; ++i) of("a").core().tick();
+        settle();
+        of("a").news = false;
+    }
+    Server& of(const char* id) { return *cluster_.servers().at(id); }
+    void settle() {
+        do {
+            for (auto& message : std::exchange(wire_, {})) cluster_.receive(std::move(message));
+            for (const auto& [id, server] : cluster_.servers())
+                while (server->up() && server->work()) cluster_.check(*server);
+        } while (!wire_.empty());
+    }
+    uint64_t write() {
+        const uint64_t index = of("a").core().propose("x").value();
+        settle();
+        return index;
+    }
+
+    std::vector<server::raft::Message> wire_;
+    Cluster cluster_{[this](server::raft::Message message) { wire_.push_back(std::move(message)); }};
+};
+
+TEST_F(Trio, WhomNoMajorityNeedsGetsEntriesTogether) {
+    const uint64_t before = of("c").core().log().last_index();
+    for (uint64_t i = 1; i < 8; ++i) EXPECT_EQ(write(), before + i);
+    EXPECT_EQ(of("a").core().commit(), before + 7);
+    EXPECT_EQ(of("c").core().log().last_index(), before);
+    write();
+    EXPECT_EQ(of("c").core().log().last_index(), before + 8);
+}
+
+TEST_F(Trio, WhenTheQuickestFailsOneWriteWaitsForTheNews) {
+    of("b").crash();
+    const uint64_t waits = write();
+    EXPECT_LT(of("a").core().commit(), waits);
+    ASSERT_TRUE(of("a").core().has_news());
+    of("a").news = true;
+    settle();
+    EXPECT_EQ(of("a").core().commit(), waits);
+    of("a").news = false;
+    const uint64_t next = write();
+    EXPECT_EQ(of("a").core().commit(), next);
 }
 
 TEST(RaftSimulation, KeepsItsPromisesWhateverHappens) {
