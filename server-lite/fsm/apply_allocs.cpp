@@ -62,7 +62,8 @@ void place_alloc(StateWriter& w, model::Allocation alloc, const JobPtr& job) {
             {std::make_shared<const model::Allocation>(std::move(changed)), previous->job, handed_over});
     }
     claim_volumes(w, alloc);
-    w.put_alloc({std::make_shared<const model::Allocation>(std::move(alloc)), job, false});
+    auto past = take_metrics(alloc);
+    w.put_alloc({std::make_shared<const model::Allocation>(std::move(alloc)), job, false, std::move(past)});
 }
 
 // What the client and later placements wrote stays: an update only says what is desired now.

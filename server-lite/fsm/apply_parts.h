@@ -80,12 +80,12 @@ void put_evals(StateWriter& w, const Evals& evals) {
 
 template <class Change>
 void change_alloc(StateWriter& w, const AllocPtr& found, Change&& change) {
-    auto alloc = whole_alloc(*found);
+    auto [alloc, past] = working_copy(*found);
     change(alloc);
     alloc.set_modify_index(w.index());
     alloc.set_modify_time(w.time());
-    w.put_alloc(
-        {std::make_shared<const model::Allocation>(std::move(alloc)), found->job, found->handed_over});
+    w.put_alloc({std::make_shared<const model::Allocation>(std::move(alloc)), found->job, found->handed_over,
+                 std::move(past)});
 }
 
 }  // namespace drover::server

@@ -125,11 +125,11 @@ State StateReader::take(uint64_t changed_at) {
             if (!model::client_terminal(*record->alloc)) live.push_back(record);
         });
         for (const auto& record : live) {  // so that clients look at them, and tell what they know
-            auto alloc = std::make_shared<model::Allocation>(*record->alloc);  // whole, as it is not over
+            auto alloc = std::make_shared<model::Allocation>(*record->alloc);
             alloc->set_modify_index(changed_at);
             alloc->set_alloc_modify_index(changed_at);
             state_.allocs.put(std::make_shared<const AllocRecord>(
-                AllocRecord{std::move(alloc), record->job, record->handed_over}));
+                AllocRecord{std::move(alloc), record->job, record->handed_over, record->past}));
         }
     }
     for (auto& [node_id, usage] : usages_) {

@@ -99,7 +99,8 @@ TEST(StateWriter, OfAnAllocationThatIsOverAllIsKept) {
         EXPECT_EQ(alloc_stub(*record).task_states().at("t").events_size(), 1);
         return record;
     };
-    EXPECT_EQ(written("running", "")->past, "");
+    const auto running = written("running", "");
+    EXPECT_TRUE(running->alloc->has_allocated_resources() && !running->alloc->has_metrics());
     // The scheduler looks at when its tasks have failed.
     EXPECT_EQ(written("failed", "")->alloc->task_states_size(), 1);
     EXPECT_EQ(written("failed", "b")->alloc->task_states_size(), 0);

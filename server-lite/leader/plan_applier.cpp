@@ -22,17 +22,13 @@ Result<PlanResult> PlanApplier::submit(cmd::Plan plan) {
     Pending mine{std::move(plan), {}};
     std::unique_lock lock(mutex_);
     if (over_) return Error(Code::Cancelled, "plan queue is disabled");
-    queue_.emplace(priority, &mine);
+    queue_.add(priority, &mine);
     for (;;) {
         term_.core.runtime.wait(
             changed_, lock, [&] { return mine.result || unanswered_ == 0; }, Runtime::kNoLimit);
         if (mine.result) return std::move(*mine.result);
         // Nobody is at it, and at least this one waits.
-        std::vector<Pending*> batch;
-        while (!queue_.empty() && batch.size() < kBatchMax) {
-            batch.push_back(queue_.begin()->second);
-            queue_.erase(queue_.begin());
-        }
+        const auto batch = queue_.take(kBatchMax);
         unanswered_ = batch.size();
         lock.unlock();
         apply(batch);
@@ -98,9 +94,8 @@ void PlanApplier::apply(const std::vector<Pending*>& batch) {
 void PlanApplier::end() {
     std::lock_guard lock(mutex_);
     over_ = true;
-    for (const auto& [priority, pending] : queue_)
+    for (auto* pending : queue_.take(queue_.size()))
         pending->result = Error(Code::Cancelled, "plan queue is disabled");
-    queue_.clear();
     changed_.notify_all();
 }
 

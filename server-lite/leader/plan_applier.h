@@ -4,12 +4,12 @@
 // It has no thread: of the workers that wait for their plans, one does it for all.
 #pragma once
 #include <condition_variable>
-#include <map>
 #include <mutex>
 #include <optional>
 #include <vector>
 
 #include "proto/raft/command.pb.h"
+#include "server-lite/broker/plan_queue.h"
 #include "server-lite/broker/rejections.h"
 #include "server-lite/leader/duty.h"
 
@@ -26,7 +26,7 @@ class PlanApplier final : public Duty {
     void begin(const State& state) override;
     void end() override;  // what waits is answered with Cancelled
 
-    // Blocks until the plan is applied here, or refused. Higher priority first, then first come first served.
+    // Blocks until the plan is applied here, or refused.
     Result<PlanResult> submit(cmd::Plan plan);
     size_t depth() const;
 
@@ -40,7 +40,7 @@ class PlanApplier final : public Duty {
 
     mutable std::mutex mutex_;
     std::condition_variable changed_;
-    std::multimap<int64_t, Pending*, std::greater<>> queue_;
+    PlanQueue<Pending*> queue_;
     size_t unanswered_ = 0;  // of the batch that is under way
     bool over_ = false;
     std::optional<Rejections> rejections_;  // with plan_rejection_tracker; of whoever applies a batch

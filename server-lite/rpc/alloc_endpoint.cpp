@@ -113,7 +113,7 @@ void register_alloc_endpoints(Endpoints& e) {
                         out.set_partial(true);
                         break;
                     }
-                    auto& alloc = *out.add_allocs() = whole_alloc(*record);
+                    auto& alloc = *out.add_allocs() = working_copy(*record).first;
                     alloc.clear_metrics();  // a client has no use for them
                     if (record->job) *alloc.mutable_job() = full_job(*record->job);
                     if (!askers.empty() && askers[0]->id() == alloc.node_id()) tell_previous_disk(s, alloc);

@@ -88,7 +88,7 @@ bool original_wins(const AllocRecord& original, const AllocRecord& replacement) 
     const auto runs = [](const AllocRecord& one) {
         return one.alloc->client_status() == model::kAllocClientRunning;
     };
-    const auto old = chosen_score(*original.alloc), fresh = chosen_score(*replacement.alloc);
+    const auto old = chosen_score(whole_alloc(original)), fresh = chosen_score(whole_alloc(replacement));
     return !(fresh && (!old || *fresh > *old) && (runs(replacement) || !runs(original)));
 }
 

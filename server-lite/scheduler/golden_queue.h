@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// The commands of the stories of golden_test.cpp that are about the queue of evaluations.
+// The commands of the stories of golden_test.cpp that are about the queues of evaluations and of plans.
 #pragma once
 #include "server-lite/broker/eval_broker.h"
+#include "server-lite/broker/plan_queue.h"
 #include "server-lite/scheduler/golden_input.h"
 
 namespace drover::server::story {
@@ -10,7 +11,8 @@ class Queue {
  public:
     Queue() { broker_.set_enabled(true); }
 
-    // `enqueue ID job=JOB priority=N after=TIME`, `dequeue`, `ack ID`, `nack ID`; nothing for other verbs.
+    // `enqueue ID job=JOB priority=N after=TIME`, `dequeue`, `ack ID`, `nack ID`; `submit PLAN priority=N`,
+    // `take COUNT`. Nothing for other verbs.
     std::optional<std::string> act(const std::string& verb, const std::string& id, Args& args, int64_t time) {
         const Now now{time, time};
         broker_.tick(now);
@@ -33,6 +35,10 @@ class Queue {
         } else if (verb == "ack" || verb == "nack") {
             if (!(verb == "ack" ? broker_.ack(id, tokens_[id], now) : broker_.nack(id, tokens_[id], now)))
                 out = "refused\n";
+        } else if (verb == "submit") {
+            plans_.add(number(args, "priority", 50), id);
+        } else if (verb == "take") {
+            out = join(plans_.take(parse_uint(id).value_or(1)), ", ") + "\n";
         } else {
             return std::nullopt;
         }
@@ -44,6 +50,7 @@ class Queue {
  private:
     EvalBroker broker_{{}, [] {}};
     std::map<std::string, uint64_t> tokens_;
+    PlanQueue<std::string> plans_;
     uint64_t index_ = 0;
 };
 

@@ -51,6 +51,8 @@ class Story {
         if (verb == "migrate") return migrate(name);
         if (verb == "force") return force(name);
         if (verb == "drain") return drain(name);
+        if (verb == "drained") return drained(name);
+        if (verb == "forget") return forget(name);
         if (verb == "fail" || verb == "pause" || verb == "resume") return decide(verb, name);
         if (verb == "promote") return promote(name, args);
         if (verb == "deployment") return deployment(name);
@@ -259,6 +261,21 @@ class Story {
         drain.set_node_id(node);
         drain.mutable_strategy();
         for (const auto& record : state_.node_allocs(node)) drain.add_migrate(record->alloc->id());
+        apply(std::move(command));
+        return "";
+    }
+
+    std::string drained(const std::string& node) {
+        cmd::Command command;
+        command.mutable_node_drain()->set_node_id(node);
+        command.mutable_node_drain()->set_completed(true);
+        apply(std::move(command));
+        return "";
+    }
+
+    std::string forget(const std::string& node) {
+        cmd::Command command;
+        command.mutable_node_remove()->add_node_ids(node);
         apply(std::move(command));
         return "";
     }

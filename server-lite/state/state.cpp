@@ -309,13 +309,25 @@ model::Job full_job(const model::Job& job) {
     return out;
 }
 
+std::string take_metrics(model::Allocation& alloc) {
+    if (!alloc.has_metrics()) return {};
+    model::Allocation only;
+    only.set_allocated_metrics(alloc.release_metrics());
+    return only.SerializeAsString();
+}
+
+std::pair<model::Allocation, std::string> working_copy(const AllocRecord& record) {
+    if (is_over(*record.alloc)) return {whole_alloc(record), ""};
+    return {*record.alloc, record.past};
+}
+
 Result<AllocRecord> parse_alloc(std::string_view bytes) {
     auto [kept, past] = parted_alloc(bytes);
     auto alloc = std::make_shared<model::Allocation>();
     bool read = alloc->ParseFromString(kept);
     if (!is_over(*alloc)) {
         read &= alloc->MergeFromString(past);
-        past = {};
+        past = take_metrics(*alloc);
     }
     if (!read) return make_error(Code::DataLoss, "an allocation cannot be read");
     return AllocRecord{std::move(alloc), nullptr, false, std::move(past)};
@@ -326,8 +338,8 @@ std::string serialized_alloc(const AllocRecord& record) {
 }
 
 AllocRecord at_rest(AllocRecord record) {
-    if (!is_over(*record.alloc)) return record;
-    if (auto parted = parse_alloc(record.alloc->SerializeAsString())) {
+    if (!is_over(*record.alloc) && !record.alloc->has_metrics()) return record;
+    if (auto parted = parse_alloc(serialized_alloc(record))) {
         record.alloc = std::move(parted->alloc);
         record.past = std::move(parted->past);
     }
@@ -355,7 +367,7 @@ model::Allocation full_alloc(const AllocRecord& record) {
 model::AllocationListStub alloc_stub(const AllocRecord& record) {
     const auto& a = *record.alloc;
     model::Allocation past;
-    past.ParseFromString(record.past);
+    if (is_over(a)) past.ParseFromString(record.past);
     model::AllocationListStub stub;
     stub.set_id(a.id());
     stub.set_eval_id(a.eval_id());
@@ -373,7 +385,7 @@ model::AllocationListStub alloc_stub(const AllocRecord& record) {
     stub.set_desired_description(a.desired_description());
     stub.set_client_status(a.client_status());
     stub.set_client_description(a.client_description());
-    if (record.past.empty())
+    if (past.task_states().empty())
         *stub.mutable_task_states() = a.task_states();
     else
         stub.mutable_task_states()->swap(*past.mutable_task_states());

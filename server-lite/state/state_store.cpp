@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/state/state_store.h"
 
+#include <bitset>
+
 namespace drover::server {
 
 namespace watch {
@@ -28,19 +30,22 @@ std::string placements(std::string_view node_id) {
 
 namespace {
 
-std::unordered_set<std::string> keys_of(const Changes& changes) {
+constexpr size_t kKindBytes = 3;  // at the beginning of a key
+
+// Only of the kinds that somebody waits for: most changes concern nobody's rows or groups.
+std::unordered_set<std::string> keys_of(const Changes& changes, const std::map<std::string, size_t>& kinds) {
     std::unordered_set<std::string> keys;
+    std::bitset<kTables> seen;
     for (const auto& change : changes)
         visit(change, [&]<class T>(T, const auto* before, const auto* after) {
             const auto& row = after ? *after : *before;
-            keys.insert(watch::table(T::kId));
-            keys.insert(watch::row<T>(T::key(row)));
-            const auto groups = T::groups(row);
-            for (size_t i = 0; i < groups.size(); ++i) keys.insert(watch::group(T::kId, i, groups[i]));
-            if (before && after) {  // it may have left a group
-                const auto left = T::groups(*before);
-                for (size_t i = 0; i < left.size(); ++i)
-                    if (left[i] != groups[i]) keys.insert(watch::group(T::kId, i, left[i]));
+            if (!seen[static_cast<size_t>(T::kId)]) keys.insert(watch::table(T::kId));
+            seen.set(static_cast<size_t>(T::kId));
+            if (kinds.contains(watch::row<T>(""))) keys.insert(watch::row<T>(T::key(row)));
+            for (size_t i = 0; i < std::tuple_size_v<decltype(T::groups(row))>; ++i) {
+                if (!kinds.contains(watch::group(T::kId, i, ""))) continue;
+                if (before) keys.insert(watch::group(T::kId, i, T::groups(*before)[i]));  // it may have left
+                if (after) keys.insert(watch::group(T::kId, i, T::groups(*after)[i]));
             }
             if constexpr (std::is_same_v<T, Allocs>)
                 if (is_placement(before, after)) keys.insert(watch::placements(row.alloc->node_id()));
@@ -59,19 +64,27 @@ StatePtr StateStore::snapshot() const {
 
 void StateStore::publish(StatePtr state, const Changes& changes) {
     history_.add(changes);
-    const auto keys = keys_of(changes);
-    std::vector<std::function<void()>> fires;
     StatePtr old;  // freed outside the lock
+    std::map<std::string, size_t> kinds;
+    uint64_t later = 0;  // who watches from this id on has seen the new state
+    {
+        const std::lock_guard lock(mutex_);
+        old = std::exchange(state_, std::move(state));
+        kinds = kinds_;
+        later = next_id_;
+    }
+    if (kinds.empty()) return;
+    const auto keys = keys_of(changes, kinds);
+    std::vector<std::function<void()>> fires;
     {
         std::lock_guard lock(mutex_);
-        old = std::exchange(state_, std::move(state));
         std::vector<uint64_t> ids;
         for (const auto& key : keys)
             if (auto found = by_key_.find(key); found != by_key_.end())
                 ids.insert(ids.end(), found->second.begin(), found->second.end());
         for (auto id : ids) {
             auto found = waiters_.find(id);
-            if (found == waiters_.end()) continue;  // named by two keys
+            if (found == waiters_.end() || id >= later) continue;  // the first: named by two keys
             fires.push_back(std::move(found->second.fire));
             drop(id);
         }
@@ -88,6 +101,7 @@ void StateStore::restore(StatePtr state) {
         old = std::exchange(state_, std::move(state));
         waiters.swap(waiters_);
         by_key_.clear();
+        kinds_.clear();
     }
     for (auto& [id, waiter] : waiters) waiter.fire();
 }
@@ -95,7 +109,10 @@ void StateStore::restore(StatePtr state) {
 uint64_t StateStore::watch(std::vector<std::string> keys, std::function<void()> fire) {
     std::lock_guard lock(mutex_);
     const auto id = next_id_++;
-    for (const auto& key : keys) by_key_[key].insert(id);
+    for (const auto& key : keys) {
+        by_key_[key].insert(id);
+        ++kinds_[key.substr(0, kKindBytes)];
+    }
     waiters_.emplace(id, Waiter{std::move(keys), std::move(fire)});
     return id;
 }
@@ -109,6 +126,7 @@ void StateStore::drop(uint64_t id) {
     auto found = waiters_.find(id);
     if (found == waiters_.end()) return;
     for (const auto& key : found->second.keys) {
+        if (const auto kind = kinds_.find(key.substr(0, kKindBytes)); --kind->second == 0) kinds_.erase(kind);
         auto ids = by_key_.find(key);
         if (ids == by_key_.end()) continue;
         ids->second.erase(id);

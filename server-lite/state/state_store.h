@@ -3,6 +3,7 @@
 // any thread: a reader takes a snapshot and never blocks the writer. Watchers are told once, by key.
 #pragma once
 #include <functional>
+#include <map>
 #include <mutex>
 #include <string>
 #include <unordered_map>
@@ -57,6 +58,9 @@ class StateStore {
     uint64_t next_id_ = 1;
     std::unordered_map<uint64_t, Waiter> waiters_;
     std::unordered_map<std::string, std::unordered_set<uint64_t>> by_key_;
+
+    // How many of those begin alike: are of one table, its rows, or one of its groups.
+    std::map<std::string, size_t> kinds_;
 
     void drop(uint64_t id);
 };

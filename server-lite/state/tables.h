@@ -47,7 +47,7 @@ struct AllocRecord {
     bool handed_over = false;
     // Most allocations of a large state are over: they have run, or others took their place. Of such a one
     // only people ask what its tasks did, where and why it ran. That is here, serialized, and not in `alloc`:
-    // whole_alloc() has both.
+    // whole_alloc() has both. Of one that is not over, only why it runs where it does (its metrics) is here.
     std::string past = {};
 };
 
