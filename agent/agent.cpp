@@ -169,7 +169,7 @@ Status ClientAgent::Impl::start() {
     neighbours_ = std::make_unique<Neighbours>(io_, options_, client_.state_dir());
     services_ = std::make_unique<Services>(
         io_, [this](auto request, auto done) { link_->update_services(std::move(request), std::move(done)); },
-        options_.consul, identity_.node_id, neighbours_->service_logins(cluster_, identity_));
+        options_.consuls, identity_.node_id, neighbours_->service_logins(cluster_, identity_));
     const auto known = [this](const std::string& alloc) { return contents_.allocs.contains(alloc); };
     neighbours_->tokens()->end_unknown(known);
     csi_ = std::make_unique<Csi>(
@@ -193,7 +193,7 @@ Status ClientAgent::Impl::start() {
                       .cores = std::make_shared<SharedCores>(*node_),
                       .services = services_.get(),
                       .csi = csi_.get(),
-                      .consul = options_.consul,
+                      .consuls = options_.consuls,
                       .vaults = options_.vaults,
                       .tokens = neighbours_->tokens(),
                       .peers = options_.peers,

@@ -65,7 +65,8 @@ struct ClientOptions {
     std::string bundled_plugin_dir;  // P/lib/drover/plugins; its executables are always loaded
     std::string libexec_dir;         // P/libexec/drover: drover-shim, drover-logd
     std::vector<PluginBlock> plugins;
-    std::shared_ptr<const ConsulClient> consul;  // null: drover is the catalogue of all services
+    // By name; without "default", drover is the catalogue of services that name no other.
+    std::map<std::string, std::shared_ptr<const ConsulClient>> consuls;
     std::map<std::string, std::shared_ptr<const VaultClient>> vaults;  // by the name that jobs have for it
     std::shared_ptr<ports::TaskSockets> sockets;                       // where tasks ask the API
     std::shared_ptr<const http::Client> peers;                         // asks the agents of other nodes

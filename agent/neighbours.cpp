@@ -6,14 +6,14 @@
 #include "agent/consul/client.h"
 #include "agent/task/prove.h"
 #include "agent/vault/client.h"
-#include "proto/model/node.pb.h"
+#include "proto/model/model.pb.h"
 
 namespace drover::agent {
 namespace {
 
 Tokens::Issuers issuers_of(const ClientOptions& options) {
     Tokens::Issuers all;
-    if (options.consul) all["consul/default"] = options.consul;
+    for (const auto& [name, consul] : options.consuls) all[consul->issuer()] = consul;
     for (const auto& [name, vault] : options.vaults) all["vault/" + name] = vault;
     return all;
 }
@@ -22,14 +22,13 @@ Tokens::Issuers issuers_of(const ClientOptions& options) {
 
 Neighbours::Neighbours(boost::asio::io_context& io, const ClientOptions& options,
                        const std::string& state_dir)
-    : io_(io),
-      service_method_(options.consul ? options.consul->service_method() : ""),
-      tokens_(std::make_shared<Tokens>(io, state_dir, issuers_of(options))) {
-    if (options.consul)
-        questions_.push_back({.neighbour = options.consul,
-                              .path = "/v1/agent/self",
-                              .read = consul_attributes,
-                              .without = "this node gets no job with services in Consul"});
+    : io_(io), tokens_(std::make_shared<Tokens>(io, state_dir, issuers_of(options))) {
+    for (const auto& [name, consul] : options.consuls)
+        questions_.push_back(
+            {.neighbour = consul,
+             .path = "/v1/agent/self",
+             .read = [cluster = name](const std::string& said) { return consul_attributes(said, cluster); },
+             .without = "this node gets no job with services in Consul"});
     for (const auto& [name, vault] : options.vaults)
         questions_.push_back(
             {.neighbour = vault,
@@ -39,21 +38,21 @@ Neighbours::Neighbours(boost::asio::io_context& io, const ClientOptions& options
 }
 
 ServiceLogins Neighbours::service_logins(ports::ClusterPort& cluster, const Identity& node) const {
-    auto prove = [&cluster, &node](const std::string& alloc, const std::string& service,
+    auto prove = [&cluster, &node](const std::string& alloc, const model::Service& service,
                                    TokenLife::Identity done) {
         agent::prove(cluster,
                      {.node_id = node.node_id,
                       .node_secret = node.secret_id,
                       .alloc_id = alloc,
                       .task = {},
-                      .service = service,
-                      .identity = "consul_default"},
+                      .service = service.name(),
+                      .identity = "consul_" + (service.cluster().empty() ? "default" : service.cluster())},
                      [done = std::move(done)](Result<Proof> proof) {
                          done(proof ? Result<std::string>(std::move(proof->token))
                                     : Result<std::string>(std::move(proof).error()));
                      });
     };
-    return {.tokens = tokens_, .method = service_method_, .prove = std::move(prove)};
+    return {.tokens = tokens_, .prove = std::move(prove)};
 }
 
 void Neighbours::watch(const std::function<void()>& changed) {

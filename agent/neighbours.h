@@ -37,7 +37,6 @@ class Neighbours {
 
  private:
     boost::asio::io_context& io_;
-    const std::string service_method_;
     std::vector<NeighbourWatch::Question> questions_;
     const std::shared_ptr<Tokens> tokens_;
     mutable std::mutex mutex_;

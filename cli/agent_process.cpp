@@ -123,13 +123,14 @@ Result<std::unique_ptr<AgentProcess>> AgentProcess::start(AgentSettings settings
         DROVER_TRY(process->discovery_,
                    listen_for_discovery(process->settings_.config.discovery()).context("discovery"));
     }
-    DROVER_TRY(process->consul_, agent::ConsulClient::create(process->settings_.config));
+    DROVER_TRY(process->consuls_, agent::ConsulClient::create_all(process->settings_.config));
     DROVER_TRY(process->vaults_, agent::VaultClient::create(process->settings_.config));
     if (process->settings_.config.server().enabled()) DROVER_CHECK(process->start_server().context("server"));
     if (process->settings_.config.client().enabled()) DROVER_CHECK(process->start_client().context("client"));
     process->serve_http();
     if (process->discovery_) process->serve_discovery();
-    process->advert_ = agent::ConsulAdvert::start(process->settings_.config, process->consul_);
+    process->advert_ = agent::ConsulAdvert::start(process->settings_.config,
+                                                  agent::find_consul(process->consuls_, "default"));
     return process;
 }
 
@@ -199,7 +200,7 @@ Status AgentProcess::start_client() {
     o.bundled_plugin_dir = join_path(prefix, "lib/drover/plugins");
     o.libexec_dir = join_path(prefix, "libexec/drover");
     o.plugins = plugin_blocks(c, settings_.config_files);
-    o.consul = consul_;
+    o.consuls = consuls_;
     o.vaults = vaults_;
     DROVER_TRY(sockets_, ports::TaskSockets::create());
     o.sockets = sockets_;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The texts of `job init`. Both run as they are on an agent with the exec driver.
+// The texts of `job init`. The first two run as they are on an agent with the exec driver.
 #pragma once
 #include <string_view>
 
@@ -133,6 +133,62 @@ job "example" {
       resources {
         cpu    = 100
         memory = 64
+      }
+    }
+  }
+}
+)hcl";
+
+inline constexpr std::string_view kConnectExample = R"hcl(job "mesh" {
+  group "cache" {
+    network {
+      mode = "bridge"
+    }
+
+    service {
+      name = "cache"
+      port = "6379"
+
+      connect {
+        sidecar_service {}
+      }
+    }
+
+    task "redis" {
+      driver = "docker"
+
+      config {
+        image = "redis:7"
+      }
+    }
+  }
+
+  group "client" {
+    network {
+      mode = "bridge"
+    }
+
+    service {
+      name = "client"
+
+      connect {
+        sidecar_service {
+          proxy {
+            upstreams {
+              destination_name = "cache"
+              local_bind_port  = 6379
+            }
+          }
+        }
+      }
+    }
+
+    task "ping" {
+      driver = "docker"
+
+      config {
+        image = "redis:7"
+        args  = ["redis-cli", "-u", "redis://${NOMAD_UPSTREAM_ADDR_cache}", "-r", "-1", "-i", "5", "ping"]
       }
     }
   }

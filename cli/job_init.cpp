@@ -53,7 +53,9 @@ int job_init(Invocation& in) {
     if (in.on("list-templates")) return list_job_templates(in);
     auto path = in.args.empty() ? std::string("example.nomad.hcl") : in.args[0];
     if (path_exists(path)) return fail(in, "Job '{}' already exists", path);
-    std::optional<std::string> text(in.on("short") ? kShortExample : kFullExample);
+    std::optional<std::string> text(in.on("connect") ? kConnectExample
+                                    : in.on("short") ? kShortExample
+                                                     : kFullExample);
     if (const auto name = in.text("template"); !name.empty()) text = job_template(in, name);
     if (!text) return kExitError;
     auto written = write_file(path, *text, 0644);

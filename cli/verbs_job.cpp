@@ -78,6 +78,7 @@ void add_job_file_verbs(std::vector<Command>& all) {
                                   "file is never overwritten. Only templates need a cluster: each is the "
                                   "item 'template' of a variable nomad/job-templates/NAME.",
                    .flags = {{"short", kBool, "The shortest useful job, without comments."},
+                             {"connect", kBool, "Two services that talk through Consul's mesh."},
                              {"template", kText, "Write the template of this name instead."},
                              {"list-templates", kBool, "Only show the names of the templates."}},
                    .args_max = 1,

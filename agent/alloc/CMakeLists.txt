@@ -8,7 +8,7 @@ drover_test(NAME agent_alloc_machine PCH FULL SRCS alloc_machine_crash_test.cpp 
 
 drover_room(NAME agent_alloc ROOM agent PCH FULL
   SRCS alloc_registry.cpp alloc_requests.cpp alloc_runner.cpp csi_hook.cpp disk_hook.cpp hooks.cpp instances.cpp network_hook.cpp
-       services_hook.cpp
+       services_hook.cpp transparent_hook.cpp
   DEPS base http model SUBS agent_alloc_machine agent_network agent_stats agent_task agent_volumes)
 drover_test(NAME agent_alloc PCH FULL DEPS agent_alloc
   SRCS alloc_registry_test.cpp alloc_requests_test.cpp alloc_runner_test.cpp alloc_stats_test.cpp capabilities_test.cpp

@@ -17,6 +17,10 @@ int count_checks(const model::TaskGroup& group) {
                                            [](const auto& check) { return check.on_update() != "ignore"; });
     };
     take(group.services());
+    count += std::ranges::count_if(group.services(), [](const auto& service) {  // that a sidecar listens
+        return service.connect().has_sidecar_service() &&
+               !service.connect().sidecar_service().disable_default_tcp_check();
+    });
     for (const auto& task : group.tasks()) take(task.services());
     return static_cast<int>(count);
 }

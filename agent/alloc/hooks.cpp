@@ -5,6 +5,7 @@
 #include "agent/alloc/disk_hook.h"
 #include "agent/alloc/network_hook.h"
 #include "agent/alloc/services_hook.h"
+#include "agent/alloc/transparent_hook.h"
 
 namespace drover::agent {
 
@@ -13,6 +14,7 @@ std::span<const AllocHook> alloc_hooks() {
         {"disk", make_disk_hook},
         {"csi", make_csi_hook},
         {"network", make_network_hook},
+        {"transparent_proxy", make_transparent_hook},
         {"services", make_group_services_hook},
     };
     return kHooks;

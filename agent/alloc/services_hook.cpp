@@ -40,17 +40,7 @@ class GroupServicesHook final : public LifeHook {
         const auto alloc = control_.alloc();
         const auto node = control_.agent().node();
         const auto& group = *model::find_group(alloc->job(), alloc->task_group());
-        // The same variables as a task's, but for what is only its own.
-        const TaskEnv env = build_env({.alloc = *alloc,
-                                       .group = group,
-                                       .task = model::Task::default_instance(),
-                                       .node = *node,
-                                       .region = control_.agent().region,
-                                       .alloc_dir = {},
-                                       .task_dir = {},
-                                       .secrets_dir = {},
-                                       .parent_cgroup = {},
-                                       .host_env = {}});
+        const TaskEnv env = group_env(*alloc, group, *node, control_.agent().region);
         const Workload workload{
             .alloc = *alloc, .group = group, .node = *node, .fill = [&env](std::string_view text) {
                 return interpolate(text, env);

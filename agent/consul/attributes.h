@@ -8,8 +8,10 @@
 
 namespace drover::agent {
 
-// `self` is what /v1/agent/self answers. Names are Nomad's. consul.grpc and consul.connect are left out:
-// jobs ask for them that need Consul Connect, which is not offered.
-Result<std::map<std::string, std::string>> consul_attributes(const std::string& self);
+// `self` is what /v1/agent/self answers. Names are Nomad's.
+Result<std::map<std::string, std::string>> consul_attributes(const std::string& self,
+                                                             const std::string& cluster = "default");
+// "consul.version" for the default cluster, "consul.CLUSTER.version" for others.
+std::string consul_attribute(const std::string& cluster, const std::string& name);
 
 }  // namespace drover::agent

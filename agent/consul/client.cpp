@@ -18,35 +18,49 @@ namespace {
 
 constexpr std::string_view kUnixScheme = "unix://";
 constexpr int64_t kTimeoutNs = 5 * kSecond;
-constexpr const char* kIssuer = "consul/default";
 constexpr int64_t kArrivalNs = 5 * kSecond;
 constexpr auto kArrivalPause = std::chrono::milliseconds(100);
 constexpr const char* kDefaultMethod = "nomad-workloads";
 
 // As Consul's own programs have it, so that a token need not stand in a file.
-std::string or_environment(const std::string& configured, const char* name) {
-    const char* value = configured.empty() ? std::getenv(name) : nullptr;
+std::string or_environment(const std::string& configured, const std::string& name) {
+    const char* value = configured.empty() ? std::getenv(name.c_str()) : nullptr;
     return value != nullptr ? value : configured;
+}
+
+std::string cluster_of(const agentconfig::Consul& block) {
+    return block.name().empty() ? "default" : block.name();
 }
 
 }  // namespace
 
-Result<std::shared_ptr<const ConsulClient>> ConsulClient::create(const agentconfig::AgentConfig& config) {
-    const auto* found = consul_block(config);
-    if (found == nullptr) return std::shared_ptr<const ConsulClient>();
+Result<ConsulClient::All> ConsulClient::create_all(const agentconfig::AgentConfig& config) {
+    All all;
+    for (const auto& block : config.consul()) {
+        DROVER_TRY(all[cluster_of(block)], create(config, cluster_of(block)));
+    }
+    return all;
+}
+
+Result<std::shared_ptr<const ConsulClient>> ConsulClient::create(const agentconfig::AgentConfig& config,
+                                                                 const std::string& cluster) {
+    const auto found = std::ranges::find(config.consul(), cluster, cluster_of);
+    if (found == config.consul().end()) return std::shared_ptr<const ConsulClient>();
     const auto& block = *found;
-    Options options{.name = "Consul",
+    const std::string suffix =
+        cluster == "default" ? "" : "_" + cluster;  // the default's token stays its own
+    Options options{.name = cluster == "default" ? "Consul" : fmt::format("Consul {:?}", cluster),
                     .component = "client.consul",
                     .while_away = "tasks go on, and it will be told of their services when it does",
                     .url = {},
                     .token_header = "X-Consul-Token",
-                    .token = or_environment(block.token(), "CONSUL_HTTP_TOKEN"),
+                    .token = or_environment(block.token(), "CONSUL_HTTP_TOKEN" + suffix),
                     .timeout_ns = block.timeout() > 0 ? block.timeout() : kTimeoutNs};
     options.http.tls = {.ca_file = block.ca_file(),
                         .cert_file = block.cert_file(),
                         .key_file = block.key_file(),
                         .skip_verify = block.has_verify_ssl() && !block.verify_ssl()};
-    std::string address = or_environment(block.address(), "CONSUL_HTTP_ADDR");
+    std::string address = or_environment(block.address(), "CONSUL_HTTP_ADDR" + suffix);
     if (address.empty()) address = "127.0.0.1:8500";
     const char* scheme = block.ssl() ? "https://" : "http://";
     if (starts_with(address, kUnixScheme)) {
@@ -60,7 +74,7 @@ Result<std::shared_ptr<const ConsulClient>> ConsulClient::create(const agentconf
     options.url = url->origin();
     if (!block.auth().empty())
         options.headers.emplace_back("Authorization", "Basic " + base64_encode(block.auth()));
-    return std::shared_ptr<const ConsulClient>(new ConsulClient(std::move(options), block));
+    return std::shared_ptr<const ConsulClient>(new ConsulClient(options, block, cluster));
 }
 
 // ---- tokens of tasks
@@ -114,7 +128,7 @@ void ConsulClient::login(const Strand& strand, const Login& login, Done done) co
                  return done(
                      make_error(Code::InvalidArgument, "Consul answers {} and no token", answer->status));
              client::Token token;
-             token.set_issuer(kIssuer);
+             token.set_issuer(issuer());
              token.set_secret(said.secret_id());
              auto& lease = *token.mutable_lease();
              lease.set_since(unix_now());
@@ -147,16 +161,19 @@ std::string or_usual(const std::string& method) {
 
 }  // namespace
 
-ConsulClient::ConsulClient(Options options, const agentconfig::Consul& block)
-    : Neighbour(std::move(options)),
+ConsulClient::ConsulClient(const Options& options, const agentconfig::Consul& block, std::string cluster)
+    : Neighbour(options),
+      block_(std::make_shared<agentconfig::Consul>(block)),
+      cluster_(std::move(cluster)),
+      address_(options.http.unix_socket.empty() ? options.url
+                                                : std::string(kUnixScheme) + options.http.unix_socket),
       task_method_(or_usual(block.task_auth_method())),
       service_method_(block.has_service_identity() ? or_usual(block.service_auth_method()) : ""),
       has_logins_(block.has_task_identity()) {}
 
-const agentconfig::Consul* consul_block(const agentconfig::AgentConfig& config) {
-    for (const auto& block : config.consul())
-        if (block.name().empty() || block.name() == "default") return &block;
-    return nullptr;
+std::shared_ptr<const ConsulClient> find_consul(const ConsulClient::All& all, const std::string& cluster) {
+    const auto found = all.find(cluster.empty() ? "default" : cluster);
+    return found == all.end() ? nullptr : found->second;
 }
 
 }  // namespace drover::agent

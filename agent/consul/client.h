@@ -18,9 +18,18 @@ namespace drover::agent {
 
 class ConsulClient final : public Neighbour, public TokenIssuer {
  public:
-    // Null: the configuration has no `consul` block, and drover is the catalogue itself.
-    // InvalidArgument: what it says cannot be used.
-    static Result<std::shared_ptr<const ConsulClient>> create(const agentconfig::AgentConfig& config);
+    // Null: the configuration has no `consul` block of that name. Without the default one, drover is the
+    // catalogue itself. InvalidArgument: what the block says cannot be used.
+    static Result<std::shared_ptr<const ConsulClient>> create(const agentconfig::AgentConfig& config,
+                                                              const std::string& cluster = "default");
+    using All = std::map<std::string, std::shared_ptr<const ConsulClient>>;  // by cluster
+    static Result<All> create_all(const agentconfig::AgentConfig& config);
+
+    const std::string& cluster() const { return cluster_; }
+    std::string issuer() const { return "consul/" + cluster_; }  // its name in Tokens
+    const agentconfig::Consul& block() const { return *block_; }
+    // Without a path: "http://127.0.0.1:8500", or "unix:///run/consul.sock".
+    const std::string& address() const { return address_; }
 
     // Whether tasks log in; else all is asked in the agent's own name.
     bool has_logins() const { return has_logins_; }
@@ -33,12 +42,13 @@ class ConsulClient final : public Neighbour, public TokenIssuer {
                    std::function<void(Status)> done) const override;
 
  private:
-    ConsulClient(Options options, const agentconfig::Consul& block);
-    const std::string task_method_, service_method_;
+    ConsulClient(const Options& options, const agentconfig::Consul& block, std::string cluster);
+    const std::shared_ptr<const agentconfig::Consul> block_;
+    const std::string cluster_, address_, task_method_, service_method_;
     const bool has_logins_;
 };
 
-// The `consul` block that counts; null when there is none. Several are Nomad Enterprise's.
-const agentconfig::Consul* consul_block(const agentconfig::AgentConfig& config);
+// Null when there is none of this name; a job that names no cluster means the default.
+std::shared_ptr<const ConsulClient> find_consul(const ConsulClient::All& all, const std::string& cluster);
 
 }  // namespace drover::agent

@@ -73,10 +73,26 @@ TEST(ConsulAttributes, HaveNomadsNames) {
     const std::map<std::string, std::string> wanted{
         {"consul.datacenter", "dc2"}, {"consul.dns.port", "8600"}, {"consul.revision", "deadbeef"},
         {"consul.segment", "a"},      {"consul.server", "true"},   {"consul.sku", "oss"},
-        {"consul.version", "1.20.1"}, {"unique.consul.name", "n1"}};
+        {"consul.version", "1.20.1"}, {"consul.connect", "false"}, {"consul.grpc", "-1"},
+        {"unique.consul.name", "n1"}};
     EXPECT_EQ(*known, wanted);
     EXPECT_FALSE(consul_attributes("{}"));
     EXPECT_FALSE(consul_attributes("<html>"));
+}
+
+TEST(ConsulAttributes, OfAMeshInAnotherCluster) {
+    auto known = *consul_attributes(
+        R"({"Config": {"Version": "1.22.0", "NodeName": "n1"},
+            "xDS": {"SupportedProxies": {"envoy": ["1.35.3", "1.34.7"]}},
+            "DebugConfig": {"ConnectEnabled": true, "GRPCPort": -1, "GRPCTLSPort": 8503, "AdvertiseAddrLAN": "10.0.0.7",
+                            "DNSAddrs": ["tcp://0.0.0.0:8600", "udp://0.0.0.0:8600"]}})",
+        "east");
+    EXPECT_EQ(known["consul.east.connect"], "true");
+    EXPECT_EQ(known["consul.east.grpc"], "8503");
+    EXPECT_EQ(known["consul.east.envoy_version"], "1.35.3");
+    EXPECT_EQ(known["consul.east.dns.addr"], "10.0.0.7");
+    EXPECT_EQ(known["unique.consul.east.name"], "n1");
+    EXPECT_FALSE(known.contains("consul.version"));
 }
 
 }  // namespace

@@ -7,6 +7,7 @@
 #include <sys/ioctl.h>
 #include <sys/mount.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
@@ -26,6 +27,19 @@ Status loopback_up() {
     std::strncpy(request.ifr_name, "lo", IFNAMSIZ - 1);
     request.ifr_flags = IFF_UP | IFF_RUNNING;
     if (::ioctl(fd.get(), SIOCSIFFLAGS, &request) != 0) return Error::from_errno("bring up lo");
+    return {};
+}
+
+Status enter_alloc_netns(const std::string& path) {
+    const UniqueFd space(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+    struct stat theirs {
+    }, ours{};
+    if (!space || ::fstat(space.get(), &theirs) != 0 || ::stat("/proc/thread-self/ns/net", &ours) != 0)
+        return Error::from_errno("open the allocation's network");
+    // A driver names the path, and the node's own loopback is not the allocation's.
+    if (theirs.st_dev == ours.st_dev && theirs.st_ino == ours.st_ino)
+        return Error(Code::PermissionDenied, "the allocation's network namespace is the node's");
+    if (::setns(space.get(), CLONE_NEWNET) != 0) return Error::from_errno("enter the allocation's network");
     return {};
 }
 
@@ -52,6 +66,16 @@ Status make_netns(const std::string& path) {
     }).join();
     if (!status) ::unlink(path.c_str());
     return status;
+}
+
+Status run_in_netns(const std::string& path, const std::function<Status()>& work) {
+    Status done;
+    std::thread([&] {  // a thread that ends need not find its way back
+        done = enter_alloc_netns(path);
+        if (done) done = work();
+    })
+        .join();
+    return done;
 }
 
 Status remove_netns(const std::string& path) {

@@ -2,6 +2,7 @@
 // A network namespace that lives by a bind mount, not by a process: it outlives the agent. Root only;
 // blocking.
 #pragma once
+#include <functional>
 #include <string>
 
 #include "base/result.h"
@@ -12,6 +13,8 @@ namespace drover::agent {
 // AlreadyExists when a namespace is mounted there.
 Status make_netns(const std::string& path);
 bool is_netns(const std::string& path);
+// Does the work in that namespace, and so do the programs that it starts. Refuses the node's own.
+Status run_in_netns(const std::string& path, const std::function<Status()>& work);
 // Unmounts and removes the file; the kernel ends the namespace when its last process has gone. Again is fine.
 Status remove_netns(const std::string& path);
 

@@ -1,18 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/reach/port_relay.h"
 
-#include <fcntl.h>
-#include <sched.h>
 #include <sys/socket.h>
-#include <sys/stat.h>
-
-#include <thread>
 
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/asio/strand.hpp>
 #include <boost/asio/write.hpp>
 
+#include "agent/network/netns.h"
 #include "agent/reach/session_handle.h"
 #include "base/fd.h"
 #include "base/strings.h"
@@ -96,19 +92,6 @@ class PortRelay : public std::enable_shared_from_this<PortRelay> {
     SessionEnd end_;
 };
 
-Status enter_alloc_netns(const std::string& path) {
-    const UniqueFd space(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
-    struct stat theirs {
-    }, ours{};
-    if (!space || ::fstat(space.get(), &theirs) != 0 || ::stat("/proc/thread-self/ns/net", &ours) != 0)
-        return Error::from_errno("open the allocation's network");
-    // A driver names the path, and the node's own loopback is not the allocation's.
-    if (theirs.st_dev == ours.st_dev && theirs.st_ino == ours.st_ino)
-        return Error(Code::PermissionDenied, "the allocation's network namespace is the node's");
-    if (::setns(space.get(), CLONE_NEWNET) != 0) return Error::from_errno("enter the allocation's network");
-    return {};
-}
-
 Status connect_relay(PortRelay& relay, const std::string& address, uint16_t port) {
     error_code error;
     const tcp::endpoint endpoint(boost::asio::ip::make_address(address, error), port);
@@ -129,7 +112,6 @@ Status connect_relay(PortRelay& relay, const std::string& address, uint16_t port
 
 // The first address is the usual one: its error is told.
 Status connect_relay(PortRelay& relay, const PortTarget& target) {
-    if (!target.netns.empty()) DROVER_CHECK(enter_alloc_netns(target.netns));
     Status first = connect_relay(relay, target.addresses.at(0), target.port);
     for (size_t i = 1; !first && i < target.addresses.size(); ++i)
         if (connect_relay(relay, target.addresses[i], target.port)) return {};
@@ -181,10 +163,9 @@ Result<PortTarget> find_port_target(const model::Allocation& alloc, const std::s
 Result<std::unique_ptr<ports::ExecSession>> relay_port(const PortTarget& target,
                                                        boost::asio::io_context& io) {
     auto relay = std::make_shared<PortRelay>(io);
-    Status connected;
-    // A socket stays in the namespace where it was made, and a thread that ends need not find its way back.
-    std::thread([&] { connected = connect_relay(*relay, target); }).join();
-    DROVER_CHECK(std::move(connected));
+    // A socket stays in the namespace where it was made.
+    const auto connect = [&] { return connect_relay(*relay, target); };
+    DROVER_CHECK(target.netns.empty() ? connect() : run_in_netns(target.netns, connect));
     return session_of(std::move(relay));
 }
 

@@ -112,11 +112,11 @@ class ConsulAdvert::Impl {
 
 std::unique_ptr<ConsulAdvert> ConsulAdvert::start(const agentconfig::AgentConfig& config,
                                                   std::shared_ptr<const ConsulClient> consul) {
-    const auto* block = consul_block(config);
-    if (!consul || block == nullptr || (block->has_auto_advertise() && !block->auto_advertise()))
+    if (!consul || (consul->block().has_auto_advertise() && !consul->block().auto_advertise()))
         return nullptr;
+    const auto& block = consul->block();
     return std::unique_ptr<ConsulAdvert>(
-        new ConsulAdvert(std::make_unique<Impl>(config, *block, std::move(consul))));
+        new ConsulAdvert(std::make_unique<Impl>(config, block, std::move(consul))));
 }
 
 ConsulAdvert::ConsulAdvert(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}

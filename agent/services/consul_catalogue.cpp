@@ -26,7 +26,7 @@ ConsulCatalogue::ConsulCatalogue(boost::asio::io_context& io, std::shared_ptr<co
     : strand_(boost::asio::make_strand(io)),
       consul_(std::move(consul)),
       timer_(strand_),
-      logins_(strand_, std::move(logins), [this](const std::string& id, ConsulLogins::Token token) {
+      logins_(strand_, *consul_, std::move(logins), [this](const std::string& id, ConsulLogins::Token token) {
           // Consul uses the one that a service was registered with as long as it has it.
           const auto service = wanted_.services.find(id);
           if (service == wanted_.services.end()) return;
@@ -64,6 +64,7 @@ void ConsulCatalogue::remove(const std::string& id) {
     post([id](ConsulCatalogue& self) {
         self.wanted_.services.erase(id);
         self.found_.erase(id);
+        self.awaited_.erase(id);
         self.refused_.erase(id);
         self.wanted_.removed.insert(id);
         // Consul may be away for long. What is this node's and not wanted goes in any case when it is back.
@@ -72,6 +73,17 @@ void ConsulCatalogue::remove(const std::string& id) {
                           [&](const auto& gone) { return !self.wanted_.services.contains(gone); });
         self.look_after(kSoonNs);
     });
+}
+
+void ConsulCatalogue::when_registered(const std::string& id, Registered told) {
+    post([id, told = std::move(told)](ConsulCatalogue& self) {
+        self.awaited_.insert_or_assign(id, told);
+        self.look_after(kSoonNs);
+    });
+}
+
+void ConsulCatalogue::tell_registered(const std::string& id, const Result<std::string>& token) {
+    if (const auto waiting = awaited_.extract(id)) waiting.mapped()(token);
 }
 
 std::shared_ptr<void> ConsulCatalogue::hold() {
@@ -184,6 +196,7 @@ void ConsulCatalogue::told(const Result<http::Response>& answer) {
     if (!answer && !is_refusal(answer.error().code())) return looked(answer.error());
     const auto& id = calls_.back().service;
     const bool wanted = wanted_.services.contains(id);
+    if (!answer && calls_.back().path == kConsulRegister) tell_registered(id, answer.error());
     if (answer)
         refused_.erase(id);
     else if (wanted && std::exchange(refused_[id], answer.error().message()) != answer.error().message())
@@ -216,6 +229,8 @@ void ConsulCatalogue::looked(const Status& status) {
     removing_.clear();
     for (const auto& done : std::exchange(served_, {})) done->set_value();
     if (again_) return look_after(kSoonNs);
+    for (const auto& [id, service] : wanted_.services)  // Consul has all now that have a token
+        if (awaited_.contains(id) && logins_.is_ready(id)) tell_registered(id, logins_.token(id));
     if (!wanted_.services.empty())
         look_after(unwell_ ? std::clamp(took_ns_ * kRestFactor, kPaceUnwellNs, kPaceNs) : kPaceNs);
 }

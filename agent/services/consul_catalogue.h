@@ -27,6 +27,11 @@ class ConsulCatalogue final : public Catalogue, public std::enable_shared_from_t
     std::shared_ptr<void> hold() override;
     bool runs(const Check& check) const override { return consul_runs(check); }
 
+    // After put(): `told` hears, on the catalogue's strand, the service's token (empty where services do not
+    // log in) once Consul has the service, or why Consul refuses it. Nothing when it is removed before.
+    using Registered = std::function<void(Result<std::string>)>;
+    void when_registered(const std::string& id, Registered told);
+
     // Waits until Consul has heard all that was said before; false: not in time. For an end after which
     // nobody will know what was registered. Not on a thread of the io_context.
     bool settle(int64_t timeout_ns);
@@ -41,6 +46,7 @@ class ConsulCatalogue final : public Catalogue, public std::enable_shared_from_t
     void told(const Result<http::Response>& answer);
     void looked(const Status& status);
     void tell_results();
+    void tell_registered(const std::string& id, const Result<std::string>& token);
 
     const Strand strand_;
     const std::shared_ptr<const ConsulClient> consul_;
@@ -48,6 +54,7 @@ class ConsulCatalogue final : public Catalogue, public std::enable_shared_from_t
     ConsulLogins logins_;
     ConsulWanted wanted_;
     std::map<std::string, Found> found_;  // by the service's id
+    std::map<std::string, Registered> awaited_;  // the same
     int holds_ = 0;
     bool cleaned_ = false;  // nothing is left of earlier agents
 

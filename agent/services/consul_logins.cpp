@@ -1,40 +1,45 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/services/consul_logins.h"
 
+#include "agent/consul/client.h"
 #include "agent/services/offer.h"
 #include "base/strings.h"
 
 namespace drover::agent {
-namespace {
 
-constexpr const char* kTokenUse = "consul";
-
-}  // namespace
-
-ConsulLogins::ConsulLogins(Strand strand, ServiceLogins logins,
+ConsulLogins::ConsulLogins(Strand strand, const ConsulClient& consul, ServiceLogins logins,
                            std::function<void(const std::string&, Token)> changed)
-    : strand_(std::move(strand)), logins_(std::move(logins)), changed_(std::move(changed)) {
+    : strand_(std::move(strand)),
+      logins_(std::move(logins)),
+      issuer_(consul.issuer()),
+      method_(logins_.tokens ? consul.service_method() : ""),
+      changed_(std::move(changed)) {
     if (!logins_.tokens) return;
-    for (const auto& [owner, secrets] : logins_.tokens->secrets().all())
-        if (Tokens::is_service(owner))
+    for (const auto& [owner, secrets] : logins_.tokens->secrets().all()) {
+        const auto token = logins_.tokens->find(owner, kUse);
+        if (Tokens::is_service(owner) && (!token || token->issuer() == issuer_))
             all_[owner.second.substr(Tokens::kService.size())] = {.owner = owner, .life = nullptr};
+    }
+}
+
+Tokens::Owner ConsulLogins::owner_of(const Offer& offer) {
+    return {offer.row.alloc_id(), std::string(Tokens::kService) + offer.row.id()};
 }
 
 void ConsulLogins::begin(const Offer& offer) {
     const auto& id = offer.row.id();
-    if (logins_.method.empty()) return;
+    if (method_.empty()) return;
     auto& login = all_[id];
     if (login.life) return;
-    login.owner = {offer.row.alloc_id(), std::string(Tokens::kService) + id};
-    TokenLife::Plan plan{
-        .tokens = logins_.tokens,
-        .owner = login.owner,
-        .use = kTokenUse,
-        .issuer = "consul/default",
-        .login = {.role = logins_.method, .purpose = id},
-        .prove = [prove = logins_.prove, alloc = offer.row.alloc_id(), name = offer.spec.name()](
-                     TokenLife::Identity done) { prove(alloc, name, std::move(done)); },
-        .insists = true};
+    login.owner = owner_of(offer);
+    TokenLife::Plan plan{.tokens = logins_.tokens,
+                         .owner = login.owner,
+                         .use = kUse,
+                         .issuer = issuer_,
+                         .login = {.role = method_, .purpose = id},
+                         .prove = [prove = logins_.prove, alloc = offer.row.alloc_id(), service = offer.spec](
+                                      TokenLife::Identity done) { prove(alloc, service, std::move(done)); },
+                         .insists = true};
     TokenLife::Told told{.given =
                              [this, id](const client::Token& token) {
                                  const auto found = all_.find(id);
@@ -51,13 +56,13 @@ void ConsulLogins::begin(const Offer& offer) {
 }
 
 bool ConsulLogins::is_ready(const std::string& id) const {
-    return logins_.method.empty() || !token(id).empty();
+    return method_.empty() || !token(id).empty();
 }
 
 std::string ConsulLogins::token(const std::string& id) const {
     const auto found = all_.find(id);
     if (found == all_.end()) return "";
-    const auto token = logins_.tokens->find(found->second.owner, kTokenUse);
+    const auto token = logins_.tokens->find(found->second.owner, kUse);
     return token ? token->secret() : "";
 }
 

@@ -9,15 +9,20 @@
 
 #include "agent/neighbour/token_life.h"
 
+namespace drover::model {
+class Service;
+}
+
 namespace drover::agent {
 
+class ConsulClient;
 struct Offer;
 
 struct ServiceLogins {
     std::shared_ptr<Tokens> tokens = {};  // null: nobody logs in (tests)
-    std::string method = {};              // Consul's; empty: services are registered in the agent's name
     // What proves to Consul which service of which allocation it is; answered on any thread.
-    std::function<void(const std::string& alloc, const std::string& service, TokenLife::Identity)> prove = {};
+    std::function<void(const std::string& alloc, const model::Service& service, TokenLife::Identity)> prove =
+        {};
 };
 
 class ConsulLogins {
@@ -25,8 +30,12 @@ class ConsulLogins {
     // `changed` is called later on the strand. Again: there is another one than the service was registered
     // with.
     enum class Token { First, Again };
-    ConsulLogins(Strand strand, ServiceLogins logins,
+    ConsulLogins(Strand strand, const ConsulClient& consul, ServiceLogins logins,
                  std::function<void(const std::string& id, Token)> changed);
+
+    // What Tokens knows the token of a service by.
+    static constexpr const char* kUse = "consul";
+    static Tokens::Owner owner_of(const Offer& offer);
 
     void begin(const Offer& offer);
     bool is_ready(const std::string& id) const;      // a service that has begun
@@ -42,6 +51,8 @@ class ConsulLogins {
     };
     const Strand strand_;
     const ServiceLogins logins_;
+    const std::string issuer_;
+    const std::string method_;  // Consul's; empty: services are registered in the agent's name
     const std::function<void(const std::string&, Token)> changed_;
     std::map<std::string, Login> all_;  // by the service's id
 };

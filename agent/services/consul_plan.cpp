@@ -122,7 +122,7 @@ class Planner {
                                return state_.checks.all().contains(check.id);
                            });
         if (!known) {  // with its checks, whose state Consul keeps where it has them
-            calls_.push_back({"/v1/agent/service/register", model::json::encode(service.registration), id});
+            calls_.push_back({kConsulRegister, model::json::encode(service.registration), id});
             return;
         }
         for (const auto& check : service.checks) {
@@ -189,6 +189,12 @@ ConsulService consul_service(const Offer& offer, const std::string& owner) {
         known.told = told;
         known.update.set_status(said.status());
         known.update.set_output(said.output());
+    }
+    if (offer.mesh) {
+        service.MergeFrom(*offer.mesh);
+        // Consul answers with defaults filled in, so a digest tells whether it has this very proxy.
+        const auto text = model::json::encode(*offer.mesh);
+        (*service.mutable_meta())["drover-mesh"] = fmt::format("{:016x}", fnv64(text.data(), text.size()));
     }
     return out;
 }

@@ -46,6 +46,7 @@ struct ConsulWanted {
     bool all = false;                               // others of this owner are to go
 };
 
+constexpr const char* kConsulRegister = "/v1/agent/service/register";
 struct ConsulCall {  // a PUT
     std::string path;
     std::string body;

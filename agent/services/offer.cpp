@@ -184,6 +184,11 @@ Result<OfferedCheck> offer_check(const model::Service& service, const model::Ser
 
 }  // namespace
 
+Result<uint16_t> port_in_alloc(const Workload& of, const std::string& label) {
+    DROVER_TRY(const auto place, inside(of, "", label));
+    return place.port;
+}
+
 Result<Offer> make_offer(const model::Service& written, const Workload& of) {
     model::Service service = written;
     fill_texts(service, of.fill);
@@ -229,6 +234,7 @@ std::vector<Offer> make_offers(const google::protobuf::RepeatedPtrField<model::S
                                const std::function<void(const std::string&)>& refused) {
     std::vector<Offer> out;
     for (const auto& service : services) {
+        if (service.connect().native() || service.connect().has_gateway()) continue;
         auto offer = make_offer(service, workload);
         if (offer)
             out.push_back(std::move(*offer));

@@ -3,6 +3,7 @@
 // and what its checks have to ask. Pure.
 #pragma once
 #include <functional>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -13,6 +14,10 @@
 
 namespace drover::client {
 class NetworkOverride;
+}
+
+namespace drover::consul {
+class Registration;
 }
 
 namespace drover::agent {
@@ -39,11 +44,15 @@ struct Offer {
     model::ServiceRegistration row;
     model::Service spec;  // as the job has it, but for its checks
     std::vector<OfferedCheck> checks;
+    std::shared_ptr<const consul::Registration> mesh = {};  // what Consul is told besides, by mesh_offer.h
 };
 
+// The port of this label or number as programs inside the allocation's network see it.
+Result<uint16_t> port_in_alloc(const Workload& workload, const std::string& label);
 // An error names what the job asks for and the node cannot give: a port, an address.
 Result<Offer> make_offer(const model::Service& service, const Workload& workload);
-// Those that can be offered; `refused` hears of the others.
+// Those that can be offered; `refused` hears of the others. Gateways and native services of the mesh are left
+// out: their tasks offer them before they start.
 std::vector<Offer> make_offers(const google::protobuf::RepeatedPtrField<model::Service>& services,
                                const Workload& workload,
                                const std::function<void(const std::string&)>& refused);

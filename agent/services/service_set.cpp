@@ -53,7 +53,7 @@ void ServiceSet::change(std::vector<Offer> offers) {
         for (const auto& check : offer.checks) checks.insert(check.run.id);
     }
     for (const auto& [id, entry] : entries_)
-        if (!services.contains(id)) services_.catalogue(entry.offer.row.provider()).remove(id);
+        if (!services.contains(id)) services_.catalogue(entry.offer).remove(id);
     std::erase_if(entries_, [&](const auto& entry) { return !services.contains(entry.first); });
     for (const auto& [id, check] : checks_)
         if (!checks.contains(id)) services_.results.remove(owner_.alloc_id, id);
@@ -71,8 +71,10 @@ void ServiceSet::end() {
 void ServiceSet::put(std::vector<Offer> offers, Since since) {
     std::vector<Check> runs;
     for (auto& offer : offers) {
-        auto& catalogue = services_.catalogue(offer.row.provider());
+        auto& catalogue = services_.catalogue(offer);
         auto& entry = entries_[offer.row.id()];
+        if (!entry.offer.row.id().empty() && &services_.catalogue(entry.offer) != &catalogue)
+            services_.catalogue(entry.offer).remove(offer.row.id());  // the job has moved it
         if (since == Since::Before && entry.offer.row.id().empty()) entry.hold = catalogue.hold();
         for (auto& check : offer.checks) {
             const auto before = checks_.find(check.run.id);
@@ -130,7 +132,7 @@ void ServiceSet::ran(const CheckResult& result, bool changed) {
 
 // Not before all checks that are run here are known: until then what was told before is nearer to the truth.
 void ServiceSet::tell(Entry& entry) {
-    auto& catalogue = services_.catalogue(entry.offer.row.provider());
+    auto& catalogue = services_.catalogue(entry.offer);
     auto offer = std::make_shared<Offer>(entry.offer);
     for (const auto& offered : offer->checks) {
         const auto& check = checks_.at(offered.run.id);

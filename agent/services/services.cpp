@@ -3,24 +3,27 @@
 
 #include <vector>
 
+#include "agent/services/offer.h"
 #include "base/log.h"
 #include "base/result.h"
 
 namespace drover::agent {
 
 // Without a Consul agent to register with, the servers' table is the catalogue of "consul" too.
-Services::Services(boost::asio::io_context& io, Registry::Send send,
-                   std::shared_ptr<const ConsulClient> client, const std::string& node_id,
-                   ServiceLogins logins)
+Services::Services(boost::asio::io_context& io, Registry::Send send, const ConsulClient::All& clients,
+                   const std::string& node_id, const ServiceLogins& logins)
     : table(std::make_shared<Registry>(io, std::move(send))),
       catalogues{{"nomad", table}, {"consul", table}} {
-    if (!client) return;
-    consul = std::make_shared<ConsulCatalogue>(io, std::move(client), node_id, std::move(logins));
-    catalogues["consul"] = consul;
+    for (const auto& [cluster, client] : clients) {
+        const std::string suffix = cluster == "default" ? "" : "/" + cluster;
+        consuls[cluster] = std::make_shared<ConsulCatalogue>(io, client, node_id + suffix, logins);
+        catalogues["consul" + suffix] = consuls[cluster];
+    }
 }
 
-Catalogue& Services::catalogue(const std::string& provider) const {
-    const auto found = catalogues.find(provider);
+Catalogue& Services::catalogue(const Offer& offer) const {
+    auto found = catalogues.find(offer.row.provider() + "/" + offer.spec.cluster());
+    if (found == catalogues.end()) found = catalogues.find(offer.row.provider());
     DROVER_ASSERT(!catalogues.empty());
     return found != catalogues.end() ? *found->second : *catalogues.begin()->second;
 }
@@ -32,8 +35,10 @@ std::shared_ptr<void> Services::hold() const {
 }
 
 void Services::settle(int64_t timeout_ns) const {
-    if (consul && !consul->settle(timeout_ns))
-        log::warn("client.services", "Consul does not answer, and may still have services of this node");
+    for (const auto& [cluster, consul] : consuls)
+        if (!consul->settle(timeout_ns))
+            log::warn("client.services", "Consul does not answer, and may still have services of this node",
+                      {{"cluster", cluster}});
 }
 
 }  // namespace drover::agent

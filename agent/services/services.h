@@ -14,16 +14,16 @@ namespace drover::agent {
 
 struct Services {
     Services() = default;  // tests have catalogues of their own
-    // `consul`: null when drover is the catalogue of all.
-    Services(boost::asio::io_context& io, Registry::Send send, std::shared_ptr<const ConsulClient> consul,
-             const std::string& node_id, ServiceLogins logins);
+    Services(boost::asio::io_context& io, Registry::Send send, const ConsulClient::All& clients,
+             const std::string& node_id, const ServiceLogins& logins);
 
-    std::shared_ptr<Registry> table;                               // the servers'
-    std::shared_ptr<ConsulCatalogue> consul;                       // null: none is configured
-    std::map<std::string, std::shared_ptr<Catalogue>> catalogues;  // by provider; all that jobs may name
+    std::shared_ptr<Registry> table;                                  // the servers'
+    std::map<std::string, std::shared_ptr<ConsulCatalogue>> consuls;  // by cluster; those that are configured
+    // By provider, and "consul/CLUSTER" for other Consuls than the default: all that jobs may name.
+    std::map<std::string, std::shared_ptr<Catalogue>> catalogues;
     CheckResults results;
 
-    Catalogue& catalogue(const std::string& provider) const;
+    Catalogue& catalogue(const Offer& offer) const;
     std::shared_ptr<void> hold() const;  // in all of them
     // Before an end after which nobody knows what was registered. The servers forget by themselves.
     void settle(int64_t timeout_ns) const;

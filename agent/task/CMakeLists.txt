@@ -15,7 +15,7 @@ drover_room(NAME agent_task ROOM agent PCH FULL
        hooks/isolation_hook.cpp hooks/logs_hook.cpp hooks/network_hook.cpp hooks/order.cpp hooks/resources_hook.cpp
        hooks/secrets_hook.cpp hooks/services_hook.cpp hooks/task_dir_hook.cpp hooks/task_sources.cpp hooks/templates_hook.cpp
        hooks/tokens_hook.cpp hooks/validate_hook.cpp hooks/volumes_hook.cpp
-       hooks/csi_plugin_hook.cpp hooks/device_health_hook.cpp shared_cores.cpp task_cores.cpp
+       hooks/connect_hook.cpp hooks/csi_plugin_hook.cpp hooks/device_health_hook.cpp shared_cores.cpp task_cores.cpp
   DEPS base cgroup template model oneshot ports
   SUBS agent_artifacts agent_csi agent_life agent_task_machine agent_store agent_allocdir agent_logs agent_services agent_templates agent_volumes)
 target_include_directories(drover_agent_task PUBLIC ${CMAKE_SOURCE_DIR}/plugin-sdk/include)

@@ -116,6 +116,20 @@ void add_ports(TaskEnv& env, const EnvInput& in) {
     }
 }
 
+// Where the sidecars of the group take connections to other services.
+void add_upstreams(TaskEnv& env, const EnvInput& in) {
+    for (const auto& service : in.group.services())
+        for (const auto& upstream : service.connect().sidecar_service().proxy().upstreams()) {
+            const auto name = interpolate(upstream.destination_name(), env);
+            const auto& bound = upstream.local_bind_address();
+            const std::string ip =
+                bound.empty() || bound == "0.0.0.0" ? "127.0.0.1" : interpolate(bound, env);
+            name_after(env, "NOMAD_UPSTREAM_IP_", name, ip);
+            name_after(env, "NOMAD_UPSTREAM_PORT_", name, std::to_string(upstream.local_bind_port()));
+            name_after(env, "NOMAD_UPSTREAM_ADDR_", name, address(ip, upstream.local_bind_port()));
+        }
+}
+
 // Lists are in the order of the ranks, with nothing between two commas for one that lacks the thing.
 void add_gang(TaskEnv& env, const EnvInput& in) {
     const auto& gang = in.alloc.gang();
@@ -211,11 +225,26 @@ TaskEnv build_env(const EnvInput& in) {
         name_after(out, "NOMAD_META_", to_upper(key), text);
         name_after(out, "NOMAD_META_", key, text);
     }
+    add_upstreams(out, in);
     // Values may refer to everything above and, as names in the block are unordered, not to one another.
     Env block;
     for (const auto& [key, value] : in.task.env()) block[interpolate(key, out)] = interpolate(value, out);
     for (auto& [key, value] : block) out.env[key] = std::move(value);
     return out;
+}
+
+TaskEnv group_env(const model::Allocation& alloc, const model::TaskGroup& group, const model::Node& node,
+                  const std::string& region) {
+    return build_env({.alloc = alloc,
+                      .group = group,
+                      .task = model::Task::default_instance(),
+                      .node = node,
+                      .region = region,
+                      .alloc_dir = {},
+                      .task_dir = {},
+                      .secrets_dir = {},
+                      .parent_cgroup = {},
+                      .host_env = {}});
 }
 
 Env add_secrets(TaskEnv& env, const model::Task& task, Env secrets) {

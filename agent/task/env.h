@@ -41,6 +41,9 @@ struct TaskEnv {
 };
 
 TaskEnv build_env(const EnvInput& input);
+// The same variables as a task's, but for what is only its own.
+TaskEnv group_env(const model::Allocation& alloc, const model::TaskGroup& group, const model::Node& node,
+                  const std::string& region);
 
 // Replaces ${node.x}, ${attr.x}, ${meta.x}, ${secret.x.y}, ${env["X"]}, ${NOMAD_X} (any variable of the
 // environment); an unknown one stays as it is. "$${" is a literal "${". Never fails.

@@ -63,7 +63,7 @@ struct RunnerContext {
     std::shared_ptr<SharedCores> cores = {};          // null: no task is kept from reserved cores (tests)
     Services* services = nullptr;                     // null: none are registered or checked (tests)
     Csi* csi = nullptr;                               // null: no storage plugins (tests)
-    std::shared_ptr<const ConsulClient> consul = {};  // null: none is configured
+    std::map<std::string, std::shared_ptr<const ConsulClient>> consuls = {};  // by name
     std::map<std::string, std::shared_ptr<const VaultClient>> vaults = {};  // by name
     std::shared_ptr<Tokens> tokens = {};                                    // null: no task gets any (tests)
     std::shared_ptr<const http::Client> peers = {};  // asks the agents of other nodes; null: nobody (tests)

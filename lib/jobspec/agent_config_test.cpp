@@ -168,7 +168,7 @@ TEST(AgentConfig, KeysThatDoNothingAreNamed) {
         "enable_syslog = true\nlog_include_location = false\n"
         "telemetry {\n  collection_interval = \"1s\"\n  prometheus_metrics = true\n"
         "  statsd_address = \"10.0.0.1:8125\"\n}\n"
-        "consul {\n  address = \"127.0.0.1:8500\"\n  grpc_address = \"127.0.0.1:8502\"\n}\n"
+        "consul {\n  address = \"127.0.0.1:8500\"\n  server_auto_join = true\n}\n"
         "server {\n  enabled = true\n  upgrade_version = \"abc\"\n  raft_multiplier = 1\n}\n"
         "client {\n  server_join {\n    retry_join = [\"a\"]\n    retry_max = 3\n  }\n}\n",
         "agent.hcl", config));
@@ -178,7 +178,7 @@ TEST(AgentConfig, KeysThatDoNothingAreNamed) {
         merge_agent_config(whole, config);
         EXPECT_EQ(join(idle_keys(whole, dev), " "),
                   "enable_syslog server.upgrade_version client.server_join.retry_max "
-                  "telemetry.statsd_address consul.grpc_address");
+                  "telemetry.statsd_address consul.server_auto_join");
     }
 }
 

@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "base/strings.h"
+#include "model/connect.h"
 #include "model/implied.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
@@ -318,8 +319,12 @@ void fill_task_stored(Task& task, const Job& job, const std::string& group) {
 
 void fill_group_stored(TaskGroup& group, const Job& job) {
     DROVER_DEFAULT(group, prevent_reschedule_on_lost, false);
-    for (auto& network : *group.mutable_networks()) fill_ports(network);
     fill_services_stored(*group.mutable_services(), job, group.name(), "group");
+    if (std::ranges::any_of(group.services(), &Service::has_connect)) {
+        add_connect_parts(group);
+        fill(group, job);  // for the tasks that were added
+    }
+    for (auto& network : *group.mutable_networks()) fill_ports(network);
     for (auto& [name, volume] : *group.mutable_volumes())
         if (volume.name().empty()) volume.set_name(name);
     if (group.has_scaling()) {

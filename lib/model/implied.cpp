@@ -34,7 +34,13 @@ void imply_services(TaskGroup& group, const google::protobuf::RepeatedPtrField<S
             imply(group, "${attr.nomad.service_discovery}", "=", "true");
         else
             imply(group, attribute_of("consul", service.cluster(), "version"), "semver", ">= 1.8.0");
-        if (service.has_connect()) imply(group, attribute_of("consul", service.cluster(), "grpc"), ">", "0");
+        if (service.connect().native())
+            imply(group, attribute_of("consul", service.cluster(), "connect"), "=", "true");
+        else if (service.has_connect())
+            imply(group, attribute_of("consul", service.cluster(), "grpc"), ">", "0");
+        const auto& proxy = service.connect().sidecar_service().proxy();
+        if (proxy.has_transparent_proxy() && !proxy.transparent_proxy().no_dns())
+            imply(group, attribute_of("consul", service.cluster(), "dns.addr"), "is_set", "");
     }
 }
 
@@ -69,6 +75,9 @@ void add_implied_constraints(Job& job) {
             imply_services(group, task.services());
             if (task.has_vault())
                 imply(group, attribute_of("vault", task.vault().cluster(), "version"), "semver", ">= 0.6.1");
+            const auto& consul = task.has_consul() ? task.consul() : group.consul();
+            if (!consul.cluster().empty() && consul.cluster() != "default")
+                imply(group, attribute_of("consul", consul.cluster(), "version"), "semver", ">= 1.8.0");
             imply_secrets(group, task);
             if (!task.identities().empty()) imply(group, "${attr.nomad.version}", "semver", ">= 1.7.0-a");
             const auto& numa = task.resources().numa().affinity();

@@ -89,8 +89,16 @@ bool same_connect(const google::protobuf::RepeatedPtrField<Service>& a,
             if (service.connect().has_gateway()) *connect.mutable_gateway() = service.connect().gateway();
             if (service.connect().has_sidecar_task())
                 *connect.mutable_sidecar_task() = service.connect().sidecar_task();
-            if (service.connect().has_sidecar_service())
-                connect.mutable_sidecar_service()->set_port(service.connect().sidecar_service().port());
+            if (service.connect().has_sidecar_service()) {
+                const auto& sidecar = service.connect().sidecar_service();
+                connect.mutable_sidecar_service()->set_port(sidecar.port());
+                auto& proxy = *connect.mutable_sidecar_service()->mutable_proxy();
+                *proxy.mutable_upstreams() = sidecar.proxy().upstreams();  // they are in the environment
+                if (sidecar.proxy().has_transparent_proxy())
+                    proxy = sidecar.proxy();  // in the network's rules
+                *proxy.mutable_config() =
+                    sidecar.proxy().config();  // Envoy reads some of it only at its start
+            }
             out.push_back(fmt::format("{}|{}|{}|{}", service.name(), service.port_label(), service.cluster(),
                                       stable_bytes(connect)));
         }

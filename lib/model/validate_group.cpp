@@ -384,11 +384,7 @@ Findings check_group(const Job& job, const TaskGroup& group) {
     else if (group.name().find('\0') != std::string::npos)
         findings.add("the group's name has a null character");
     if (group.count() < 0) findings.add("count is {}: 0 or more are allowed", group.count());
-    const bool gateway = std::any_of(group.services().begin(), group.services().end(),
-                                     [](const Service& s) { return s.has_connect() && s.connect().has_gateway(); });
-    if (group.tasks().empty())
-        findings.add("the group has no task{}",
-                     gateway ? " (this version does not add the task of a Connect gateway)" : "");
+    if (group.tasks().empty()) findings.add("the group has no task");
     for (int i = 0; i < group.constraints_size(); i++)
         findings.nest(fmt::format("Constraint {} validation failed", i + 1),
                       check_constraint(group.constraints(i), Level::Group));

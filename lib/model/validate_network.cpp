@@ -41,19 +41,6 @@ bool names_port(const std::string& text, const std::set<std::string>& labels) {
     return labels.contains(text) || parse_uint(text) || text.find("${") != std::string::npos;
 }
 
-// Those that a service may name: the group's, and of a task's services its own.
-std::set<std::string> port_labels(const TaskGroup& group, const Task* task) {
-    std::set<std::string> labels;
-    auto take = [&](const NetworkResource& network) {
-        for (const auto& port : network.reserved_ports()) labels.insert(port.label());
-        for (const auto& port : network.dynamic_ports()) labels.insert(port.label());
-    };
-    for (const auto& network : group.networks()) take(network);
-    if (task != nullptr)
-        for (const auto& network : task->resources().networks()) take(network);
-    return labels;
-}
-
 // What a service and its checks name, but no network block has.
 std::set<std::string> missing_ports(const Service& service, const std::set<std::string>& labels) {
     std::set<std::string> missing;
@@ -114,14 +101,6 @@ Findings check_check(const ServiceCheck& check, const Service& service) {
     return findings;
 }
 
-void check_connect(const Service& service, Findings& findings) {
-    if (!service.has_connect()) return;
-    if (service.provider() == "nomad") findings.add("connect needs provider \"consul\"");
-    int kinds = (service.connect().native() ? 1 : 0) + (service.connect().has_sidecar_service() ? 1 : 0) +
-                (service.connect().has_gateway() ? 1 : 0);
-    if (kinds != 1) findings.add("connect needs one of native, sidecar_service and gateway, and no second");
-}
-
 Findings check_service(const Service& service, bool of_task) {
     Findings findings;
     // Variables are filled in on the client, so what holds them is not judged here.
@@ -142,7 +121,6 @@ Findings check_service(const Service& service, bool of_task) {
     if (!one_of(service.on_update(), {"", "require_healthy", "ignore_warnings", "ignore"}))
         findings.add("on_update \"{}\" is unknown: write require_healthy, ignore_warnings or ignore",
                      service.on_update());
-    check_connect(service, findings);
     std::set<std::string> names;
     for (const auto& check : service.checks()) {
         // Of a group's services two may have one name, as two without a name have.
@@ -154,6 +132,18 @@ Findings check_service(const Service& service, bool of_task) {
 }
 
 }  // namespace
+
+std::set<std::string> port_labels(const TaskGroup& group, const Task* task) {
+    std::set<std::string> labels;
+    auto take = [&](const NetworkResource& network) {
+        for (const auto& port : network.reserved_ports()) labels.insert(port.label());
+        for (const auto& port : network.dynamic_ports()) labels.insert(port.label());
+    };
+    for (const auto& network : group.networks()) take(network);
+    if (task != nullptr)
+        for (const auto& network : task->resources().networks()) take(network);
+    return labels;
+}
 
 bool is_hostname(std::string_view name) {
     static const RE2 pattern(
@@ -244,6 +234,7 @@ Findings check_services(const TaskGroup& group) {
                              service.name(), task.name(), label);
         }
     }
+    findings.append(check_connect(group));
     if (providers.size() > 1)
         findings.add("the group's services have several providers: write the same for all");
     return findings;

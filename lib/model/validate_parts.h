@@ -3,6 +3,7 @@
 #pragma once
 #include <algorithm>
 #include <initializer_list>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -31,6 +32,9 @@ void warn_ports(const TaskGroup& group, std::vector<std::string>& warnings);
 Findings check_networks(const TaskGroup& group);
 // Of the group and of its tasks.
 Findings check_services(const TaskGroup& group);
+Findings check_connect(const TaskGroup& group);
+// Those that a service may name: the group's, and of a task's services its own.
+std::set<std::string> port_labels(const TaskGroup& group, const Task* task);
 Findings check_task(const Job& job, const TaskGroup& group, const Task& task);
 Findings check_resources(const Resources& resources);
 

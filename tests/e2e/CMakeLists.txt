@@ -7,6 +7,7 @@ drover_python_test(NAME docker_network LABEL e2e SCRIPT docker_network_test.py T
 drover_python_test(NAME qemu_network LABEL e2e SCRIPT qemu_network_test.py TIMEOUT 900 SERIAL)
 drover_python_test(NAME services LABEL e2e SCRIPT services_test.py TIMEOUT 300)
 drover_python_test(NAME consul LABEL e2e SCRIPT consul_test.py TIMEOUT 300)
+drover_python_test(NAME mesh LABEL e2e SCRIPT mesh_test.py TIMEOUT 400)
 drover_python_test(NAME vault LABEL e2e SCRIPT vault_test.py TIMEOUT 300)
 drover_python_test(NAME templates LABEL e2e SCRIPT templates_test.py TIMEOUT 300)
 drover_python_test(NAME walk LABEL e2e SCRIPT walk_test.py TIMEOUT 300)

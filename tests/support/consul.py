@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Stands in for a Consul agent, which no package registry has: services, checks, keys and discovery as the
+"""Stands in for a Consul agent, of which Debian has none: services, checks, keys and discovery as the
 documentation of Consul's HTTP API describes them. It runs HTTP and TCP checks itself, lets TTL checks expire, and may
 be away.
 """
@@ -18,6 +18,7 @@ from stand_in import Asked, Said, StandIn, claims_of
 
 UNITS = {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0}
 VERSION = "1.20.1"
+ENVOY = "1.31.2"
 
 
 def seconds(text: str) -> float:
@@ -32,6 +33,9 @@ class Consul(StandIn):
         self.checks: dict[str, dict[str, Any]] = {}
         self.keys: dict[str, tuple[str, int]] = {}
         self.calls: list[str] = []  # PUTs
+        self.told: dict[str, dict[str, Any]] = {}  # each service as it was registered last, by id
+        self.entries: list[dict[str, Any]] = []    # of PUT /v1/config
+        self.debug_config: dict[str, Any] = {"DNSPort": 8600}
         self.token = ""             # empty: anybody may do everything
         self.logins: dict[str, dict[str, Any]] = {}  # claims of who has logged in, by the token given
         self.askers: dict[str, set[str]] = {}        # tokens by which each path was asked for
@@ -152,6 +156,8 @@ class Consul(StandIn):
     def put(self, path: str, body: bytes) -> tuple[int, bytes]:
         if path == "agent/service/register":
             self.register(json.loads(body))
+        elif path == "config":
+            self.entries.append(json.loads(body))
         elif path.startswith("agent/service/deregister/"):
             name = path.removeprefix("agent/service/deregister/")
             if not self.services.pop(name, None):
@@ -171,6 +177,7 @@ class Consul(StandIn):
         return 200, b""
 
     def register(self, told: dict[str, Any]) -> None:
+        self.told[told["ID"]] = told
         self.services[told["ID"]] = {
             "ID": told["ID"], "Service": told["Name"], "Tags": told.get("Tags") or [], "Meta": told.get("Meta") or {},
             "Port": told.get("Port", 0), "Address": told.get("Address", ""),
@@ -179,6 +186,8 @@ class Consul(StandIn):
             "Weights": told.get("Weights") or {"Passing": 1, "Warning": 1},
             "EnableTagOverride": told.get("EnableTagOverride", False), "Datacenter": "dc1"}
         for check in told.get("Checks") or []:
+            if "AliasService" in check:
+                continue
             before = self.checks.get(check["CheckID"], {})
             self.checks[check["CheckID"]] = {
                 "Node": "consul-1", "CheckID": check["CheckID"], "Name": check["Name"],
@@ -199,7 +208,8 @@ class Consul(StandIn):
         elif path == "agent/self":
             said = {"Config": {"Datacenter": "dc1", "NodeName": "consul-1", "NodeID": "c-1", "Server": True,
                                "Revision": "abc", "Version": VERSION},
-                    "DebugConfig": {"DNSPort": 8600}, "Member": {"Name": "consul-1", "Tags": {"segment": ""}}}
+                    "xDS": {"SupportedProxies": {"envoy": [ENVOY]}},
+                    "DebugConfig": self.debug_config, "Member": {"Name": "consul-1", "Tags": {"segment": ""}}}
         elif path == "agent/services":
             said = self.services
         elif path == "agent/checks":

@@ -62,10 +62,7 @@ class CsiPluginHook final : public LifeHook, public std::enable_shared_from_this
     }
 
  private:
-    bool has_root() const {
-        const auto isolation = control_.context()->capabilities.fs_isolation;
-        return isolation == sdk::FsIsolation::Image || isolation == sdk::FsIsolation::Chroot;
-    }
+    bool has_root() const { return control_.context()->has_own_root(); }
 
     Status prepare(TaskContext& context) {
         DROVER_CHECK(model::check_csi_id("its id", block_.id()));

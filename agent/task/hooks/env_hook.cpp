@@ -32,6 +32,8 @@ std::map<std::string, std::string> host_environment(const agentconfig::Client& c
         if (equals == std::string_view::npos || equals == 0) continue;
         const std::string key(text.substr(0, equals));
         if (starts_with(key, "DROVER_") || starts_with(key, "NOMAD_") || key == "NOTIFY_SOCKET") continue;
+        if (configured == options.end() && starts_with(key, "CONSUL_HTTP_TOKEN_"))
+            continue;  // of named clusters
         if (std::find(denied.begin(), denied.end(), key) != denied.end()) continue;
         if (valid_utf8(std::string(text)) != text) continue;  // no message to a driver can hold it
         env[key] = std::string(text.substr(equals + 1));
@@ -55,11 +57,15 @@ void add_login(const std::string& user, std::map<std::string, std::string>& env)
 
 }  // namespace
 
+bool TaskContext::has_own_root() const {
+    return capabilities.fs_isolation == sdk::FsIsolation::Image ||
+           capabilities.fs_isolation == sdk::FsIsolation::Chroot;
+}
+
 Status env_hook(TaskContext& context) {
     const auto& alloc = *context.alloc;
     const auto& task = *context.task;
-    const bool own_root = context.capabilities.fs_isolation == sdk::FsIsolation::Image ||
-                          context.capabilities.fs_isolation == sdk::FsIsolation::Chroot;
+    const bool own_root = context.has_own_root();
     const bool unveil = context.capabilities.fs_isolation == sdk::FsIsolation::Unveil;
     const std::string task_root = unveil ? context.dir.view(task.name()) : context.dir.task(task.name());
     const std::string shared = unveil ? task_root + "/alloc" : context.dir.shared();

@@ -66,6 +66,8 @@ struct TaskContext {
     std::shared_ptr<const void> api_socket = {};  // open as long as this is held
 
     bool logs_disabled() const;
+    bool has_own_root() const;           // it sees /alloc, /local and /secrets, not the host's paths
+    std::string consul_cluster() const;  // that its templates ask and its token is from
     void add_devices(const sdk::DeviceReservation& reserved);
     std::string stream_id(const char* which) const;  // "<alloc id>/<task>/stdout"
     std::string fifo(const char* which) const;
@@ -125,6 +127,7 @@ std::shared_ptr<LifeHook> make_device_health_hook(TaskControl& control);
 std::shared_ptr<LifeHook> make_identity_hook(TaskControl& control);
 std::shared_ptr<LifeHook> make_vault_hook(TaskControl& control);
 std::shared_ptr<LifeHook> make_consul_hook(TaskControl& control);
+std::shared_ptr<LifeHook> make_connect_hook(TaskControl& control);
 std::shared_ptr<LifeHook> make_secrets_hook(TaskControl& control);
 std::shared_ptr<LifeHook> make_artifacts_hook(TaskControl& control);
 std::shared_ptr<LifeHook> make_services_hook(TaskControl& task);

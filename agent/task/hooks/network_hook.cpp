@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The allocation's network, as the driver is told of it: the namespace to join, and name servers. A hosts file is made
 // by the drivers whose tasks have files of their own, from the network's `hosts`.
+#include "agent/consul/attributes.h"
 #include "agent/task/hooks/hook.h"
 #include "base/files.h"
+#include "model/connect.h"
 
 namespace drover::agent {
 
@@ -15,6 +17,14 @@ Status network_hook(TaskContext& context) {
                           "the network of the allocation is gone ({} does not exist any more)", path);
     auto& config = context.config;
     config.network_isolation = context.network;
+    if (const auto* service =
+            model::transparent_service_of(*context.group)) {  // NAME.virtual.consul leads there
+        const auto& known = context.node->attributes();
+        const auto consul = known.find(consul_attribute(service->cluster(), "dns.addr"));
+        if (consul != known.end() &&
+            !service->connect().sidecar_service().proxy().transparent_proxy().no_dns())
+            config.dns = sdk::DnsConfig{{consul->second}, {}, {}};
+    }
     // What CNI plugins say of name servers, unless the job says something itself.
     const auto& dns = context.alloc->network_status().dns();
     if (config.dns || dns.servers().empty()) return {};

@@ -22,6 +22,7 @@ std::span<const Hook> task_hooks() {
         {"identity", HookFailure::Setup, false, nullptr, make_identity_hook},
         {"vault", HookFailure::Setup, false, nullptr, make_vault_hook},
         {"consul", HookFailure::Setup, false, nullptr, make_consul_hook},
+        {"connect", HookFailure::Setup, false, nullptr, make_connect_hook},
         {"secrets", HookFailure::Setup, false, nullptr, make_secrets_hook},
         {"artifacts", HookFailure::Download, false, nullptr, make_artifacts_hook},
         {"templates", HookFailure::Setup, false, nullptr, make_templates_hook},

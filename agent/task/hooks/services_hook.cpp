@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The task's services: offered and checked while it runs, gone before it is told to end.
-#include "agent/services/service_set.h"
+#include "agent/task/hooks/services_hook.h"
+
 #include "agent/task/events.h"
 #include "agent/task/hooks/hook.h"
 #include "agent/task/runner_context.h"
@@ -13,17 +14,7 @@ namespace {
 
 class ServicesHook final : public LifeHook {
  public:
-    explicit ServicesHook(TaskControl& task) : task_(task) {
-        const auto& alloc = *task.context()->alloc;
-        services_ = std::make_shared<ServiceSet>(
-            task.strand(), *task.agent().services,
-            ServiceOwner{.alloc_id = alloc.id(),
-                         .alloc_name = alloc.name(),
-                         .exec = [&task](const std::string&,
-                                         const sdk::ExecRequest& request) { return task.exec(request); },
-                         .restart = [&task](const std::string& why) { task.restart(why, true); },
-                         .health_changed = [&task] { task.health_changed(); }});
-    }
+    explicit ServicesHook(TaskControl& task) : task_(task), services_(services_of_task(task)) {}
 
     void prestart(Done done) override {
         since_ = ServiceSet::Since::Now;
@@ -56,6 +47,18 @@ class ServicesHook final : public LifeHook {
 };
 
 }  // namespace
+
+std::shared_ptr<ServiceSet> services_of_task(TaskControl& task) {
+    const auto& alloc = *task.context()->alloc;
+    return std::make_shared<ServiceSet>(
+        task.strand(), *task.agent().services,
+        ServiceOwner{.alloc_id = alloc.id(),
+                     .alloc_name = alloc.name(),
+                     .exec = [&task](const std::string&,
+                                     const sdk::ExecRequest& request) { return task.exec(request); },
+                     .restart = [&task](const std::string& why) { task.restart(why, true); },
+                     .health_changed = [&task] { task.health_changed(); }});
+}
 
 std::shared_ptr<LifeHook> make_services_hook(TaskControl& task) {
     if (task.agent().services == nullptr || task.context()->task->services().empty()) return nullptr;

@@ -23,7 +23,8 @@ bool has_secret_words(const TaskContext& context) {
         return identity.env() || starts_with(identity.name(), "consul_");  // whose token is
     };
     return task.has_vault() || task.has_consul() || context.group->has_consul() || !task.secrets().empty() ||
-           in_env(task.identity()) || std::ranges::any_of(task.identities(), in_env) ||
+           task.kind().starts_with("connect-native:") || in_env(task.identity()) ||
+           std::ranges::any_of(task.identities(), in_env) ||
            std::ranges::any_of(task.templates(), [](const auto& block) { return block.envvars(); });
 }
 

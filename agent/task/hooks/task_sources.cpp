@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/task/hooks/task_sources.h"
 
+#include "agent/consul/client.h"
 #include "agent/neighbour/tokens.h"
 #include "agent/task/hooks/hook.h"
 #include "agent/task/runner_context.h"
@@ -43,12 +44,13 @@ std::shared_ptr<Follower> follow_for_task(TaskControl& control, Follower::Told t
         const auto token = tokens ? tokens->find(owner, "consul") : std::nullopt;
         return token ? token->secret() : std::string();
     };
-    return std::make_shared<Follower>(control.strand(), agent.pool,
-                                      Follower::Sources{.cluster = agent.cluster,
-                                                        .consul = agent.consul,
-                                                        .consul_token = std::move(consul_token),
-                                                        .vault = vault_of(control)},
-                                      std::move(identity), std::move(version), std::move(told));
+    return std::make_shared<Follower>(
+        control.strand(), agent.pool,
+        Follower::Sources{.cluster = agent.cluster,
+                          .consul = find_consul(agent.consuls, context.consul_cluster()),
+                          .consul_token = std::move(consul_token),
+                          .vault = vault_of(control)},
+        std::move(identity), std::move(version), std::move(told));
 }
 
 }  // namespace drover::agent

@@ -145,6 +145,11 @@ TokenLife::Plan plan_of(const TaskContext& context, const std::string& issuer) {
 
 }  // namespace
 
+std::string TaskContext::consul_cluster() const {
+    const auto& named = task->has_consul() ? task->consul().cluster() : group->consul().cluster();
+    return named.empty() ? "default" : named;
+}
+
 std::shared_ptr<LifeHook> make_vault_hook(TaskControl& control) {
     const auto& context = *control.context();
     if (!context.task->has_vault() || !control.agent().tokens) return nullptr;
@@ -173,10 +178,10 @@ std::shared_ptr<LifeHook> make_vault_hook(TaskControl& control) {
 std::shared_ptr<LifeHook> make_consul_hook(TaskControl& control) {
     const auto& context = *control.context();
     const auto& task = *context.task;
-    const auto& consul = control.agent().consul;
-    if (!control.agent().tokens || !consul) return nullptr;
-    const auto& named = task.has_consul() ? task.consul().cluster() : context.group->consul().cluster();
-    const auto cluster = named.empty() ? "default" : named;
+    if (!control.agent().tokens || control.agent().consuls.empty()) return nullptr;
+    const auto cluster = context.consul_cluster();
+    const auto consul = find_consul(control.agent().consuls, cluster);
+    if (!consul) return nullptr;
     const auto identity = "consul_" + cluster;
     const bool own =
         std::ranges::any_of(task.identities(), [&](const auto& one) { return one.name() == identity; });
@@ -186,7 +191,7 @@ std::shared_ptr<LifeHook> make_consul_hook(TaskControl& control) {
     return std::make_shared<TokenHook>(control, TokenUse{.name = "consul",
                                                          .shown = "Consul",
                                                          .identity = identity,
-                                                         .plan = plan_of(context, "consul/" + cluster),
+                                                         .plan = plan_of(context, consul->issuer()),
                                                          .file = itself ? "consul_token" : "",
                                                          .env = {},
                                                          .variable = itself ? "CONSUL_HTTP_TOKEN" : "",

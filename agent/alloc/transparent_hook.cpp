@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "agent/alloc/transparent_hook.h"
+
+#include "agent/alloc/hooks.h"
+#include "agent/consul/attributes.h"
+#include "agent/network/alloc_network.h"
+#include "agent/network/redirect.h"
+#include "agent/services/mesh_offer.h"
+#include "agent/task/runner_context.h"
+#include "base/strings.h"
+#include "model/connect.h"
+#include "model/status.h"
+
+namespace drover::agent {
+namespace {
+
+Result<Redirect> redirect_of(const model::Allocation& alloc, const model::Node& node) {
+    const auto& group = *model::find_group(alloc.job(), alloc.task_group());
+    const auto& service = *model::transparent_service_of(group);
+    const auto& proxy = service.connect().sidecar_service().proxy();
+    const auto& wanted = proxy.transparent_proxy();
+    const Workload workload{.alloc = alloc, .group = group, .node = node, .fill = {}};
+    DROVER_TRY(const auto settings, transparent_settings(service, node));
+    Redirect out;
+    DROVER_TRY(out.inbound_port, port_in_alloc(workload, model::sidecar_port_label(service)));
+    out.outbound_port = settings.outbound_port;
+    out.users.push_back(settings.uid);
+    for (const auto& uid : wanted.exclude_uids()) out.users.push_back(parse_int(uid).value_or(settings.uid));
+    out.outbound_ports.assign(wanted.exclude_outbound_ports().begin(), wanted.exclude_outbound_ports().end());
+    out.outbound_ranges.assign(wanted.exclude_outbound_cidrs().begin(),
+                               wanted.exclude_outbound_cidrs().end());
+    // Besides what the job names: its static ports, exposed paths, and the other sidecars.
+    std::vector<std::string> open(wanted.exclude_inbound_ports().begin(),
+                                  wanted.exclude_inbound_ports().end());
+    for (const auto& port : group.networks(0).reserved_ports()) open.push_back(port.label());
+    for (const auto& one : group.services()) {
+        if (!one.connect().has_sidecar_service()) continue;
+        if (&one != &service) open.push_back(model::sidecar_port_label(one));
+        for (const auto& path : one.connect().sidecar_service().proxy().expose().paths())
+            open.push_back(path.listener_port());
+    }
+    for (const auto& label : open) {
+        DROVER_TRY(out.inbound_ports.emplace_back(), port_in_alloc(workload, label));
+    }
+    const auto& known = node.attributes();
+    const auto address = known.find(consul_attribute(service.cluster(), "dns.addr"));
+    const auto port = known.find(consul_attribute(service.cluster(), "dns.port"));
+    if (!wanted.no_dns() && address != known.end() && port != known.end())
+        out.dns = address->second + ":" + port->second;
+    return out;
+}
+
+class TransparentHook final : public LifeHook {
+ public:
+    explicit TransparentHook(AllocControl& control) : control_(control) {}
+
+    void prestart(Done done) override {
+        auto* networks = control_.agent().networks;
+        networks->post([networks, alloc = control_.alloc(), node = control_.agent().node(), done] {
+            const auto network = networks->find(alloc->id());
+            if (!network)
+                return done(make_error(Code::FailedPrecondition, "The allocation's network is gone"));
+            const auto redirect = redirect_of(*alloc, *node);
+            Status made =
+                redirect ? redirect_connections(network->isolation.path, *redirect) : redirect.error();
+            done(std::move(made).context("transparent_proxy"));
+        });
+    }
+
+ private:
+    AllocControl& control_;
+};
+
+}  // namespace
+
+std::shared_ptr<LifeHook> make_transparent_hook(AllocControl& control) {
+    const auto& alloc = *control.alloc();
+    const auto* group = model::find_group(alloc.job(), alloc.task_group());
+    if (control.agent().networks == nullptr || group == nullptr ||
+        model::transparent_service_of(*group) == nullptr)
+        return nullptr;
+    return std::make_shared<TransparentHook>(control);
+}
+
+}  // namespace drover::agent

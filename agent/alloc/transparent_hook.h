@@ -1,0 +1,13 @@
+// SPDX-License-Identifier: Apache-2.0
+// transparent_proxy: before any task starts, the allocation's network sends all connections to its sidecar.
+#pragma once
+#include <memory>
+
+namespace drover::agent {
+
+class AllocControl;
+class LifeHook;
+
+std::shared_ptr<LifeHook> make_transparent_hook(AllocControl& control);
+
+}  // namespace drover::agent

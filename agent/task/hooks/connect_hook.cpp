@@ -1,0 +1,246 @@
+// SPDX-License-Identifier: Apache-2.0
+// A task of Consul's mesh: a sidecar, a gateway, or one that speaks the mesh itself. Consul has the task's
+// service before it starts, since Envoy's configuration is made from that, and until it is told to end.
+#include <sys/un.h>
+
+#include <boost/asio/thread_pool.hpp>
+
+#include "agent/allocdir/beneath.h"
+#include "agent/allocdir/secret_socket.h"
+#include "agent/consul/attributes.h"
+#include "agent/consul/mesh_access.h"
+#include "agent/consul/relay.h"
+#include "agent/services/mesh_offer.h"
+#include "agent/task/events.h"
+#include "agent/task/hooks/hook.h"
+#include "agent/task/hooks/services_hook.h"
+#include "agent/task/runner_context.h"
+#include "base/clock.h"
+#include "base/strings.h"
+#include "model/connect.h"
+
+namespace drover::agent {
+namespace {
+
+constexpr const char* kEnvoyImage = "docker.io/envoyproxy/envoy:v${NOMAD_envoy_version}";
+constexpr int kAdminPortFirst = 19000;  // the task's place in its group is added to both
+constexpr int kReadyPortFirst = 19100;
+
+// What the proxy's config block asks of the node, where its operator has said nothing.
+void add_envoy_settings(TaskContext& context, const std::string& cluster) {
+    auto node = std::make_shared<model::Node>(*context.node);
+    const auto version = node->attributes().find(consul_attribute(cluster, "envoy_version"));
+    const std::string envoy = version != node->attributes().end() ? version->second : "";
+    context.env.env["NOMAD_envoy_version"] = context.config.env["NOMAD_envoy_version"] = envoy;
+    for (const auto& [key, usual] :
+         {std::pair("connect.sidecar_image", kEnvoyImage), std::pair("connect.gateway_image", kEnvoyImage),
+          std::pair("connect.log_level", "info"), std::pair("connect.proxy_concurrency", "1")}) {
+        auto& value = (*node->mutable_meta())[key];
+        value = replace_all(value.empty() ? usual : value, "${NOMAD_envoy_version}", envoy);
+    }
+    context.env.node = node.get();
+    context.node = std::move(node);
+}
+
+class ConnectHook final : public LifeHook, public std::enable_shared_from_this<ConnectHook> {
+    // A callback for any thread, heard only while this prestart is under way.
+    template <class F>
+    auto later(F f) {
+        return callback_on(control_.strand(), weak_from_this(),
+                           [f, run = run_](ConnectHook& self, auto value) {
+                               if (self.done_ && self.run_ == run) f(self, std::move(value));
+                           });
+    }
+
+ public:
+    ConnectHook(TaskControl& control, const model::Service& service)
+        : control_(control),
+          role_(model::connect_role(service)),
+          consul_(find_consul(control.agent().consuls, service.cluster())),
+          services_(services_of_task(control)) {}
+
+    void prestart(Done done) override {
+        done_ = std::move(done);
+        ++run_;
+        auto made = offer(ServiceSet::Since::Now);
+        if (!made) return finish(std::move(made).error());
+        control_.show(events::task_setup(
+            unix_now(), fmt::format("Waits for Consul to know the service {}", made->row.service_name())));
+        control_.agent()
+            .services->consuls.at(consul_->cluster())
+            ->when_registered(
+                made->row.id(), later([offer = *made](ConnectHook& self, Result<std::string> token) {
+                    if (!token)
+                        return self.finish(std::move(token).error().context("Consul refuses the service"));
+                    self.write_entry(offer, *token);
+                }));
+    }
+    void cancel() override { finish(make_error(Code::Cancelled, "the task is to end")); }
+    void running() override {
+        if (!offered_) report(offer(ServiceSet::Since::Before));
+    }
+    void updated() override {
+        if (offered_) report(offer(ServiceSet::Since::Before));
+    }
+    void before_kill() override {
+        offered_ = false;
+        replaced_.reset();
+        services_->end();
+    }
+    void exited() override {
+        before_kill();
+        relay_.reset();
+    }
+    void stop(Done done) override {
+        exited();
+        done({});
+    }
+
+ private:
+    bool is_native() const { return role_ == "native"; }
+    const char* socket_name() const { return is_native() ? "consul_http.sock" : "consul_grpc.sock"; }
+
+    Result<Offer> offer(ServiceSet::Since since) {
+        const auto context = control_.context();
+        const auto* service = model::connect_service_of(*context->group, *context->task);
+        if (service == nullptr || !consul_)
+            return make_error(Code::FailedPrecondition,
+                              "this agent's configuration has no consul block for it");
+        const TaskEnv env = group_env(*context->alloc, *context->group, *context->node, context->region);
+        const Workload workload{.alloc = *context->alloc,
+                                .group = *context->group,
+                                .node = *context->node,
+                                .fill = [&env](std::string_view text) { return interpolate(text, env); }};
+        DROVER_TRY(auto made, make_mesh_offer(*service, workload));
+        if (context->network && !relay_) {
+            DROVER_TRY(auto listening,
+                       listen_in(context->dir.task(context->task->name()) + "/secrets", socket_name()));
+            relay_ = relay_to_consul(control_.strand(), std::move(listening), [this] { return target(); });
+        }
+        if (std::exchange(offered_, true)) {
+            services_->change({made});
+            return made;
+        }
+        services_->begin({made}, since);
+        // The task has the token in a file or in its environment, which it reads once.
+        replaced_ = control_.agent().tokens->on_replaced(
+            ConsulLogins::owner_of(made), ConsulLogins::kUse, control_.strand(), [weak = weak_from_this()] {
+                if (const auto self = weak.lock())
+                    self->control_.restart("Consul: new Consul token acquired", false);
+            });
+        return made;
+    }
+
+    std::string target() const {
+        return is_native() ? consul_http_target(*consul_)
+                           : consul_grpc_target(*consul_, *control_.agent().node());
+    }
+
+    // The same, as the task reaches it. One without a root of its own starts in its directory.
+    std::string target_of_task() const {
+        const auto& context = *control_.context();
+        if (!context.network) return target();
+        const auto path = fmt::format("{}/{}", context.env.env.at("NOMAD_SECRETS_DIR"), socket_name());
+        return path.size() < sizeof(sockaddr_un::sun_path) ? "unix://" + path
+                                                           : fmt::format("unix://secrets/{}", socket_name());
+    }
+
+    // Only at the task's first start: one of an older job that starts again must not bring back its
+    // listeners.
+    void write_entry(const Offer& offer, const std::string& token) {
+        auto entry = gateway_entry(offer.spec);
+        if (entry.empty() || !control_.remembered("connect").empty()) return prepare(offer, token);
+        consul_->call(
+            control_.strand(), {.method = "PUT", .path = "/v1/config", .body = std::move(entry)},
+            later([offer, token](ConnectHook& self, Result<http::Response> answer) {
+                if (!answer)
+                    return self.finish(std::move(answer).error().context("the gateway's entry in Consul"));
+                self.control_.remember("connect", "entry");
+                self.prepare(offer, token);
+            }));
+    }
+
+    void prepare(const Offer& offer, const std::string& token) {
+        auto& context = *control_.context();
+        std::function<Result<MeshAccess>()> make;
+        if (is_native()) {
+            if (!token.empty()) set_variable("CONSUL_HTTP_TOKEN", token);
+            make = [consul = consul_, target = target_of_task(),
+                    secrets = context.env.env.at("NOMAD_SECRETS_DIR")] {
+                return native_access(*consul, target, secrets);
+            };
+        } else {
+            add_envoy_settings(context, consul_->cluster());
+            make = [consul = consul_, node = context.node, start = envoy_start(offer, token)] {
+                return envoy_bootstrap(*consul, *node, start);
+            };
+        }
+        auto back = later([](ConnectHook& self, Result<MeshAccess> access) {
+            if (!access) return self.finish(std::move(access).error());
+            for (const auto& [name, value] : access->env) self.set_variable(name, value);
+            self.finish({});
+        });
+        run_on(control_.agent().pool,
+               [make, back, dir = context.dir.path(), task = context.task->name()]() mutable {
+                   back([&]() -> Result<MeshAccess> {
+                       DROVER_TRY(auto access, make());
+                       for (const auto& [name, text] : access.files)
+                           DROVER_CHECK(write_secret(dir, task, "secrets/" + name, text));
+                       return access;
+                   }());
+               });
+    }
+
+    EnvoyStart envoy_start(const Offer& offer, const std::string& token) {
+        const auto& context = *control_.context();
+        const auto& tasks = context.group->tasks();
+        const auto place = std::ranges::find(tasks, context.task->name(), &model::Task::name) - tasks.begin();
+        // Not at 127.0.0.1, where the proxy itself sends what comes from the mesh.
+        EnvoyStart start{
+            .proxy_id = offer.row.id(),
+            .gateway = role_ == "proxy" ? "" : role_,
+            .grpc = target_of_task(),
+            .admin = fmt::format("127.0.0.{}:{}", context.network ? 2 : 1, kAdminPortFirst + place),
+            .ready = fmt::format("127.0.0.1:{}", kReadyPortFirst + place),
+            .token = token};
+        set_variable("NOMAD_ENVOY_ADMIN_ADDR_" + env_key(offer.spec.name()), start.admin);
+        set_variable("NOMAD_ENVOY_READY_ADDR_" + env_key(offer.spec.name()), start.ready);
+        return start;
+    }
+
+    void set_variable(const std::string& name, const std::string& value) {
+        auto& context = *control_.context();
+        if (!context.task->env().contains(name)) context.env.env[name] = context.config.env[name] = value;
+    }
+
+    void report(const Result<Offer>& made) {
+        if (!made) control_.show(events::hook_failed(unix_now(), "connect: " + made.error().message()));
+    }
+
+    // Consul may be back, or an operator have mended the node, by the next start.
+    void finish(Status status) {
+        if (auto done = std::exchange(done_, nullptr))
+            done(status ? Status()
+                        : Status(std::move(status).error().context("connect").with_retry(Retry::Yes)));
+    }
+
+    TaskControl& control_;
+    const std::string role_;
+    const std::shared_ptr<const ConsulClient> consul_;
+    const std::shared_ptr<ServiceSet> services_;
+    std::shared_ptr<void> relay_, replaced_;
+    bool offered_ = false;
+    Done done_;         // of the prestart under way
+    uint64_t run_ = 0;  // which one that is
+};
+
+}  // namespace
+
+std::shared_ptr<LifeHook> make_connect_hook(TaskControl& control) {
+    const auto& context = *control.context();
+    const auto* service = model::connect_service_of(*context.group, *context.task);
+    if (service == nullptr || control.agent().services == nullptr) return nullptr;
+    return std::make_shared<ConnectHook>(control, *service);
+}
+
+}  // namespace drover::agent

@@ -1,0 +1,246 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Consul's mesh, as far as it is drover's work: what Consul is told, what a proxy is started with, its way to Consul
+from a network of its own, and the rules of a transparent proxy. Consul and Envoy are stand-ins here; real_mesh.py runs
+the real ones. Moves into a network namespace of its own, as network_test.py does.
+"""
+import json
+import os
+import socketserver
+import sys
+import threading
+import unittest
+from typing import Any
+
+import network_test
+from network_test import setUpModule, tearDownModule  # noqa: F401
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
+from consul import ENVOY, Consul  # noqa: E402
+from drover import Agent, wait_for  # noqa: E402
+
+# In the place of `consul connect envoy -bootstrap`: writes what it was asked.
+CONSUL_PROGRAM = """
+import json, os, sys
+if os.path.exists(os.path.dirname(sys.argv[0]) + "/broken"):
+    sys.exit("no such proxy")
+print(json.dumps(dict([word[1:].split("=", 1) for word in sys.argv if "=" in word], env=dict(os.environ))))
+"""
+# In Envoy's place: listens, and asks Consul's gRPC port, which echoes, again and again.
+PROXY = """
+import json, os, socket, sys, time
+print(sys.argv[1], open("secrets/envoy_bootstrap.json").read(), end="", flush=True)
+grpc = json.load(open("secrets/envoy_bootstrap.json"))["grpc-addr"]
+held = [socket.create_server(("", int(port))) for port in sys.argv[2:]]
+while grpc.startswith("unix://"):
+    try:
+        with socket.socket(socket.AF_UNIX) as to:
+            to.connect(grpc.removeprefix("unix://"))
+            to.sendall(b"x" * 100_000)
+            to.shutdown(socket.SHUT_WR)
+            print("echo", len(to.makefile("rb").read()), flush=True)
+    except OSError:
+        pass
+    time.sleep(0.2)
+time.sleep(3600)
+"""
+SERVER = 'args = ["-m", "http.server", "8000"]'
+
+
+def program(text: str, *args: str) -> str:
+    return f"args = {json.dumps(['-c', text, *args])}"
+
+
+def job(connect: str, main: str = SERVER, ports: str = "", name: str = "api", more: str = "") -> str:
+    task = f'task "main" {{\n driver = "raw_exec"\n config {{\n command = "/usr/bin/python3"\n {main}\n }}\n }}'
+    proxy = "" if "native" in connect else f"""sidecar_task {{
+          driver = "raw_exec"
+          user   = "nobody"
+          config {{
+            command = "/usr/bin/python3"
+            {program(PROXY, "${meta.connect.sidecar_image}", *ports.split())}
+          }}
+        }}"""
+    return f"""
+job "{name}" {{
+  update {{ min_healthy_time = "1ms" }}
+  group "g" {{
+    network {{ mode = "bridge" }}
+    service {{
+      name = "{name}"
+      port = "8000"
+      tags = ["v1"]
+      {more}
+      connect {{
+        {connect}
+        {proxy}
+      }}
+    }}
+    {task if main else ""}
+  }}
+}}"""
+
+
+class Echo(socketserver.StreamRequestHandler):
+    def handle(self) -> None:
+        self.wfile.write(self.rfile.read())
+
+
+class Mesh(unittest.TestCase):
+    def setUp(self) -> None:
+        grpc = socketserver.ThreadingTCPServer(("127.0.0.1", 0), Echo)
+        grpc.daemon_threads = True
+        threading.Thread(target=grpc.serve_forever, daemon=True).start()
+        self.addCleanup(grpc.server_close)
+        self.addCleanup(grpc.shutdown)
+        self.consul, self.east = Consul(), Consul()
+        blocks = ""
+        for name, consul in (("default", self.consul), ("east", self.east)):
+            self.addCleanup(consul.close)
+            consul.token = "of-" + name
+            consul.debug_config.update(ConnectEnabled=True, GRPCPort=grpc.server_address[1])
+            blocks += f"""
+consul {{
+  name    = "{name}"
+  address = "127.0.0.1:{consul.port}"
+  token   = "of-{name}"
+  service_identity {{ aud = ["consul.io"] }}
+}}"""
+        self.agent = agent = Agent(network_test.config() + blocks)
+        self.addCleanup(agent.destroy)
+        os.chmod(agent.dir, 0o755)
+        with open(os.path.join(agent.dir, "consul"), "w") as f:
+            f.write(f"#!{sys.executable}{CONSUL_PROGRAM}")
+        os.chmod(f.name, 0o755)
+        agent.env["PATH"] = f"{agent.dir}:{agent.env['PATH']}"
+        agent.start()
+
+    def run_job(self, text: str, name: str = "api") -> Any:
+        self.agent.cli("job", "run", self.agent.job_file(text))
+        return self.agent.get(f"/v1/allocation/{self.agent.wait_running(name, 1)[0]['ID']}")
+
+    def said(self, alloc: Any, task: str, *until: str) -> str:
+        def text() -> str:
+            out: str = self.agent.cli("alloc", "logs", alloc["ID"], task, ok=False).stdout
+            return out if all(word in out for word in until) else ""
+        return str(wait_for(f"{task} says {until}", text))
+
+    def told(self, name: str) -> dict[str, Any]:
+        return self.consul.told[wait_for(name, lambda: self.consul.named(name))[0]["ID"]]
+
+    def test_a_sidecar_from_start_to_end(self) -> None:
+        agent, consul = self.agent, self.consul
+        upstream = """sidecar_service {
+          proxy {
+            upstreams {
+              destination_name = "the-db"
+              local_bind_port  = 5432
+            }
+          }
+        }"""
+        main = program("import sys, time; print(sys.argv[1], flush=True); time.sleep(3600)",
+                       "${NOMAD_UPSTREAM_ADDR_the_db}")
+        alloc = self.run_job(job(upstream, main, ports="${NOMAD_PORT_connect_proxy_api}"))
+        self.assertEqual(consul.statuses("api-sidecar-proxy"), ["passing"])  # the deployment has waited for it
+        [port] = alloc["AllocatedResources"]["Shared"]["Ports"]
+        sidecar, service = self.told("api-sidecar-proxy"), self.told("api")
+        proxy = sidecar["Proxy"]
+        self.assertEqual((sidecar["Kind"], sidecar["Port"], sidecar["Tags"]), ("connect-proxy", port["Value"], ["v1"]))
+        self.assertEqual((proxy["DestinationServiceID"], proxy["LocalServicePort"], proxy["Config"]["bind_port"]),
+                         (service["ID"], 8000, port["Value"]))
+        self.assertEqual([(one["DestinationName"], one["LocalBindPort"]) for one in proxy["Upstreams"]],
+                         [("the-db", 5432)])
+        self.assertEqual(sidecar["Checks"][1]["AliasService"], service["ID"])
+        self.said(alloc, "main", "127.0.0.1:5432")
+        image, asked = self.said(alloc, "connect-proxy-api", "echo 100000").splitlines()[0].split(" ", 1)
+        self.assertEqual(image, f"docker.io/envoyproxy/envoy:v{ENVOY}")
+        self.assertEqual(json.loads(asked)["proxy-id"], sidecar["ID"])
+        self.assertEqual(consul.logins[json.loads(asked)["env"]["CONSUL_HTTP_TOKEN"]]["nomad_service"], "api")
+        self.assertNotIn("of-default", asked)
+
+        # The next agent leads the same proxy to Consul, and leaves its service where it is.
+        calls = len(consul.calls)
+        agent.kill9()
+        agent.start()
+        echoes = self.said(alloc, "connect-proxy-api", "echo").count("echo 100000")
+        wait_for("more echoes", lambda: self.said(alloc, "connect-proxy-api", "echo").count("echo 100000") > echoes + 1)
+        self.assertEqual([call for call in consul.calls[calls:] if "deregister/_nomad-task" in call], [])
+
+        # Other tags need no new tasks, and what `job inspect` shows can be run as it is.
+        self.run_job(job(upstream, main, ports="${NOMAD_PORT_connect_proxy_api}").replace("v1", "v2"))
+        wait_for("the new tags", lambda: self.told("api-sidecar-proxy")["Tags"] == ["v2"])
+        again = agent.put("/v1/job/api/plan", dict(json.loads(agent.cli("job", "inspect", "api").stdout), Diff=True))
+        self.assertEqual(again["Diff"]["Type"], "None")
+        self.assertEqual([[task["Restarts"] for task in one["TaskStates"].values()] for one in agent.allocs("api")],
+                         [[0, 0]])
+        agent.cli("job", "stop", "api")
+        wait_for("nothing is left", lambda: not (consul.named("api") or consul.named("api-sidecar-proxy")
+                                                 or consul.logins))
+
+    def test_a_transparent_proxy_takes_all_connections(self) -> None:
+        main = program("""
+import socket, time
+while ":3A99 " not in open("/proc/net/tcp").read():  # until the proxy listens at 15001
+    time.sleep(0.1)
+for port in 80, 81:
+    try:
+        socket.create_connection(("240.0.0.1", port), 1)
+        print(port, "taken", flush=True)
+    except OSError:
+        print(port, "left alone", flush=True)
+time.sleep(3600)""")
+        transparent = """sidecar_service {
+          proxy {
+            transparent_proxy {
+              uid                    = "65534"
+              no_dns                 = true
+              exclude_outbound_ports = [81]
+            }
+          }
+        }"""
+        alloc = self.run_job(job(transparent, main, ports="${NOMAD_PORT_connect_proxy_api} 15001"))
+        self.assertEqual(self.said(alloc, "main", "81"), "80 taken\n81 left alone\n")
+        proxy = self.told("api-sidecar-proxy")["Proxy"]
+        self.assertEqual((proxy["Mode"], proxy["TransparentProxy"]["OutboundListenerPort"]), ("transparent", 15001))
+
+    def test_a_gateway_waits_for_a_node_that_is_mended(self) -> None:
+        broken = os.path.join(self.agent.dir, "broken")
+        open(broken, "w").close()
+        text = job("""gateway {
+          ingress {
+            listener {
+              port = 8000
+              service { name = "api" }
+            }
+          }
+        }""", main="", name="door").replace("network {", 'restart {\n delay = "200ms"\n attempts = 999\n }\n network {')
+        self.agent.cli("job", "run", "-detach", self.agent.job_file(text))
+        wait_for("the reason", lambda: "exits with 1: no such proxy" in str(self.agent.allocs("door")))
+        os.remove(broken)
+        self.said(self.agent.wait_running("door", 1)[0], "connect-ingress-door", '"gateway": "ingress"')
+        self.assertEqual(self.consul.entries, [
+            {"Kind": "ingress-gateway", "Name": "door", "Listeners": [{"Port": 8000, "Services": [{"Name": "api"}]}]}])
+        told = self.told("door")
+        self.assertEqual((told["Kind"], told["Proxy"]["Config"]["envoy_gateway_bind_addresses"]),
+                         ("ingress-gateway", {"api": {"address": "0.0.0.0", "port": 8000}}))
+
+    def test_a_native_task_of_another_cluster(self) -> None:
+        main = program("""
+import os, socket, time
+to = socket.socket(socket.AF_UNIX)
+to.connect(os.environ["CONSUL_HTTP_ADDR"].removeprefix("unix://"))
+token = os.environ["CONSUL_HTTP_TOKEN"]
+to.sendall(f"GET /v1/agent/services HTTP/1.0\\r\\nX-Consul-Token: {token}\\r\\n\\r\\n".encode())
+print(to.makefile().read(), flush=True)
+time.sleep(3600)""")
+        alloc = self.run_job(job("native = true", main, more='cluster = "east"'))
+        self.said(alloc, "main", "200 OK", '"Service": "api"')
+        [told] = self.east.told.values()
+        self.assertEqual((told["Connect"], self.consul.named("api")), ({"Native": True}, []))
+        self.agent.kill9()
+        self.agent.start()
+        self.agent.cli("job", "stop", "api")
+        wait_for("nothing is left", lambda: not self.east.services and not self.east.logins)
+
+
+if __name__ == "__main__":
+    unittest.main()
