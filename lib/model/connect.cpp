@@ -97,6 +97,17 @@ int64_t port_inside(const TaskGroup& group, const Service& service) {
     return port->to() > 0 ? port->to() : port->value();
 }
 
+// Older clients of the API have other names for exposed paths.
+void take_old_names(ConsulSidecarService& sidecar) {
+    if (!sidecar.has_proxy()) return;
+    auto& proxy = *sidecar.mutable_proxy();
+    if (proxy.has_expose_config() && !proxy.has_expose()) *proxy.mutable_expose() = proxy.expose_config();
+    proxy.clear_expose_config();
+    if (proxy.expose().path().empty()) return;
+    if (proxy.expose().paths().empty()) *proxy.mutable_expose()->mutable_paths() = proxy.expose().path();
+    proxy.mutable_expose()->clear_path();
+}
+
 // Consul asks from outside the mesh, so the proxy lets the check's path through on a port of its own.
 void expose_checks(TaskGroup& group, Service& service) {
     for (auto& check : *service.mutable_checks()) {
@@ -217,6 +228,7 @@ void add_connect_parts(TaskGroup& group) {
         if (role == "proxy") {
             if (service.connect().sidecar_service().port().empty())
                 add_mesh_port(group, connect_name(service));
+            take_old_names(*service.mutable_connect()->mutable_sidecar_service());
             expose_checks(group, service);
         } else {
             add_gateway_parts(group, service);

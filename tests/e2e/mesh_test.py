@@ -176,7 +176,7 @@ consul {{
         wait_for("nothing is left", lambda: not (consul.named("api") or consul.named("api-sidecar-proxy")
                                                  or consul.logins))
 
-    def test_a_transparent_proxy_takes_all_connections(self) -> None:
+    def test_a_transparent_proxy_whose_agents_die_at_each_turn(self) -> None:
         main = program("""
 import socket, time
 while ":3A99 " not in open("/proc/net/tcp").read():  # until the proxy listens at 15001
@@ -197,10 +197,30 @@ time.sleep(3600)""")
             }
           }
         }"""
-        alloc = self.run_job(job(transparent, main, ports="${NOMAD_PORT_connect_proxy_api} 15001"))
+        agent = self.agent
+        agent.kill9()
+        agent.start(env={"DROVER_FAILPOINT": "hook/transparent_proxy:1"})
+        text = job(transparent, main, ports="${NOMAD_PORT_connect_proxy_api} 15001")
+        agent.cli("job", "run", "-detach", agent.job_file(text), ok=False)
+        for place in ("transparent_proxy:2", "connect:1", "connect:2", "connect:3"):  # around prestart, and running
+            agent.process.wait(60)
+            agent.start(ready=False, env={"DROVER_FAILPOINT": "hook/" + place})
+        agent.process.wait(60)
+        agent.start()
+        [alloc] = agent.wait_running("api", 1)
         self.assertEqual(self.said(alloc, "main", "81"), "80 taken\n81 left alone\n")
         proxy = self.told("api-sidecar-proxy")["Proxy"]
         self.assertEqual((proxy["Mode"], proxy["TransparentProxy"]["OutboundListenerPort"]), ("transparent", 15001))
+        self.assertEqual([task["Restarts"] for task in agent.allocs("api")[0]["TaskStates"].values()], [0, 0])
+
+        agent.kill9()
+        agent.start(env={"DROVER_FAILPOINT": "hook/connect:2"})  # it hears that the proxy runs, then of its end
+        agent.cli("job", "stop", "-detach", "api", ok=False)
+        agent.process.wait(60)
+        agent.start()
+        agent.wait_status("api", "complete")
+        wait_for("nothing is left", lambda: not (self.consul.named("api") or self.consul.named("api-sidecar-proxy")
+                                                 or self.consul.logins))
 
     def test_a_gateway_waits_for_a_node_that_is_mended(self) -> None:
         broken = os.path.join(self.agent.dir, "broken")

@@ -256,6 +256,7 @@ plugin "mock" {{
             with open(os.path.join(SOURCE, table)) as f:
                 hooks |= set(re.findall(r'(?m)^ *{"(\w+)", ', f.read()))
         hooks -= {"csi", "csi_plugin"}  # they need a storage plugin: tests/csi walks them
+        hooks -= {"connect", "transparent_proxy"}  # and these a network of their own: tests/e2e/mesh_test.py
         walked = re.findall(r"(?m)^failpoint: hook (\w+) (.*)", agent.log())
         self.assertEqual({hook for hook, _ in walked}, hooks, "the job has to use every hook")
         turns = {"before prestart", "after prestart", "check", "running", "updated", "before_kill", "exited", "stop"}
