@@ -53,7 +53,7 @@ class ConsulCatalogue final : public Catalogue, public std::enable_shared_from_t
     boost::asio::steady_timer timer_;
     ConsulLogins logins_;
     ConsulWanted wanted_;
-    std::map<std::string, Found> found_;  // by the service's id
+    std::map<std::string, Found> found_;         // by the service's id
     std::map<std::string, Registered> awaited_;  // the same
     int holds_ = 0;
     bool cleaned_ = false;  // nothing is left of earlier agents

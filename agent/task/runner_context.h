@@ -58,14 +58,14 @@ struct RunnerContext {
     LogdClient* logd = nullptr;  // null: no log collection (tests)
     AllocNetworks* networks = nullptr;  // null: only the host's network (tests)
     Artifacts* artifacts = nullptr;     // null: no task has any (tests)
-    ports::ClusterPort* cluster = nullptr;            // for what templates ask; null: nobody answers (tests)
-    ports::TaskSockets* sockets = nullptr;            // of tasks, for the API; null: they have none (tests)
-    std::shared_ptr<SharedCores> cores = {};          // null: no task is kept from reserved cores (tests)
-    Services* services = nullptr;                     // null: none are registered or checked (tests)
-    Csi* csi = nullptr;                               // null: no storage plugins (tests)
+    ports::ClusterPort* cluster = nullptr;    // for what templates ask; null: nobody answers (tests)
+    ports::TaskSockets* sockets = nullptr;    // of tasks, for the API; null: they have none (tests)
+    std::shared_ptr<SharedCores> cores = {};  // null: no task is kept from reserved cores (tests)
+    Services* services = nullptr;             // null: none are registered or checked (tests)
+    Csi* csi = nullptr;                       // null: no storage plugins (tests)
     std::map<std::string, std::shared_ptr<const ConsulClient>> consuls = {};  // by name
-    std::map<std::string, std::shared_ptr<const VaultClient>> vaults = {};  // by name
-    std::shared_ptr<Tokens> tokens = {};                                    // null: no task gets any (tests)
+    std::map<std::string, std::shared_ptr<const VaultClient>> vaults = {};    // by name
+    std::shared_ptr<Tokens> tokens = {};             // null: no task gets any (tests)
     std::shared_ptr<const http::Client> peers = {};  // asks the agents of other nodes; null: nobody (tests)
     std::shared_ptr<StartTurns> turns = {};          // null: every task is prepared at once (tests)
     std::function<Result<std::shared_ptr<Driver>>(const std::string& name)> driver;
