@@ -66,9 +66,11 @@ void Core::on(const ServerId& from, InstallSnapshot& request) {
     send(from, SnapshotReply{incoming_->snapshot.index, incoming_->offset});
 }
 
-// The log may have come this far by itself while the disk was busy.
+// The log may have come this far by itself while the disk was busy. Then it stays: the leader may have been
+// promised entries that lie behind the snapshot.
 void Core::finish_install() {
     auto snapshot = std::exchange(incoming_, std::nullopt)->snapshot;
+    if (log_.term_at(snapshot.index) == snapshot.term) commit_ = std::max(commit_, snapshot.index);
     if (snapshot.index > commit_) {
         commit_ = handed_ = snapshot.index;
         install_ = snapshot_ = snapshot;

@@ -86,6 +86,26 @@ TEST_F(Trio, WhenTheQuickestFailsOneWriteWaitsForTheNews) {
     EXPECT_EQ(of("a").core().commit(), next);
 }
 
+// One seed of 40,000 comes to this.
+TEST(RaftFollower, KeepsEntriesThatOvertakeTheLastPieceOfASnapshot) {
+    using namespace server::raft;
+    const Members members{{"a", "", true}, {"b", "", true}};
+    Core core({.id = "b", .random = [](uint32_t) { return 0U; }},
+              {{1, {}, 0}, {}, {Core::first_entry(members)}});
+    core.step({"a", "b", 1, InstallSnapshot{{2, 1, members}, 0, "state", true}});
+    ASSERT_TRUE(core.ready().piece);
+    AppendEntries late;
+    late.prev_index = late.prev_term = 1;
+    for (const uint64_t index : {2U, 3U})
+        late.entries.push_back({index, 1, LogEntry::Kind::Noop, nullptr, {}});
+    core.step({"a", "b", 1, std::move(late)});
+    core.advance();
+    const Ready todo = core.ready();
+    EXPECT_EQ(std::get<AppendReply>(todo.messages.at(0).body).index, 3U);
+    EXPECT_FALSE(todo.install);
+    EXPECT_EQ(todo.entries.size(), 2U);
+}
+
 TEST(RaftSimulation, KeepsItsPromisesWhateverHappens) {
     const uint64_t first = number("RAFT_SEED", 1);
     const uint64_t count = number("RAFT_SEEDS", std::getenv("RAFT_SEED") ? 1 : 2000);
