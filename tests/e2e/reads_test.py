@@ -62,7 +62,9 @@ class Reads(unittest.TestCase):
             self.assertLess(int(head["x-nomad-lastcontact"]), 5000)
             self.assertEqual(names(answer(other, "/v1/jobs?consistent")[2]), ["one"])
 
-            # All of these outlive the leader.
+            # All of these outlive the leader. The scheduler's word on the first job would end them too soon.
+            wait_for("it is queued", lambda: all(
+                group["Queued"] for group in asked.get("/v1/job/one/summary?stale")["Summary"].values()))
             questions = [waits("/v1/jobs"), waits("/v1/jobs?stale")]
             with ask(asked, "/v1/event/stream?topic=Job") as events:
                 leader.kill9()

@@ -188,7 +188,7 @@ plugin "raw_exec" {{
             raise
 
     def __exit__(self, *exc):
-        if exc[0] is not None:
+        if exc[0] is not None and os.path.exists(self.log_path):  # it may never have been started
             print(f"--- agent log ({self.log_path}) ---\n{self.log()[-6000:]}")
         self.destroy()
 
