@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/consul/mesh_access.h"
 
-#include <unistd.h>
-
 #include "agent/consul/attributes.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/host_port.h"
+#include "base/search_path.h"
 #include "base/strings.h"
 #include "base/subprocess.h"
 #include "http/url.h"
@@ -41,14 +40,11 @@ bool grpc_speaks_tls(const ConsulClient& consul, const model::Node& node) {
 }
 
 Result<std::string> find_consul_program() {
-    const char* path = std::getenv("PATH");
-    const std::string folders = path != nullptr ? path : "/usr/local/bin:/usr/bin";
-    for (const auto& folder : split(folders, ':'))
-        if (folder.starts_with('/') && ::access((folder + "/consul").c_str(), X_OK) == 0)
-            return folder + "/consul";
+    if (auto found = find_program("consul")) return std::move(*found);
     return make_error(
         Code::FailedPrecondition,
-        "the program `consul`, which writes Envoy's configuration, is not in the agent's PATH ({})", folders);
+        "the program `consul`, which writes Envoy's configuration, is not in the agent's PATH ({})",
+        search_path());
 }
 
 }  // namespace

@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "base/files.h"
+#include "base/search_path.h"
 #include "base/strings.h"
 #include "base/subprocess.h"
 #include "drivers/common/command_path.h"
@@ -28,9 +29,8 @@ Result<Credentials> from_helper(const std::string& helper, const std::string& re
     if (helper.find('/') != std::string::npos)
         return make_error(Code::InvalidArgument, "auth helper \"{}\": is a name, not a path", helper);
     const std::string program = "docker-credential-" + helper;
-    const char* path = std::getenv("PATH");
-    DROVER_TRY(std::string found, find_command(program, "/usr/local/bin", "/usr/local/bin",
-                                               path ? path : kDefaultPath, {{"/", "/"}}));
+    DROVER_TRY(std::string found,
+               find_command(program, "/usr/local/bin", "/usr/local/bin", search_path(), {{"/", "/"}}));
     const std::string server = registry == "docker.io" ? kHub : registry;
     const std::string asked = server + "\n";
     DROVER_TRY(auto answer, run_command({found, "get"}, {.timeout_ns = kHelperNs, .input = asked}));

@@ -3,9 +3,8 @@
 
 #include <unistd.h>
 
-#include <cstdlib>
-
 #include "base/files.h"
+#include "base/search_path.h"
 #include "base/strings.h"
 
 namespace drover::drivers {
@@ -14,13 +13,8 @@ namespace {
 // Along the plugin's own PATH: which Java tasks get is the operator's choice, and the one that is
 // fingerprinted.
 Result<std::string> find_java() {
-    const char* path = std::getenv("PATH");
-    const std::string search = path && *path ? path : kDefaultPath;
-    for (const std::string& dir : split(search, ':'))
-        if (std::string file = join_path(dir, "java");
-            !dir.empty() && dir[0] == '/' && ::access(file.c_str(), X_OK) == 0)
-            return file;
-    return make_error(Code::NotFound, "java is not installed (looked in {})", search);
+    if (auto found = find_program("java")) return std::move(*found);
+    return make_error(Code::NotFound, "java is not installed (looked in {})", search_path());
 }
 
 }  // namespace

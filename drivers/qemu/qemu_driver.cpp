@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"
+#include "base/search_path.h"
 #include "base/strings.h"
 #include "base/subprocess.h"
 #include "drivers/common/command_path.h"
@@ -34,11 +35,6 @@ constexpr char kDefaultEmulator[] = "qemu-system-x86_64";
 constexpr int64_t kVersionNs = 20 * kSecond;
 constexpr int64_t kMonitorNs = 3 * kSecond;  // a monitor answers at once or is stuck
 constexpr int64_t kAskKvmAgainNs = 10 * kMinute;  // after a "no": the operator may have changed that
-
-std::string search_path() {
-    const char* path = std::getenv("PATH");
-    return path && *path ? path : kDefaultPath;
-}
 
 // "QEMU emulator version 7.2.22 (Debian ...)" -> "7.2.22"
 std::string parse_version(const std::string& output) {
