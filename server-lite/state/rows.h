@@ -37,32 +37,8 @@ class Rows : public Table<RowPtr<T>> {
 
     // As put() for each of them; quickly, if there were none.
     void put_all(std::vector<RowPtr<T>> rows, const Parallel& parallel) {
-        struct Item {
-            TableKey key;
-            std::array<std::string, kGroups> of;
-        };
-        constexpr size_t kParts = 16;
-        std::vector<Item> items(rows.size());
-        parallel(kParts, [&](size_t part) {
-            const size_t end = rows.size() * (part + 1) / kParts;
-            for (size_t i = rows.size() * part / kParts; i < end; ++i)
-                items[i] = {std::make_shared<const std::string>(T::key(*rows[i])), T::groups(*rows[i])};
-        });
-        const auto out_of_order = [](const Item& a, const Item& b) { return *a.key >= *b.key; };
-        if (!this->empty() || std::adjacent_find(items.begin(), items.end(), out_of_order) != items.end()) {
+        if (!this->empty() || !fill(rows, parallel))
             for (auto& row : rows) put(std::move(row));
-            return;
-        }
-        parallel(kGroups + 1, [&](size_t part) {
-            if (part < kGroups) {
-                groups_[part] = grouped(items, [&](Item& item) { return std::move(item.of[part]); });
-                return;
-            }
-            std::vector<std::pair<TableKey, RowPtr<T>>> all;
-            all.reserve(rows.size());
-            for (size_t i = 0; i < rows.size(); ++i) all.emplace_back(items[i].key, std::move(rows[i]));
-            static_cast<Base&>(*this) = Base(std::move(all));
-        });
     }
 
     // Both answer what was there before.
@@ -91,13 +67,45 @@ class Rows : public Table<RowPtr<T>> {
     using Base::edit;
     using Base::erase;
     using Base::set;
+    static constexpr size_t kGroups =
+        std::tuple_size_v<decltype(T::groups(std::declval<const typename T::Row&>()))>;
     struct Nothing {};
     using Keys = Table<Nothing>;
 
-    template <class Items, class Of>
-    static Table<Keys> grouped(Items& items, const Of& of) {
-        std::unordered_map<std::string, std::vector<std::pair<TableKey, Nothing>>> members(items.size());
-        for (auto& item : items) members[of(item)].emplace_back(item.key, Nothing());
+    using Members = std::unordered_map<std::string, std::vector<std::pair<TableKey, Nothing>>>;  // by group
+
+    // Makes the empty table of these rows. False, and nothing is done: they are not in the order of their
+    // keys. Takes some thousands at a time, because fresh memory for all would cost more than the work.
+    bool fill(std::vector<RowPtr<T>>& rows, const Parallel& parallel) {
+        constexpr size_t kAtOnce = 16'384, kParts = 8;
+        std::vector<std::pair<TableKey, RowPtr<T>>> all(rows.size());
+        std::vector<std::array<std::string, kGroups>> of(std::min(kAtOnce, rows.size()));
+        std::array<Members, kGroups> members;
+        for (size_t first = 0; first < rows.size(); first += kAtOnce) {
+            const size_t count = std::min(kAtOnce, rows.size() - first);
+            parallel(kParts, [&](size_t part) {
+                for (size_t i = count * part / kParts; i < count * (part + 1) / kParts; ++i) {
+                    const auto& row = rows[first + i];
+                    all[first + i] = {std::make_shared<const std::string>(T::key(*row)), row};
+                    of[i] = T::groups(*row);
+                }
+            });
+            for (size_t i = std::max<size_t>(first, 1); i < first + count; ++i)
+                if (*all[i - 1].first >= *all[i].first) return false;
+            parallel(kGroups, [&](size_t group) {
+                for (size_t i = 0; i < count; ++i)
+                    members[group][of[i][group]].emplace_back(all[first + i].first, Nothing());
+            });
+        }
+        parallel(kGroups + 1, [&](size_t part) {
+            if (part < kGroups)
+                groups_[part] = grouped(members[part]);
+            else
+                static_cast<Base&>(*this) = Base(std::move(all));
+        });
+        return true;
+    }
+    static Table<Keys> grouped(Members& members) {
         std::vector<std::pair<TableKey, Keys>> groups;
         groups.reserve(members.size());
         for (auto& [name, keys] : members)
@@ -112,8 +120,6 @@ class Rows : public Table<RowPtr<T>> {
         if (keys.empty()) groups_[group].erase(of);
     }
 
-    static constexpr size_t kGroups =
-        std::tuple_size_v<decltype(T::groups(std::declval<const typename T::Row&>()))>;
     std::array<Table<Keys>, kGroups> groups_;  // the keys of the rows in each
 };
 

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Table<V>: a persistent ordered map from string keys. Copying one is O(1) (that is a snapshot); a change
 // copies what other tables have too of the path to it, so readers of older copies never see it and never
-// wait. A treap whose priorities are hashes of the keys: its depth does not depend on their order. V must be
-// cheap to copy (a shared_ptr to something immutable, or a Table).
+// wait. V must be cheap to copy (a shared_ptr to something immutable, or a Table).
+//
+// A B+ tree: with millions of rows the time goes to waiting for memory, once for each level. Nodes are split
+// when they are full and dropped when they are empty, never merged; the depth stays logarithmic in the number
+// of keys that were ever put.
 #pragma once
 #include <algorithm>
 #include <boost/endian/conversion.hpp>
@@ -25,19 +28,10 @@ class Table {
     Table() = default;
     // Of all these at once, in far less time than one by one. The keys are in order, and each comes once.
     explicit Table(std::vector<std::pair<TableKey, V>> items) : size_(items.size()) {
-        // The nodes from the root to the last key so far. A new one goes below those of higher priority, and
-        // the others become its left side.
-        std::vector<Link> right;
-        for (auto& [key, value] : items) {
-            Link node(new Node(std::move(key), std::move(value)));
-            while (!right.empty() && right.back()->priority < node->priority) {
-                node->left = std::move(right.back());
-                right.pop_back();
-            }
-            if (!right.empty()) right.back()->right = node;
-            right.push_back(std::move(node));
-        }
-        if (!right.empty()) root_ = std::move(right.front());
+        if (items.empty()) return;
+        auto level = nodes_of(items, &Node::rows);
+        while (level.size() > 1) level = nodes_of(level, &Node::children);
+        root_ = std::move(level.front().second);
     }
 
     size_t size() const { return size_; }
@@ -46,14 +40,14 @@ class Table {
     // Whether it is a copy of the other, and neither has changed since.
     bool same_as(const Table& other) const { return root_ == other.root_; }
 
+    // What find() and edit() answer is good until this table is changed again.
     const V* find(std::string_view key) const {
-        const uint64_t head = head_of(key);
-        for (const Node* node = root_.get(); node != nullptr;) {
-            const int order = node->place_of(key, head);
-            if (order == 0) return &node->value;
-            node = order < 0 ? node->left.get() : node->right.get();
-        }
-        return nullptr;
+        if (!root_) return nullptr;
+        const Sought sought(key);
+        const Node* node = root_.get();
+        while (!node->children.empty()) node = node->children[child_for(*node, sought)].value.get();
+        const auto found = row_for(node->rows, sought);
+        return found != node->rows.end() && sought.place(*found) == 0 ? &found->value : nullptr;
     }
 
     // The value of this table alone, to be changed; a new one if there was none.
@@ -67,22 +61,8 @@ class Table {
 
     bool erase(std::string_view key) {
         if (find(key) == nullptr) return false;
-        Link* at = &root_;
-        while (const int order = (*at)->place_of(key, head_of(key))) {
-            Node& node = own(*at);
-            at = order < 0 ? &node.left : &node.right;
-        }
-        Link less = (*at)->left, more = (*at)->right;
-        at->reset();
-        while (less && more) {
-            const bool first = less->priority >= more->priority;
-            Link& top = first ? less : more;
-            Node& node = own(top);
-            *at = std::move(top);
-            at = first ? &node.right : &node.left;
-            top = std::move(*at);
-        }
-        *at = less ? std::move(less) : std::move(more);
+        if (erase_below(root_, Sought(key))) root_.reset();
+        while (root_ && root_->children.size() == 1) root_ = Link(root_->children.front().value);
         --size_;
         return true;
     }
@@ -90,14 +70,14 @@ class Table {
     // Calls fn(key, value) in key order for all keys >= from, until it answers false.
     template <class Fn>
     void scan(std::string_view from, Fn&& fn) const {
-        walk(root_.get(), from, fn);
+        if (root_) walk(*root_, from, fn);
     }
 
     // All keys that start with `prefix`; fn may answer void, or false to end.
     template <class Fn>
     void scan_prefix(std::string_view prefix, Fn&& fn) const {
         scan(prefix, [&](const std::string& key, const V& value) {
-            if (!std::string_view(key).starts_with(prefix)) return false;
+            if (!prefix.empty() && !std::string_view(key).starts_with(prefix)) return false;
             if constexpr (std::is_void_v<decltype(fn(key, value))>) {
                 fn(key, value);
                 return true;
@@ -113,32 +93,77 @@ class Table {
     }
 
  private:
-    static uint32_t priority_of(std::string_view key) {
-        return static_cast<uint32_t>(std::hash<std::string_view>()(key));
-    }
+    static constexpr size_t kSlots = 16;  // of a full node
+
     // The first eight bytes as a number. It tells most keys apart without reading them, which in a large
-    // table is two misses of the cache at each step.
+    // table is two misses of the cache each.
     static uint64_t head_of(std::string_view key) {
         char bytes[8] = {};
         key.copy(bytes, sizeof bytes);
         return boost::endian::load_big_u64(reinterpret_cast<const unsigned char*>(bytes));
     }
 
+    template <class T>
+    struct Slot {
+        uint64_t head;
+        TableKey key;
+        [[no_unique_address]] T value;
+    };
+    struct Sought {
+        explicit Sought(std::string_view text) : key(text), head(head_of(text)) {}
+        // As key.compare(*slot.key).
+        template <class T>
+        int place(const Slot<T>& slot) const {
+            return head == slot.head ? key.compare(*slot.key) : head < slot.head ? -1 : 1;
+        }
+        std::string_view key;
+        uint64_t head;
+    };
+
     struct Node;
     using Link = boost::intrusive_ptr<Node>;
+    // A leaf has rows, any other node has children. No key below a child is less than the child's, but for
+    // the first child: its key means nothing.
     struct Node : boost::intrusive_ref_counter<Node> {
-        Node(TableKey of, V with)
-            : priority(priority_of(*of)), head(head_of(*of)), key(std::move(of)), value(std::move(with)) {}
-        // As other.compare(*key).
-        int place_of(std::string_view other, uint64_t its_head) const {
-            return its_head == head ? other.compare(*key) : its_head < head ? -1 : 1;
+        Node() = default;
+        Node(const Node& other)
+            : boost::intrusive_ref_counter<Node>(),
+              rows(copied(other.rows)),
+              children(copied(other.children)) {}
+        ~Node() {
+            fetch_counts(rows);
+            fetch_counts(children);
         }
-        uint32_t priority;
-        uint64_t head;
-        Link left, right;
-        TableKey key;
-        [[no_unique_address]] V value;
+        bool full() const { return rows.size() + children.size() == kSlots; }
+        std::vector<Slot<V>> rows;
+        std::vector<Slot<Link>> children;
     };
+
+    // Copying or dropping a node changes a count of references for each key and value, one after the other.
+    // This has the memory of all of them on its way at once.
+    template <class T>
+    static void fetch_counts(const std::vector<Slot<T>>& slots) {
+        // make_shared() puts the counts just before the object.
+        const auto fetch_shared = [](const void* object) {
+            if (object) __builtin_prefetch(static_cast<const char*>(object) - 8);
+        };
+        for (const auto& slot : slots) {
+            fetch_shared(slot.key.get());
+            if constexpr (std::is_same_v<T, Link>)
+                __builtin_prefetch(slot.value.get());
+            else if constexpr (requires { slot.value.use_count(); })
+                fetch_shared(slot.value.get());
+        }
+    }
+    template <class T>
+    static std::vector<Slot<T>> copied(const std::vector<Slot<T>>& slots) {
+        std::vector<Slot<T>> copy;
+        if (slots.empty()) return copy;
+        fetch_counts(slots);
+        copy.reserve(std::min(slots.size() + 1, kSlots));  // most copies are made for one more
+        copy.assign(slots.begin(), slots.end());
+        return copy;
+    }
 
     // What `link` leads to, to be changed: a copy if another table has it too.
     static Node& own(Link& link) {
@@ -146,41 +171,106 @@ class Table {
         return *link;
     }
 
+    static size_t child_for(const Node& node, const Sought& sought) {
+        const auto behind = first_from(node.children.begin() + 1, node.children.end(), sought, 0);
+        return static_cast<size_t>(behind - node.children.begin()) - 1;
+    }
+    template <class Rows>
+    static auto row_for(Rows& rows, const Sought& sought) {
+        return first_from(rows.begin(), rows.end(), sought, 1);
+    }
+    // The first slot for which place() is less than `limit`. Goes through the heads in order, so that the
+    // processor fetches them ahead.
+    template <class It>
+    static It first_from(It first, It last, const Sought& sought, int limit) {
+        while (first != last && first->head < sought.head) ++first;
+        It ties = first;
+        while (ties != last && ties->head == sought.head) ++ties;
+        return std::partition_point(first, ties,
+                                    [&](const auto& slot) { return sought.place(slot) >= limit; });
+    }
+
+    // The nodes that hold these, each with its first key. They have room for a few more.
+    template <class T>
+    static std::vector<std::pair<TableKey, Link>> nodes_of(std::vector<std::pair<TableKey, T>>& items,
+                                                           std::vector<Slot<T>> Node::*slots) {
+        constexpr size_t kFill = kSlots * 3 / 4;
+        std::vector<std::pair<TableKey, Link>> nodes;
+        nodes.reserve(items.size() / kFill + 1);
+        for (size_t i = 0; i < items.size(); ++i) {
+            if (i + 8 < items.size()) {  // for head_of()
+                __builtin_prefetch(items[i + 8].first.get());
+                __builtin_prefetch(items[i + 4].first->data());
+            }
+            auto& [key, value] = items[i];
+            if (i % kFill == 0)
+                (*nodes.emplace_back(key, new Node).second.*slots).reserve(std::min(kFill, items.size() - i));
+            (*nodes.back().second.*slots).push_back({head_of(*key), std::move(key), std::move(value)});
+        }
+        return nodes;
+    }
+
+    // Moves the upper half of a full child to a new one behind it.
+    static void split(Node& parent, size_t child) {
+        Node& lower = own(parent.children[child].value);
+        const Link upper(new Node);
+        const auto halve = [&](auto& from, auto& to) {
+            const auto middle = from.begin() + kSlots / 2;
+            to.assign(std::make_move_iterator(middle), std::make_move_iterator(from.end()));
+            from.erase(middle, from.end());
+            parent.children.insert(parent.children.begin() + static_cast<std::ptrdiff_t>(child) + 1,
+                                   {to.front().head, to.front().key, upper});
+        };
+        lower.rows.empty() ? halve(lower.children, upper->children) : halve(lower.rows, upper->rows);
+    }
+
+    // Splits full nodes on the way down, so that each parent has room for one more child.
     template <class MakeKey>
     V& value_of(std::string_view key, const MakeKey& make_key) {
-        const uint32_t priority = priority_of(key);
-        const uint64_t head = head_of(key);
-        Link* at = &root_;
-        while (*at && (*at)->priority >= priority) {  // below it is nothing of a higher priority
-            Node& node = own(*at);
-            const int order = node.place_of(key, head);
-            if (order == 0) return node.value;
-            at = order < 0 ? &node.left : &node.right;
+        const Sought sought(key);
+        if (!root_) root_ = new Node;
+        if (root_->full()) {
+            Link below = std::exchange(root_, new Node);
+            root_->children.push_back({0, nullptr, std::move(below)});
         }
-        Link rest = std::exchange(*at, new Node(make_key(), V()));
-        Node& fresh = **at;
-        Link *less = &fresh.left, *more = &fresh.right;
-        while (rest) {  // parted by the key
-            Node& node = own(rest);
-            const bool before = node.place_of(key, head) > 0;
-            Link& inner = before ? node.right : node.left;
-            Link next = std::move(inner);
-            *(before ? less : more) = std::move(rest);
-            (before ? less : more) = &inner;
-            rest = std::move(next);
+        Node* node = &own(root_);
+        while (!node->children.empty()) {
+            size_t child = child_for(*node, sought);
+            if (node->children[child].value->full()) {
+                split(*node, child);
+                if (sought.place(node->children[child + 1]) >= 0) ++child;
+            }
+            node = &own(node->children[child].value);
         }
+        const auto found = row_for(node->rows, sought);
+        if (found != node->rows.end() && sought.place(*found) == 0) return found->value;
         ++size_;
-        return fresh.value;
+        return node->rows.insert(found, {sought.head, make_key(), V()})->value;
+    }
+
+    // The key is there. Answers whether nothing is left below `link`.
+    static bool erase_below(Link& link, const Sought& sought) {
+        Node& node = own(link);
+        if (node.children.empty()) {
+            node.rows.erase(row_for(node.rows, sought));
+            return node.rows.empty();
+        }
+        const auto child = node.children.begin() + static_cast<std::ptrdiff_t>(child_for(node, sought));
+        if (erase_below(child->value, sought)) node.children.erase(child);
+        return node.children.empty();
     }
 
     template <class Fn>
-    static bool walk(const Node* node, std::string_view from, Fn& fn) {
-        if (node == nullptr) return true;
-        if (from.empty() || std::string_view(*node->key) >= from) {
-            if (!walk(node->left.get(), from, fn)) return false;
-            if (!fn(*node->key, node->value)) return false;
+    static bool walk(const Node& node, std::string_view from, Fn& fn) {
+        if (node.children.empty()) {
+            fetch_counts(node.rows);  // and with them the beginning of each row
+            const auto first = from.empty() ? node.rows.begin() : row_for(node.rows, Sought(from));
+            return std::all_of(first, node.rows.end(),
+                               [&](const auto& row) { return fn(*row.key, row.value); });
         }
-        return walk(node->right.get(), from, fn);
+        for (size_t i = from.empty() ? 0 : child_for(node, Sought(from)); i < node.children.size(); ++i)
+            if (!walk(*node.children[i].value, std::exchange(from, {}), fn)) return false;
+        return true;
     }
 
     Link root_;

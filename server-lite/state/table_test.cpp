@@ -68,6 +68,37 @@ TEST(Table, IsMadeOfManyAtOnceAsOneByOne) {
     }
 }
 
+// Keys that differ in their first bytes and keys that do not, in trees of four levels that shrink to nothing.
+TEST(Table, GrowsAndEmptiesAndScansFromAnyKey) {
+    std::mt19937 random(3);
+    const auto any_key = [&] {
+        return (random() % 2 == 0 ? "" : "the-same-head/") + std::to_string(random() % 6000);
+    };
+    Table<int> table;
+    std::map<std::string, int> model;
+    for (int round = 0; round < 2; ++round) {
+        for (int i = 0; i < 8000; ++i) {
+            const auto key = any_key();
+            table.set(key, model[key] = i);
+        }
+        const auto full = table;
+        const auto expected = model;
+        while (!model.empty()) {
+            const auto from = any_key();
+            const auto next = model.lower_bound(from);
+            std::string first;
+            table.scan(from, [&](const std::string& key, int) { return first = key, false; });
+            ASSERT_EQ(first, next == model.end() ? "" : next->first) << "from " << from;
+            const auto gone = next == model.end() ? model.begin() : next;
+            ASSERT_TRUE(table.erase(gone->first));
+            model.erase(gone);
+            if (random() % 4 == 0) table.set(from, model[from] = round);
+        }
+        EXPECT_TRUE(table.empty() && contents(table).empty());
+        EXPECT_EQ(contents(full), expected);
+    }
+}
+
 TEST(Table, ScansAPrefixAndStopsWhenToldTo) {
     Table<int> table;
     for (const char* key : {"a", "a/1", "a/2", "a/3", "b", "b/1"}) table.set(key, 1);
