@@ -185,19 +185,20 @@ std::unique_ptr<google::protobuf::Message> Endpoints::again(const google::protob
 }
 
 void Endpoints::run(const std::shared_ptr<Waiting>& w) {
-    for (;;) {
-        bool over, cancelled;
+    for (bool first = true;; first = false) {
+        bool over, cancelled, woken;
         {
             std::lock_guard lock(w->mutex);
             if (w->finished) return;
-            w->changed = false;
+            woken = std::exchange(w->changed, false) && first;
             cancelled = w->cancelled;
             over = w->over || w->min_index == 0;
             if (w->watch != 0) core_.store.unwatch(std::exchange(w->watch, 0));
         }
         if (cancelled) return finish(w, Error(Code::Cancelled, "cancelled"));
-        // Watch first, then look: a change in between is not missed.
-        if (!over) {
+        // Watch first, then look: a change in between is not missed. A read that a change has woken nearly
+        // always has its answer, so it looks once without watching.
+        if (!over && !woken) {
             const auto watch =
                 core_.store.watch(w->reader->keys(*w->request), [this, weak = std::weak_ptr(w)] {
                     auto waiting = weak.lock();
@@ -229,7 +230,7 @@ void Endpoints::run(const std::shared_ptr<Waiting>& w) {
             return finish(w, std::move(response));
         }
         std::lock_guard lock(w->mutex);
-        if (w->changed || w->over || w->cancelled) continue;
+        if (woken || w->changed || w->over || w->cancelled) continue;
         w->waiting = true;
         return;
     }
