@@ -130,10 +130,10 @@ std::vector<model::Evaluation> Core::node_evals(const State& state, const model:
                                                 std::string_view trigger) const {
     std::map<JobId, JobPtr> jobs;
     for (const auto& record : state.node_allocs(node.id())) {
-        const auto& alloc = *record->alloc;
-        if (model::terminal(alloc)) continue;
-        auto job = state.job(alloc.namespace_(), alloc.job_id());
-        jobs.emplace(JobId{alloc.namespace_(), alloc.job_id()}, job ? job : record->job);
+        const auto& alloc = record->brief;
+        if (alloc.terminal()) continue;
+        auto job = state.job(alloc.ns, alloc.job_id);
+        jobs.emplace(JobId{alloc.ns, alloc.job_id}, job ? job : record->job);
     }
     state.jobs.each([&](const std::string&, const JobPtr& job) {
         if (job->type() == model::kJobTypeSystem && !job->stop() && in_pool(*job, node) &&

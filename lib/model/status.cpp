@@ -3,17 +3,17 @@
 #include "model/status.h"
 
 #include "base/strings.h"
+#include "model/alloc_status.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::model {
 
 bool client_terminal(const Allocation& alloc) {
-    const auto& status = alloc.client_status();
-    return status == kAllocClientComplete || status == kAllocClientFailed || status == kAllocClientLost;
+    return is_terminal_client_status(alloc.client_status());
 }
 
 bool server_terminal(const Allocation& alloc) {
-    return alloc.desired_status() == kAllocDesiredStop || alloc.desired_status() == kAllocDesiredEvict;
+    return is_terminal_desired_status(alloc.desired_status());
 }
 
 bool terminal(const Allocation& alloc) {

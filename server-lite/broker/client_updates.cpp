@@ -9,18 +9,17 @@ namespace drover::server {
 namespace {
 
 // An evaluation for each job that has something to repair, once a job.
-void add_evals(const Core& core, const State& state, const std::vector<model::Allocation>& updates,
-               cmd::AllocClientUpdate& command) {
+void add_evals(const Core& core, const State& state, cmd::AllocClientUpdate& command) {
     const int64_t now = core.runtime.unix_now();
     std::set<JobId> done;
-    for (const auto& update : updates) {
+    for (const auto& update : command.allocs()) {
         const auto record = state.alloc(update.id());
         if (!record) continue;
-        const auto& alloc = *record->alloc;
-        const bool is_back = alloc.client_status() == model::kAllocClientUnknown;
+        const bool is_back = record->brief.client_status == model::kAllocClientUnknown;
         const bool fails = update.client_status() == model::kAllocClientFailed &&
-                           alloc.client_status() != model::kAllocClientFailed;
+                           record->brief.client_status != model::kAllocClientFailed;
         if (!is_back && !fails) continue;
+        const auto& alloc = *record->alloc;
         const auto job = state.job(alloc.namespace_(), alloc.job_id());
         if (job && is_back && done.insert({alloc.namespace_(), alloc.job_id()}).second)
             *command.add_evals() = core.new_eval(*job, model::kTriggerReconnect);
@@ -39,7 +38,7 @@ void add_evals(const Core& core, const State& state, const std::vector<model::Al
 
 }  // namespace
 
-void ClientUpdates::add(std::vector<model::Allocation> allocs, Done done) {
+void ClientUpdates::add(Updates allocs, Done done) {
     {
         std::lock_guard lock(mutex_);
         waiting_.push_back({std::move(allocs), std::move(done)});
@@ -51,25 +50,25 @@ void ClientUpdates::add(std::vector<model::Allocation> allocs, Done done) {
 
 // One entry with what has gathered, as far as it takes it; in_flight_ is ours.
 void ClientUpdates::write() {
-    std::vector<model::Allocation> allocs;
+    cmd::Command command;
+    auto& update = *command.mutable_alloc_client_update();
     std::vector<Done> waiting;
     {
-        constexpr size_t kAllocsMax = 5000;
+        constexpr int kAllocsMax = 5000;
         std::lock_guard lock(mutex_);
         if (waiting_.empty()) {
             in_flight_ = false;
             return;
         }
-        for (; !waiting_.empty() && allocs.size() < kAllocsMax; waiting_.pop_front()) {
+        for (; !waiting_.empty() && update.allocs_size() < kAllocsMax; waiting_.pop_front()) {
             auto& report = waiting_.front();
-            std::move(report.allocs.begin(), report.allocs.end(), std::back_inserter(allocs));
+            std::vector<model::Allocation*> taken(static_cast<size_t>(report.allocs.size()));
+            report.allocs.ExtractSubrange(0, report.allocs.size(), taken.data());
+            for (auto* alloc : taken) update.mutable_allocs()->AddAllocated(alloc);
             waiting.push_back(std::move(report.done));
         }
     }
-    cmd::Command command;
-    auto& update = *command.mutable_alloc_client_update();
-    add_evals(core_, *core_.store.snapshot(), allocs, update);
-    for (auto& alloc : allocs) *update.add_allocs() = std::move(alloc);
+    add_evals(core_, *core_.store.snapshot(), update);
     core_.propose(std::move(command), [this, waiting = std::move(waiting)](Result<uint64_t> index) {
         for (const auto& done : waiting) done(index);
         if (!core_.pool.post([this] { write(); })) {

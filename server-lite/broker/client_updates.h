@@ -6,7 +6,6 @@
 #include <deque>
 #include <functional>
 #include <mutex>
-#include <vector>
 
 #include "base/result.h"
 #include "proto/model/model.pb.h"
@@ -18,15 +17,16 @@ struct Core;
 class ClientUpdates {
  public:
     using Done = std::function<void(Result<uint64_t>)>;  // the log index
+    using Updates = google::protobuf::RepeatedPtrField<model::Allocation>;
     explicit ClientUpdates(Core& core) : core_(core) {}
-    void add(std::vector<model::Allocation> allocs, Done done);
+    void add(Updates allocs, Done done);
 
  private:
     void write();
     Core& core_;
     std::mutex mutex_;
     struct Report {
-        std::vector<model::Allocation> allocs;
+        Updates allocs;
         Done done;
     };
     std::deque<Report> waiting_;

@@ -44,7 +44,7 @@ void stop_alloc(StateWriter& w, const cmd::AllocStop& stop) {
     });
 }
 
-void place_alloc(StateWriter& w, model::Allocation alloc, const JobPtr& job) {
+void place_alloc(StateWriter& w, model::Allocation& alloc, const JobPtr& job) {
     const auto previous = w.state().alloc(alloc.previous_allocation());
     if (previous && model::runs_to_completion(job->type()) && finished_before_moving(*previous->alloc))
         return;
@@ -54,25 +54,23 @@ void place_alloc(StateWriter& w, model::Allocation alloc, const JobPtr& job) {
     alloc.set_create_time(w.time());
     alloc.set_modify_time(w.time());
     if (previous) {
-        auto changed = whole_alloc(*previous);
+        auto changed = previous->alloc.whole();
         changed.set_next_allocation(alloc.id());
         changed.set_modify_index(w.index());
         const bool handed_over = model::server_terminal(changed) && changed.node_id() == alloc.node_id();
-        w.put_alloc(
-            {std::make_shared<const model::Allocation>(std::move(changed)), previous->job, handed_over});
+        w.put_alloc(changed, previous->job, handed_over);
     }
     claim_volumes(w, alloc);
-    auto past = take_metrics(alloc);
-    w.put_alloc({std::make_shared<const model::Allocation>(std::move(alloc)), job, false, std::move(past)});
+    w.put_alloc(alloc, job);
 }
 
 // What the client and later placements wrote stays: an update only says what is desired now.
 void update_alloc(StateWriter& w, const model::Allocation& update, const JobPtr& job) {
     const auto found = w.state().alloc(update.id());
     if (!found) return;
-    if (found->alloc->desired_status() == model::kAllocDesiredEvict) return;  // by another job, meanwhile
+    const auto old = found->alloc.without(kAllocMetrics | kAllocResources);
+    if (old.desired_status() == model::kAllocDesiredEvict) return;  // by another job, meanwhile
     model::Allocation alloc = update;
-    const auto old = whole_alloc(*found);
     *alloc.mutable_task_states() = old.task_states();
     alloc.set_next_allocation(old.next_allocation());
     alloc.set_client_status(old.client_status());
@@ -87,8 +85,7 @@ void update_alloc(StateWriter& w, const model::Allocation& update, const JobPtr&
     alloc.set_modify_index(w.index());
     alloc.set_alloc_modify_index(w.index());
     alloc.set_modify_time(w.time());
-    w.put_alloc({std::make_shared<const model::Allocation>(std::move(alloc)), job ? job : found->job,
-                 found->handed_over});
+    w.put_alloc(alloc, job ? job : found->job, found->handed_over);
 }
 
 void follow_up(StateWriter& w, const cmd::AllocFollowup& followup) {
@@ -145,7 +142,7 @@ Status apply_plan(StateWriter& w, cmd::Plan& plan) {
         for (auto& placed : *plan.mutable_placements()) {
             const auto previous =
                 as_before.contains(placed.id()) ? w.state().alloc(placed.previous_allocation()) : nullptr;
-            place_alloc(w, std::move(placed), previous ? previous->job : job);
+            place_alloc(w, placed, previous ? previous->job : job);
         }
     for (const auto& followup : plan.followups()) follow_up(w, followup);
     put_evals(w, plan.evals());

@@ -78,14 +78,15 @@ void put_evals(StateWriter& w, const Evals& evals) {
     for (const auto& eval : evals) w.put_eval(eval);
 }
 
+// `change` gets the allocation without its metrics and resources, which stay as they are.
 template <class Change>
 void change_alloc(StateWriter& w, const AllocPtr& found, Change&& change) {
-    auto [alloc, past] = working_copy(*found);
+    std::string rest;
+    auto alloc = found->alloc.without(kAllocMetrics | kAllocResources, &rest);
     change(alloc);
     alloc.set_modify_index(w.index());
     alloc.set_modify_time(w.time());
-    w.put_alloc({std::make_shared<const model::Allocation>(std::move(alloc)), found->job, found->handed_over,
-                 std::move(past)});
+    w.put_alloc(alloc, found->job, found->handed_over, rest);
 }
 
 }  // namespace drover::server

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/fsm/snapshot.h"
 
-#include "model/status.h"
 #include "proto/raft/snapshot.pb.h"
 
 namespace drover::server {
@@ -57,7 +56,7 @@ class Writer {
         } else if constexpr (std::is_same_v<T, Allocs>) {
             DROVER_TRY(auto place, place_of(row->job));
             auto& of = static_cast<cmd::AllocOf&>(message);
-            of.set_alloc(serialized_alloc(*row));
+            of.set_alloc(row->alloc.bytes());
             of.set_pool(place);
             of.set_handed_over(row->handed_over);
         } else {
@@ -82,12 +81,12 @@ ParsedRecord::ParsedRecord(std::string_view bytes) : record(std::make_shared<Sna
     if (!record->ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
         status = make_error(Code::DataLoss, "snapshot has a record that cannot be read");
     } else if (record->has_alloc()) {
-        auto parsed = parse_alloc(record->alloc().alloc());
-        if (parsed)
-            alloc = std::move(*parsed);
-        else
-            status = std::move(parsed).error();
-        alloc.handed_over = record->alloc().handed_over();
+        auto& of = *record->mutable_alloc();
+        alloc = std::make_shared<AllocRecord>(std::move(*of.mutable_alloc()), nullptr, of.handed_over());
+        if (!alloc->brief.readable)
+            status = make_error(Code::DataLoss, "an allocation cannot be read");
+        else if (!alloc->brief.client_terminal)
+            given = std::make_unique<model::Allocation>(alloc->alloc.without(kAllocMetrics | kAllocTasks));
     }
 }
 
@@ -122,14 +121,14 @@ State StateReader::take(uint64_t changed_at) {
         state_.table_index.fill(changed_at);
         std::vector<AllocPtr> live;
         state_.allocs.each([&](const std::string&, const AllocPtr& record) {
-            if (!model::client_terminal(*record->alloc)) live.push_back(record);
+            if (!record->brief.client_terminal) live.push_back(record);
         });
         for (const auto& record : live) {  // so that clients look at them, and tell what they know
-            auto alloc = std::make_shared<model::Allocation>(*record->alloc);
-            alloc->set_modify_index(changed_at);
-            alloc->set_alloc_modify_index(changed_at);
-            state_.allocs.put(std::make_shared<const AllocRecord>(
-                AllocRecord{std::move(alloc), record->job, record->handed_over, record->past}));
+            auto alloc = record->alloc.whole();
+            alloc.set_modify_index(changed_at);
+            alloc.set_alloc_modify_index(changed_at);
+            state_.allocs.put(
+                std::make_shared<const AllocRecord>(packed_alloc(alloc), record->job, record->handed_over));
         }
     }
     for (auto& [node_id, usage] : usages_) {
@@ -176,13 +175,13 @@ Status StateReader::put(ParsedRecord& record) {
         submission.set_version(of.version());
         rows_.of<T>().push_back(std::make_shared<const model::JobSubmission>(std::move(submission)));
     } else if constexpr (std::is_same_v<T, Allocs>) {
-        auto& alloc = record.alloc;
+        auto& alloc = *record.alloc;
         DROVER_TRY(alloc.job, job_at(static_cast<cmd::AllocOf&>(message).pool()));
-        auto& usage = usages_[alloc.alloc->node_id()];
-        if (holds_resources(alloc)) add_usage(usage, *alloc.alloc);
+        auto& usage = usages_[std::string(alloc.brief.node_id)];
+        if (holds_resources(alloc)) add_usage(usage, *record.given);
         if (takes_quota(alloc))
-            quota_uses_[alloc.alloc->namespace_()].add(QuotaUse(alloc.alloc->allocated_resources()));
-        rows_.of<T>().push_back(std::make_shared<const AllocRecord>(std::move(alloc)));
+            quota_uses_[record.given->namespace_()].add(QuotaUse(record.given->allocated_resources()));
+        rows_.of<T>().push_back(std::move(record.alloc));
     } else {
         using Row = typename T::Row;
         rows_.of<T>().push_back(std::make_shared<const Row>(std::move(static_cast<Row&>(message))));

@@ -33,7 +33,8 @@ struct ParsedRecord {
     explicit ParsedRecord(std::string_view bytes);
     Status status;  // DataLoss: it cannot be read
     std::shared_ptr<cmd::SnapshotRecord> record;
-    AllocRecord alloc;  // of an allocation, but for its job
+    std::shared_ptr<AllocRecord> alloc;        // of an allocation, but for its job
+    std::unique_ptr<model::Allocation> given;  // with its resources, if it has not ended
 };
 
 // A state of which not all records have come yet.
@@ -59,8 +60,8 @@ class StateReader {
     State state_;
     RowLists<Tables> rows_;  // on their way into the state: all at once is quicker
     std::vector<JobPtr> pool_;
-    std::map<std::string, NodeUsage> usages_;     // by node
-    std::map<std::string, QuotaUse> quota_uses_;  // by namespace
+    std::unordered_map<std::string, NodeUsage> usages_;  // by node
+    std::map<std::string, QuotaUse> quota_uses_;         // by namespace
 };
 
 // `pool` are jobs whose places are given already; they come first.

@@ -157,7 +157,7 @@ model::JobSummary& StateWriter::edit_summary(const JobId& id) {
 void StateWriter::forget_purged(const JobId& id) {
     if (s_.job(id.first, id.second)) return;
     for (const auto& record : s_.job_allocs(id.first, id.second))
-        if (client_terminal(*record->alloc)) remove_alloc(record->alloc->id());
+        if (record->brief.client_terminal) remove_alloc(Allocs::key(*record));
 }
 
 void StateWriter::finish() {
@@ -189,7 +189,7 @@ std::string StateWriter::job_status(const model::Job& job) const {
     bool any = false, live = false;
     s_.allocs.each_in(Allocs::ByJob, Jobs::key(job), [&](const AllocPtr& record) {
         any = true;
-        live = !model::terminal(*record->alloc);
+        live = !record->brief.terminal();
         return !live;
     });
     if (live) return std::string(model::kJobStatusRunning);
@@ -271,41 +271,45 @@ NodeUsage& StateWriter::usage(const std::string& node_id) {
     return found->second;
 }
 
-void StateWriter::count_quota(const model::Allocation& alloc, int by) {
-    auto [found, fresh] = quota_use_.try_emplace(alloc.namespace_());
-    if (fresh) found->second = s_.quota_use_of(alloc.namespace_());
-    found->second.add(QuotaUse(alloc.allocated_resources()), by);
+// What an allocation was given stays the same for its life.
+void StateWriter::count_resources(const AllocRecord* before, const AllocRecord* after,
+                                  const model::Allocation* given) {
+    const auto change = [&](bool (*has)(const AllocRecord&)) {
+        return static_cast<int>(after && has(*after)) - static_cast<int>(before && has(*before));
+    };
+    const int on_node = change(holds_resources), of_quota = change(takes_quota);
+    if (on_node == 0 && of_quota == 0) return;
+    std::optional<model::Allocation> parsed;
+    if (!given) given = &parsed.emplace((after ? after : before)->alloc.without(kAllocMetrics | kAllocTasks));
+    if (on_node != 0) (on_node > 0 ? add_usage : subtract_usage)(usage(given->node_id()), *given);
+    if (of_quota == 0) return;
+    auto [found, fresh] = quota_use_.try_emplace(given->namespace_());
+    if (fresh) found->second = s_.quota_use_of(given->namespace_());
+    found->second.add(QuotaUse(given->allocated_resources()), of_quota);
 }
 
-void StateWriter::put_alloc(AllocRecord record) {
-    const auto before = s_.alloc(record.alloc->id());
-    const auto& alloc = *record.alloc;
-
-    // What an allocation was given stays the same for its life.
-    const bool held = before && holds_resources(*before), holds = holds_resources(record);
-    if (held && !holds) subtract_usage(usage(alloc.node_id()), alloc);
-    if (holds && !held) add_usage(usage(alloc.node_id()), alloc);
-    if (is_placement(before.get(), &record)) placed_[alloc.node_id()].push_back(alloc.id());
-    const bool counted = before && takes_quota(*before), counts = takes_quota(record);
-    if (counted != counts) count_quota(alloc, counts ? 1 : -1);
-
-    count_summary(before.get(), record);
-    count_deployment(before.get(), record);
+void StateWriter::put_alloc(const model::Allocation& alloc, JobPtr job, bool handed_over,
+                            std::string_view rest) {
+    const auto record =
+        std::make_shared<const AllocRecord>(packed_alloc(alloc, rest), std::move(job), handed_over);
+    auto before = s_.allocs.put(record);
+    count_resources(before.get(), record.get(), rest.empty() ? &alloc : nullptr);
+    if (is_placement(before.get(), record.get())) placed_[alloc.node_id()].push_back(alloc.id());
+    count_summary(before.get(), alloc, record->job);
+    count_deployment(before.get(), alloc);
     if (client_terminal(alloc)) remove_services(Services::ByAlloc, alloc.id());
     stale_.insert({alloc.namespace_(), alloc.job_id()});
-    put<Allocs>(freeze(at_rest(std::move(record))));
+    note(Allocs::kId, std::move(before), record);
 }
 
-void StateWriter::count_summary(const AllocRecord* before, const AllocRecord& after) {
-    const auto& alloc = *after.alloc;
+void StateWriter::count_summary(const AllocRecord* before, const model::Allocation& alloc, const JobPtr& of) {
     const JobId job = {alloc.namespace_(), alloc.job_id()};
     const auto* known = summary(job);
     if (!known) return;
-    if (after.job && after.job->create_index() != known->create_index()) return;  // of a job that was purged
+    if (of && of->create_index() != known->create_index()) return;  // of a job that was purged
     // A job takes over the allocations of a purged one with its name; its summary does not know them yet.
-    const bool counted =
-        before && (!before->job || !after.job || before->job->create_index() == after.job->create_index());
-    const std::string_view old_status = counted ? std::string_view(before->alloc->client_status()) : "";
+    const bool counted = before && (!before->job || !of || before->job->create_index() == of->create_index());
+    const std::string_view old_status = counted ? before->brief.client_status : "";
     if (counted && old_status == alloc.client_status()) return;
     if (!known->summary().contains(alloc.task_group())) return;
     auto& group = edit_summary(job).mutable_summary()->at(alloc.task_group());
@@ -321,17 +325,14 @@ void StateWriter::count_summary(const AllocRecord* before, const AllocRecord& af
         set_count(group, status, count_of(group, status) + 1);
 }
 
-void StateWriter::count_deployment(const AllocRecord* before, const AllocRecord& after) {
-    const auto& alloc = *after.alloc;
+void StateWriter::count_deployment(const AllocRecord* before, const model::Allocation& alloc) {
     if (alloc.deployment_id().empty()) return;
     auto found = s_.deployment(alloc.deployment_id());
     if (!found) return;
-    const bool same = before && before->alloc->deployment_id() == alloc.deployment_id();
-    auto health = [](const model::Allocation& a) {
-        if (!a.has_deployment_status() || !a.deployment_status().has_healthy()) return 0;
-        return a.deployment_status().healthy() ? 1 : -1;
-    };
-    const int was = same ? health(*before->alloc) : 0, is = health(alloc);
+    const bool same = before && before->brief.deployment_id == alloc.deployment_id();
+    const auto health = [](bool known, bool healthy) { return !known ? 0 : healthy ? 1 : -1; };
+    const int was = health(same && before->brief.healthy, same && before->brief.healthy == true);
+    const int is = health(alloc.deployment_status().has_healthy(), alloc.deployment_status().healthy());
     if (same && was == is) return;
     auto deployment = *found;
     auto entry = deployment.mutable_task_groups()->find(alloc.task_group());
@@ -364,10 +365,8 @@ void StateWriter::count_deployment(const AllocRecord* before, const AllocRecord&
 void StateWriter::remove_alloc(const std::string& id) {
     const auto found = s_.alloc(id);
     if (!found) return;
-    const auto& alloc = *found->alloc;
-    if (holds_resources(*found)) subtract_usage(usage(alloc.node_id()), alloc);
-    if (takes_quota(*found)) count_quota(alloc, -1);
-    placed_[alloc.node_id()].push_back(id);
+    count_resources(found.get(), nullptr, nullptr);
+    placed_[std::string(found->brief.node_id)].push_back(id);
     remove_services(Services::ByAlloc, id);
     remove<Allocs>(id);
 }

@@ -44,7 +44,10 @@ class StateWriter {
     // Stamps indexes and times; a completed evaluation without failures cancels the job's blocked ones.
     void put_eval(model::Evaluation eval);
 
-    void put_alloc(AllocRecord record);  // with the whole allocation; indexes are the caller's business
+    // Indexes are the caller's business. `rest`: the parts that it has left serialized
+    // (PackedAlloc::without).
+    void put_alloc(const model::Allocation& alloc, JobPtr job, bool handed_over = false,
+                   std::string_view rest = {});
     void remove_alloc(const std::string& id);
 
     void put_node(model::Node node);  // of one that is not heard of no service is left
@@ -60,11 +63,12 @@ class StateWriter {
  private:
     void note(TableId table, std::shared_ptr<const void> before, std::shared_ptr<const void> after);
     NodeUsage& usage(const std::string& node_id);
-    void count_quota(const model::Allocation& alloc, int by);
+    // `given` is the allocation with its resources, if the caller has it so.
+    void count_resources(const AllocRecord* before, const AllocRecord* after, const model::Allocation* given);
     const model::JobSummary* summary(const JobId& id) const;
     model::JobSummary& edit_summary(const JobId& id);
-    void count_summary(const AllocRecord* before, const AllocRecord& after);
-    void count_deployment(const AllocRecord* before, const AllocRecord& after);
+    void count_summary(const AllocRecord* before, const model::Allocation& alloc, const JobPtr& of);
+    void count_deployment(const AllocRecord* before, const model::Allocation& alloc);
     void refresh_status(const JobId& id);
     // Of a job that another is the pattern of, in the summary of that; empty: it did not exist, or does not
     // any more.

@@ -22,7 +22,7 @@ class StateWriterTest : public ::testing::Test {
             auto& port = *alloc.mutable_allocated_resources()->mutable_shared()->add_ports();
             port.set_host_ip("192.0.2.1");
             port.set_value(8000 + id[0]);
-            writer.put_alloc({std::make_shared<const model::Allocation>(std::move(alloc)), nullptr, false});
+            writer.put_alloc(alloc, nullptr);
         }
         writer.finish();
         return *state_.usage.find("n");
@@ -53,7 +53,7 @@ TEST_F(StateWriterTest, AJobCountsWhatItTakesOverFromAPurgedOne) {
         alloc.set_job_id("web");
         alloc.set_task_group("g");
         alloc.set_client_status("running");
-        writer.put_alloc({std::make_shared<const model::Allocation>(std::move(alloc)), std::move(job), false});
+        writer.put_alloc(alloc, std::move(job));
         writer.finish();
     };
     model::Job job;
@@ -90,12 +90,10 @@ TEST(StateWriter, OfAnAllocationThatIsOverAllIsKept) {
         alloc.set_client_status(status);
         alloc.set_next_allocation(next);
         StateWriter writer(state, ++state.index, 1, changes);
-        writer.put_alloc({std::make_shared<const model::Allocation>(alloc), nullptr, false});
+        writer.put_alloc(alloc, nullptr);
         writer.finish();
         const auto record = state.alloc("a");
-        EXPECT_TRUE(google::protobuf::util::MessageDifferencer::Equals(whole_alloc(*record), alloc));
-        const auto again = parse_alloc(serialized_alloc(*record));
-        EXPECT_TRUE(again && google::protobuf::util::MessageDifferencer::Equals(whole_alloc(*again), alloc));
+        EXPECT_TRUE(google::protobuf::util::MessageDifferencer::Equals(record->alloc.whole(), alloc));
         EXPECT_EQ(alloc_stub(*record).task_states().at("t").events_size(), 1);
         return record;
     };

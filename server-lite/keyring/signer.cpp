@@ -100,7 +100,7 @@ void Signer::look() {
     if (ended.empty()) return;
     uint64_t oldest = state->index;
     state->allocs.each([&](const std::string&, const AllocPtr& record) {
-        if (!model::client_terminal(*record->alloc)) oldest = std::min(oldest, record->alloc->create_index());
+        if (!record->brief.client_terminal) oldest = std::min(oldest, record->brief.create_index);
     });
     cmd::Command command;
     for (const auto& key : ended)

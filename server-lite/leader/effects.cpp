@@ -8,28 +8,29 @@ namespace drover::server {
 namespace {
 
 void add_alloc(const AllocRecord* before, const AllocRecord* after, const State& state, Effects& out) {
-    const auto& alloc = after ? *after->alloc : *before->alloc;
-    if (after && !alloc.deployment_id().empty()) out.deployments.insert(alloc.deployment_id());
+    const auto& alloc = after ? after->brief : before->brief;
+    if (after && !alloc.deployment_id.empty()) out.deployments.emplace(alloc.deployment_id);
     const bool freed = before && holds_resources(*before) && !(after && holds_resources(*after));
-    if (!before || freed) out.nodes.insert(alloc.node_id());  // it may be draining by now
+    if (!before || freed) out.nodes.emplace(alloc.node_id);  // it may be draining by now
     if (before && takes_quota(*before) && !(after && takes_quota(*after)))
-        if (const auto of = state.namespaces.get(alloc.namespace_()); of && !of->quota().empty())
+        if (const auto of = state.namespaces.get(alloc.ns); of && !of->quota().empty())
             out.freed_quotas.insert(of->quota());
     if (!freed) return;
-    if (const auto node = state.node(alloc.node_id())) out.freed_classes.insert(node->computed_class());
+    if (const auto node = state.node(alloc.node_id)) out.freed_classes.insert(node->computed_class());
 }
 
 // A short task may be over before its client has said that it runs.
-bool has_begun(const model::Allocation& before, const model::Allocation& after) {
-    if (before.client_status() != model::kAllocClientPending) return false;
-    const auto& status = after.client_status();
-    if (status == model::kAllocClientComplete) return !model::server_terminal(after);
+bool has_begun(const AllocBrief& before, const AllocBrief& after) {
+    if (before.client_status != model::kAllocClientPending) return false;
+    const auto status = after.client_status;
+    if (status == model::kAllocClientComplete) return !after.server_terminal;
     return status == model::kAllocClientRunning || status == model::kAllocClientFailed;
 }
 
 // It is pending also while its tasks wait to be restarted.
-bool never_started(const model::Allocation& alloc) {
-    return std::ranges::all_of(alloc.task_states(),
+bool never_started(const AllocRecord& record) {
+    return !record.brief.has_task_states ||
+           std::ranges::all_of(record.alloc->task_states(),
                                [](const auto& task) { return task.second.started_at() == 0; });
 }
 
@@ -54,8 +55,7 @@ Effects effects_of(const Changes& changes, StatePtr state) {
             } else if constexpr (std::is_same_v<T, Allocs>) {
                 add_alloc(before, after, *state, out);
                 if (!before) out.placed.push_back(change.now<Allocs>());
-                if (before && after && has_begun(*before->alloc, *after->alloc) &&
-                    never_started(*before->alloc))
+                if (before && after && has_begun(before->brief, after->brief) && never_started(*before))
                     out.begun.push_back(change.now<Allocs>());
             } else if constexpr (std::is_same_v<T, Namespaces>) {
                 if (before) out.freed_quotas.insert(before->quota());  // its jobs may have another now

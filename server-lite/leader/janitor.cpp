@@ -21,10 +21,10 @@ bool job_over(const JobPtr& job) {
 // May the allocation be forgotten? Not while its client may run it, and not while a replacement may still
 // need it.
 bool alloc_collectible(const AllocRecord& record, const JobPtr& job, int64_t cutoff) {
-    const auto& alloc = *record.alloc;
-    if (!model::terminal(alloc) || alloc.modify_time() > cutoff) return false;
-    if (!model::client_terminal(alloc)) return false;
-    if (job_over(job) || !alloc.next_allocation().empty()) return true;
+    if (!record.brief.client_terminal || record.brief.modify_time > cutoff) return false;
+    if (job_over(job)) return true;
+    const auto alloc = record.alloc.without(kAllocMetrics | kAllocResources);
+    if (!alloc.next_allocation().empty()) return true;
     const auto* group = model::find_group(*job, alloc.task_group());
     if (!group) return true;
     if ((job->type() == model::kJobTypeService || job->type() == model::kJobTypeBatch) &&
@@ -56,10 +56,10 @@ struct Collector {
         bool all = true;
         for (const auto& record : state.eval_allocs(e.id())) {
             const bool old = job && record->job->job_modify_index() < job->job_modify_index();
-            if (!alloc_collectible(*record, job, cutoff) || (keep && !old))
+            if ((keep && !old) || !alloc_collectible(*record, job, cutoff))
                 all = false;
             else
-                allocs.insert(record->alloc->id());
+                allocs.emplace(record->brief.id);
         }
         if (!all || keep) return false;
         evals.insert(e.id());
@@ -97,9 +97,8 @@ struct Collector {
                 of.insert(e->id());
             }
             for (const auto& record : state.job_allocs(job->namespace_(), job->id())) {
-                if (!model::client_terminal(*record->alloc) || record->alloc->modify_time() > cutoffs.job)
-                    return;
-                ids.insert(record->alloc->id());
+                if (!record->brief.client_terminal || record->brief.modify_time > cutoffs.job) return;
+                ids.emplace(record->brief.id);
             }
             allocs.merge(ids);
             evals.merge(of);
@@ -115,7 +114,7 @@ struct Collector {
                 node->status_updated_at() * kSecond > cutoffs.node)
                 return;
             for (const auto& record : state.node_allocs(id))
-                if (!model::terminal(*record->alloc)) return;
+                if (!record->brief.terminal()) return;
             out.add_nodes(id);
         });
     }
@@ -131,7 +130,7 @@ struct Collector {
                 is_of_version(*deployment, *job))
                 return;
             for (const auto& record : state.job_allocs(deployment->namespace_(), deployment->job_id()))
-                if (record->alloc->deployment_id() == id && !model::terminal(*record->alloc)) return;
+                if (record->brief.deployment_id == id && !record->brief.terminal()) return;
             out.add_deployments(id);
         });
     }

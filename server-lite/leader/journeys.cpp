@@ -14,26 +14,27 @@ constexpr int kOriginStepsMax = 64;
 void Journeys::changed(const Effects& effects) {
     auto& core = term_.core;
     for (const auto& record : effects.placed) {
-        const auto& alloc = *record->alloc;
+        const auto& alloc = record->brief;
         core.measures.took(Measures::Latency::Placement,
-                           alloc.create_time() - origin_of(*effects.state, alloc).asked);
+                           alloc.create_time - origin_of(*effects.state, alloc).asked);
     }
     std::vector<Journey> journeys;
     for (const auto& record : effects.begun) {
-        const auto& alloc = *record->alloc;
+        const auto& alloc = record->brief;
         const auto& origin = origin_of(*effects.state, alloc);
-        if (alloc.client_status() != model::kAllocClientFailed)
-            core.measures.took(Measures::Latency::Start, alloc.modify_time() - origin.asked);
+        if (alloc.client_status != model::kAllocClientFailed)
+            core.measures.took(Measures::Latency::Start, alloc.modify_time - origin.asked);
         if (core.traces) journeys.push_back({record, origin});
     }
     if (!journeys.empty()) core.traces->send(std::move(journeys));
 }
 
 // Goes back from the evaluation that placed it, through those that waited for room, as far as they are kept.
-const Origin& Journeys::origin_of(const State& state, const model::Allocation& alloc) {
-    if (const auto known = origins_.find(alloc.eval_id()); known != origins_.end()) return known->second;
-    Origin origin{alloc.create_time(), 0, ""};
-    auto eval = state.eval(alloc.eval_id());
+const Origin& Journeys::origin_of(const State& state, const AllocBrief& alloc) {
+    const std::string eval_id(alloc.eval_id);
+    if (const auto known = origins_.find(eval_id); known != origins_.end()) return known->second;
+    Origin origin{alloc.create_time, 0, ""};
+    auto eval = state.eval(eval_id);
     for (int step = 0; eval && step < kOriginStepsMax; ++step) {
         origin.asked = std::max(eval->create_time(), eval->wait_until());
         origin.trigger = eval->triggered_by();
@@ -48,7 +49,7 @@ const Origin& Journeys::origin_of(const State& state, const model::Allocation& a
         eval = state.eval(eval->previous_eval());
     }
     if (origins_.size() >= kOriginsMax) origins_.clear();
-    return origins_[alloc.eval_id()] = std::move(origin);
+    return origins_[eval_id] = std::move(origin);
 }
 
 }  // namespace drover::server

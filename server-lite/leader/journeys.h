@@ -17,7 +17,7 @@ class Journeys final : public Duty {
     void changed(const Effects& effects) override;
 
  private:
-    const Origin& origin_of(const State& state, const model::Allocation& alloc);
+    const Origin& origin_of(const State& state, const AllocBrief& alloc);
 
     // By evaluation. A large batch job waits for room again and again, each time with a new one.
     std::unordered_map<std::string, Origin> origins_;

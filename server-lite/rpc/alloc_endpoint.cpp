@@ -21,9 +21,8 @@ Status alloc_list(const cluster::AllocListRequest& r, const State& s, const Sigh
     DROVER_CHECK(check_id_prefix(r.query(), "alloc"));
     DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
     auto add = [&](const Age& age, const AllocPtr& record) {
-        if (!sight.sees(record->alloc->namespace_())) return true;
-        if (!s.job(record->alloc->namespace_(), record->alloc->job_id()))
-            return true;  // purged, and about to end
+        if (!sight.sees(std::string(record->brief.ns))) return true;
+        if (!s.job(record->brief.ns, record->brief.job_id)) return true;  // purged, and about to end
         auto seen = [&](size_t view) -> std::shared_ptr<const google::protobuf::Message> {
             if (view == 0) return record->job;
             if (view == 1) return std::make_shared<model::Allocation>(onlooker.shown(spelled_alloc(*record)));
@@ -32,12 +31,12 @@ Status alloc_list(const cluster::AllocListRequest& r, const State& s, const Sigh
         if (!page.takes(seen, [&] { return age.token(); })) return !page.full();
         auto& stub = *out.add_allocs();
         stub = onlooker.shown(alloc_stub(*record));
-        if (r.resources()) *stub.mutable_allocated_resources() = whole_alloc(*record).allocated_resources();
+        if (r.resources()) *stub.mutable_allocated_resources() = record->alloc.whole().allocated_resources();
         if (r.without_task_states()) stub.clear_task_states();
         return true;
     };
     return each_by_age(
-        s.allocs, r.query(), [](const AllocPtr& a) { return a->alloc->create_index(); }, add);
+        s.allocs, r.query(), [](const AllocPtr& a) { return a->brief.create_index; }, add);
 }
 
 // Where the disk of the one before it is, if that is to move to another node and can be had.
@@ -90,7 +89,7 @@ void register_alloc_endpoints(Endpoints& e) {
             const auto record = s.alloc(r.alloc_id());
             if (!record) return s.table(TableId::Allocs);
             *out.mutable_alloc() = e.onlooker(r.query(), s).shown(full_alloc(*record));
-            return record->alloc->modify_index();
+            return record->brief.modify_index;
         });
     e.list<AllocListRequest, AllocListResponse>(
         "Alloc.List", {TableId::Allocs}, [&e](const auto& r, const State& s, const Sight& sight, auto& out) {
@@ -113,12 +112,12 @@ void register_alloc_endpoints(Endpoints& e) {
                         out.set_partial(true);
                         break;
                     }
-                    auto& alloc = *out.add_allocs() = working_copy(*record).first;
-                    alloc.clear_metrics();  // a client has no use for them
+                    auto& alloc = *out.add_allocs() =
+                        record->alloc.without(kAllocMetrics);  // of no use to a client
                     if (record->job) *alloc.mutable_job() = full_job(*record->job);
                     if (!askers.empty() && askers[0]->id() == alloc.node_id()) tell_previous_disk(s, alloc);
                     bytes += alloc.ByteSizeLong();
-                    index = std::max(index, record->alloc->modify_index());
+                    index = std::max(index, record->brief.modify_index);
                 }
             return index != 0 ? index : s.table(TableId::Allocs);
         });

@@ -44,8 +44,8 @@ void show(const model::CSIVolume& volume, model::EventPayload& out) {
 const std::string& namespace_of_row(const cmd::StoredVariable& variable) {
     return variable.meta().namespace_();
 }
-const std::string& namespace_of_row(const AllocRecord& record) {
-    return record.alloc->namespace_();
+std::string namespace_of_row(const AllocRecord& record) {
+    return std::string(record.brief.ns);
 }
 const std::string& namespace_of_row(const model::Node&) {
     static const std::string kNone;

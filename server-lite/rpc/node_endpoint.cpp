@@ -165,10 +165,10 @@ void node_update_allocs(Core& core, const cluster::NodeUpdateAllocsRequest& r,
         return done(make_error(Code::FailedPrecondition,
                                "node {} is not allowed to update allocs while in status {}", node->id(),
                                node->status()));
-    std::vector<model::Allocation> allocs;
+    ClientUpdates::Updates allocs;
     for (const auto& alloc : r.allocs()) {
         const auto record = state->alloc(alloc.id());
-        if (record && record->alloc->node_id() == r.node_id()) allocs.push_back(alloc);
+        if (record && record->brief.node_id == r.node_id()) *allocs.Add() = alloc;
     }
     if (allocs.empty()) {
         cluster::NodeUpdateAllocsResponse response;
@@ -284,7 +284,7 @@ void node_deregister(Core& core, const cluster::NodeDeregisterRequest& r,
 void list_client_allocs(const cluster::NodeClientAllocsRequest& r, const State& state,
                         cluster::NodeClientAllocsResponse& out) {
     const auto add = [&](const AllocPtr& record) {
-        (*out.mutable_allocs())[record->alloc->id()] = record->alloc->alloc_modify_index();
+        (*out.mutable_allocs())[Allocs::key(*record)] = record->brief.alloc_modify_index;
     };
     const auto changed =
         r.changes_will_do() ? state.usage_of(r.node_id()).placed_after(r.query().min_index()) : std::nullopt;
@@ -428,9 +428,9 @@ void register_node_endpoints(Endpoints& e) {
             // Not the table's: whole allocations are too much to be sent for a change on another node.
             uint64_t index = s.usage_of(r.node_id()).placed_index;  // moves with removals too
             for (const auto& record : s.node_allocs(r.node_id())) {
-                if (sight.sees(record->alloc->namespace_()))
+                if (sight.sees(std::string(record->brief.ns)))
                     *out.add_allocs() = onlooker.shown(full_alloc(*record));
-                index = std::max(index, record->alloc->modify_index());
+                index = std::max(index, record->brief.modify_index);
             }
             return index != 0 ? index : s.table(TableId::Allocs);
         });

@@ -225,8 +225,8 @@ Result<uint64_t> search_names(const Endpoints& e, const agentconfig::Search& rul
         });
     if (contexts.in("allocs", jobs.may_look()))
         s.allocs.each([&](const std::string& id, const AllocPtr& record) {
-            const auto& alloc = *record->alloc;
-            if (jobs.sees(alloc.namespace_())) closest.add("allocs", alloc.name(), {alloc.namespace_(), id});
+            const std::string ns(record->brief.ns);
+            if (jobs.sees(ns)) closest.add("allocs", std::string(record->brief.name), {ns, id});
         });
     if (contexts.in("nodes", contexts.nodes.may_look()))
         s.nodes.each(

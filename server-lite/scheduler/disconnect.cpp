@@ -88,7 +88,7 @@ bool original_wins(const AllocRecord& original, const AllocRecord& replacement) 
     const auto runs = [](const AllocRecord& one) {
         return one.alloc->client_status() == model::kAllocClientRunning;
     };
-    const auto old = chosen_score(whole_alloc(original)), fresh = chosen_score(whole_alloc(replacement));
+    const auto old = chosen_score(original.alloc.whole()), fresh = chosen_score(replacement.alloc.whole());
     return !(fresh && (!old || *fresh > *old) && (runs(replacement) || !runs(original)));
 }
 

@@ -127,7 +127,7 @@ void add_follow_ups(Work& work, std::vector<LaterWish> later) {
 
 void add_in_place(Work& work, const AllocRecord& record) {
     auto& update = *work.out.plan.add_updates();
-    update = whole_alloc(record);
+    update = record.alloc.whole();
     update.set_eval_id(work.eval.id());
     if (!work.deployment_id.empty() && update.deployment_id() != work.deployment_id) {
         update.set_deployment_id(work.deployment_id);

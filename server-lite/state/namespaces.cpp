@@ -21,7 +21,7 @@ void QuotaUse::add(const QuotaUse& other, int by) {
 }
 
 bool takes_quota(const AllocRecord& record) {
-    return !model::terminal(*record.alloc);
+    return !record.brief.terminal();
 }
 
 Rows<Namespaces> first_namespaces() {

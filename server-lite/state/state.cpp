@@ -1,9 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/state/state.h"
 
-#include <google/protobuf/io/coded_stream.h>
-#include <google/protobuf/wire_format_lite.h>
-
 #include "model/status.h"
 #include "server-lite/state/scores.h"
 
@@ -65,52 +62,12 @@ void count_hardware(NodeUsage& usage, const model::Allocation& alloc, int by) {
     }
 }
 
-// Whether nothing comes of it any more. One that has failed may be replaced by what its tasks tell.
-bool is_over(const model::Allocation& alloc) {
-    return alloc.client_status() == model::kAllocClientComplete ||
-           (model::client_terminal(alloc) && !alloc.next_allocation().empty());
-}
-
-// What AllocRecord::past has of such a one.
-bool is_past(int field) {
-    using model::Allocation;
-    switch (field) {
-        case Allocation::kResourcesFieldNumber:
-        case Allocation::kTaskResourcesFieldNumber:
-        case Allocation::kAllocatedResourcesFieldNumber:
-        case Allocation::kServicesFieldNumber:
-        case Allocation::kMetricsFieldNumber:
-        case Allocation::kTaskStatesFieldNumber:
-        case Allocation::kNetworkStatusFieldNumber:
-        case Allocation::kSharedResourcesFieldNumber:
-            return true;
-        default:
-            return false;
-    }
-}
-
-// Both are allocations, and so is one after the other.
-std::pair<std::string, std::string> parted_alloc(std::string_view bytes) {
-    using google::protobuf::internal::WireFormatLite;
-    google::protobuf::io::CodedInputStream in(reinterpret_cast<const uint8_t*>(bytes.data()),
-                                              static_cast<int>(bytes.size()));
-    std::pair<std::string, std::string> out;
-    for (int at = 0; const uint32_t tag = in.ReadTag();) {
-        const bool whole = WireFormatLite::SkipField(&in, tag);
-        const int end =
-            whole ? in.CurrentPosition() : static_cast<int>(bytes.size());  // its reader will tell
-        const auto field = bytes.substr(static_cast<size_t>(at), static_cast<size_t>(end - at));
-        (is_past(WireFormatLite::GetTagFieldNumber(tag)) ? out.second : out.first).append(field);
-        at = end;
-        if (!whole) break;
-    }
-    return out;
-}
-
 }  // namespace
 
 std::string pair_key(std::string_view a, std::string_view b) {
-    std::string key(a);
+    std::string key;
+    key.reserve(a.size() + 1 + b.size());
+    key.append(a);
     key.push_back('\0');
     key.append(b);
     return key;
@@ -127,11 +84,11 @@ std::string version_key(std::string_view ns, std::string_view id, uint64_t versi
 }
 
 bool holds_resources(const AllocRecord& record) {
-    return !model::client_terminal(*record.alloc) && !record.handed_over;
+    return !record.brief.client_terminal && !record.handed_over;
 }
 
 bool is_placement(const AllocRecord* before, const AllocRecord* after) {
-    return !before || !after || before->alloc->alloc_modify_index() != after->alloc->alloc_modify_index();
+    return !before || !after || before->brief.alloc_modify_index != after->brief.alloc_modify_index;
 }
 
 void add_usage(NodeUsage& usage, const model::Allocation& alloc) {
@@ -240,7 +197,7 @@ std::vector<AllocPtr> State::job_allocs(std::string_view ns, std::string_view id
 JobPtr State::job_of_live_alloc(std::string_view ns, std::string_view id) const {
     JobPtr job;
     allocs.each_in(Allocs::ByJob, job_key(ns, id), [&](const AllocPtr& record) {
-        if (!model::terminal(*record->alloc)) job = record->job;
+        if (!record->brief.terminal()) job = record->job;
         return !job;
     });
     return job;
@@ -309,51 +266,8 @@ model::Job full_job(const model::Job& job) {
     return out;
 }
 
-std::string take_metrics(model::Allocation& alloc) {
-    if (!alloc.has_metrics()) return {};
-    model::Allocation only;
-    only.set_allocated_metrics(alloc.release_metrics());
-    return only.SerializeAsString();
-}
-
-std::pair<model::Allocation, std::string> working_copy(const AllocRecord& record) {
-    if (is_over(*record.alloc)) return {whole_alloc(record), ""};
-    return {*record.alloc, record.past};
-}
-
-Result<AllocRecord> parse_alloc(std::string_view bytes) {
-    auto [kept, past] = parted_alloc(bytes);
-    auto alloc = std::make_shared<model::Allocation>();
-    bool read = alloc->ParseFromString(kept);
-    if (!is_over(*alloc)) {
-        read &= alloc->MergeFromString(past);
-        past = take_metrics(*alloc);
-    }
-    if (!read) return make_error(Code::DataLoss, "an allocation cannot be read");
-    return AllocRecord{std::move(alloc), nullptr, false, std::move(past)};
-}
-
-std::string serialized_alloc(const AllocRecord& record) {
-    return record.alloc->SerializeAsString() + record.past;
-}
-
-AllocRecord at_rest(AllocRecord record) {
-    if (!is_over(*record.alloc) && !record.alloc->has_metrics()) return record;
-    if (auto parted = parse_alloc(serialized_alloc(record))) {
-        record.alloc = std::move(parted->alloc);
-        record.past = std::move(parted->past);
-    }
-    return record;
-}
-
-model::Allocation whole_alloc(const AllocRecord& record) {
-    model::Allocation out = *record.alloc;
-    out.MergeFromString(record.past);
-    return out;
-}
-
 model::Allocation spelled_alloc(const AllocRecord& record) {
-    model::Allocation out = whole_alloc(record);
+    model::Allocation out = record.alloc.whole();
     if (out.has_metrics()) spell_out_scores(*out.mutable_metrics());
     return out;
 }
@@ -365,9 +279,7 @@ model::Allocation full_alloc(const AllocRecord& record) {
 }
 
 model::AllocationListStub alloc_stub(const AllocRecord& record) {
-    const auto& a = *record.alloc;
-    model::Allocation past;
-    if (is_over(a)) past.ParseFromString(record.past);
+    auto a = record.alloc.without(kAllocMetrics | kAllocResources);
     model::AllocationListStub stub;
     stub.set_id(a.id());
     stub.set_eval_id(a.eval_id());
@@ -385,10 +297,7 @@ model::AllocationListStub alloc_stub(const AllocRecord& record) {
     stub.set_desired_description(a.desired_description());
     stub.set_client_status(a.client_status());
     stub.set_client_description(a.client_description());
-    if (past.task_states().empty())
-        *stub.mutable_task_states() = a.task_states();
-    else
-        stub.mutable_task_states()->swap(*past.mutable_task_states());
+    stub.mutable_task_states()->swap(*a.mutable_task_states());
     if (a.has_deployment_status()) *stub.mutable_deployment_status() = a.deployment_status();
     stub.set_followup_eval_id(a.followup_eval_id());
     stub.set_next_allocation(a.next_allocation());

@@ -166,17 +166,6 @@ using StatePtr = std::shared_ptr<const State>;
 
 static_assert(std::tuple_size_v<decltype(State().all())> == kTables);
 
-// A record as it is kept (see AllocRecord::past), of one that has the whole allocation in any way.
-AllocRecord at_rest(AllocRecord record);
-model::Allocation whole_alloc(const AllocRecord& record);
-// Quicker ways to a record's `past`: for a new allocation, which loses its metrics; and with a copy that has
-// all but them.
-std::string take_metrics(model::Allocation& alloc);
-std::pair<model::Allocation, std::string> working_copy(const AllocRecord& record);
-// The allocation of a record as bytes, and back, without its job; DataLoss: they are none.
-std::string serialized_alloc(const AllocRecord& record);
-Result<AllocRecord> parse_alloc(std::string_view bytes);
-
 // The wire's views.
 // With an empty update block where the job has none: clients look into it.
 model::Job full_job(const model::Job& job);

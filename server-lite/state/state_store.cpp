@@ -35,20 +35,24 @@ constexpr size_t kKindBytes = 3;  // at the beginning of a key
 // Only of the kinds that somebody waits for: most changes concern nobody's rows or groups.
 std::unordered_set<std::string> keys_of(const Changes& changes, const std::map<std::string, size_t>& kinds) {
     std::unordered_set<std::string> keys;
-    std::bitset<kTables> seen;
+    std::bitset<kTables> seen, watches_groups;
+    for (const auto& [kind, count] : kinds)
+        if (kind[0] == 'g') watches_groups.set(static_cast<size_t>(kind[1]));
     for (const auto& change : changes)
         visit(change, [&]<class T>(T, const auto* before, const auto* after) {
             const auto& row = after ? *after : *before;
             if (!seen[static_cast<size_t>(T::kId)]) keys.insert(watch::table(T::kId));
             seen.set(static_cast<size_t>(T::kId));
             if (kinds.contains(watch::row<T>(""))) keys.insert(watch::row<T>(T::key(row)));
-            for (size_t i = 0; i < std::tuple_size_v<decltype(T::groups(row))>; ++i) {
-                if (!kinds.contains(watch::group(T::kId, i, ""))) continue;
-                if (before) keys.insert(watch::group(T::kId, i, T::groups(*before)[i]));  // it may have left
-                if (after) keys.insert(watch::group(T::kId, i, T::groups(*after)[i]));
+            for (const auto* one : {before, after}) {  // it may have left a group
+                if (!one || !watches_groups[static_cast<size_t>(T::kId)]) continue;
+                const auto groups = T::groups(*one);
+                for (size_t i = 0; i < groups.size(); ++i)
+                    if (kinds.contains(watch::group(T::kId, i, "")))
+                        keys.insert(watch::group(T::kId, i, groups[i]));
             }
             if constexpr (std::is_same_v<T, Allocs>)
-                if (is_placement(before, after)) keys.insert(watch::placements(row.alloc->node_id()));
+                if (is_placement(before, after)) keys.insert(watch::placements(row.brief.node_id));
         });
     return keys;
 }

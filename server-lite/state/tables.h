@@ -31,25 +31,13 @@
 #include "proto/raft/request.pb.h"
 #include "proto/raft/signing.pb.h"
 #include "proto/raft/variable.pb.h"
+#include "server-lite/state/alloc_record.h"
 
 namespace drover::server {
 
 std::string pair_key(std::string_view a, std::string_view b);  // a, NUL, b
 std::string job_key(std::string_view ns, std::string_view id);
 std::string version_key(std::string_view ns, std::string_view id, uint64_t version);
-
-// An allocation without its job, and the version of the job that it belongs to. The wire's view embeds it.
-struct AllocRecord {
-    std::shared_ptr<const model::Allocation> alloc;
-    std::shared_ptr<const model::Job> job;
-    // Told to stop, and its successor was placed on the same node, where the client starts it only after this
-    // one has ended: the resources are the successor's.
-    bool handed_over = false;
-    // Most allocations of a large state are over: they have run, or others took their place. Of such a one
-    // only people ask what its tasks did, where and why it ran. That is here, serialized, and not in `alloc`:
-    // whole_alloc() has both. Of one that is not over, only why it runs where it does (its metrics) is here.
-    std::string past = {};
-};
 
 enum class TableId {
     Jobs,
@@ -137,15 +125,15 @@ struct Nodes : TableOf<model::Node, TableId::Nodes> {
 };
 
 struct Allocs : TableOf<AllocRecord, TableId::Allocs> {
-    static std::string key(const Row& record) { return record.alloc->id(); }
+    static std::string key(const Row& record) { return std::string(record.brief.id); }
     enum Group : size_t { ByJob, ByNode, ByEval };
     static std::array<std::string, 3> groups(const Row& record) {
-        const auto& alloc = *record.alloc;
-        return {job_key(alloc.namespace_(), alloc.job_id()), alloc.node_id(), alloc.eval_id()};
+        const auto& alloc = record.brief;
+        return {job_key(alloc.ns, alloc.job_id), std::string(alloc.node_id), std::string(alloc.eval_id)};
     }
     static constexpr std::string_view kTopic = "Allocation";
     static EventKeys event_keys(const Row& record) {
-        return {record.alloc->id(), record.alloc->job_id(), record.alloc->deployment_id()};
+        return {key(record), std::string(record.brief.job_id), std::string(record.brief.deployment_id)};
     }
 };
 

@@ -22,7 +22,7 @@ bool same(const google::protobuf::Message& a, const google::protobuf::Message& b
     return MessageDifferencer::Equals(a, b);
 }
 bool same(const AllocRecord& a, const AllocRecord& b) {
-    return same(whole_alloc(a), whole_alloc(b)) && same(*a.job, *b.job) && a.handed_over == b.handed_over;
+    return same(a.alloc.whole(), b.alloc.whole()) && same(*a.job, *b.job) && a.handed_over == b.handed_over;
 }
 
 // Every index has exactly the rows that the table has, also for groups that had some once.

@@ -74,7 +74,7 @@ void append_attributes(std::string& out, const decltype(TraceSpan::attributes)& 
 }
 
 void append_trace(std::string& out, const Journey& journey) {
-    const auto alloc = whole_alloc(*journey.alloc);
+    const auto alloc = journey.alloc->alloc.whole();
     const auto trace = replace_all(alloc.id(), "-", "");
     const uint64_t root = fnv64(trace.data(), trace.size());
     uint64_t id = root;
