@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/result.h"
+#include "base/search_path.h"
 
 namespace drover::drivers {
 
@@ -40,7 +41,5 @@ Result<std::string> find_command(const std::string& command, const std::string& 
                                  const std::string& work_dir, const std::string& search_path,
                                  const std::vector<ViewEntry>& view, std::optional<uid_t> user = std::nullopt,
                                  const std::string& own_dir = "");
-
-inline constexpr char kDefaultPath[] = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 }  // namespace drover::drivers

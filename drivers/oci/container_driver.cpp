@@ -197,8 +197,7 @@ IsolationPluginConfig ContainerDriver::config() const {
 Result<std::string> ContainerDriver::runtime() const {
     std::string name = config().runtime;
     if (!name.empty() && name[0] == '/') return name;
-    for (const std::string& dir : split(kDefaultPath, ':'))
-        if (std::string path = join_path(dir, name); ::access(path.c_str(), X_OK) == 0) return path;
+    if (auto found = find_program(name, kDefaultPath)) return *found;
     return make_error(Code::NotFound, "{} is not installed (looked in {})", name, kDefaultPath);
 }
 

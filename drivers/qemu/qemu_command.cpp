@@ -7,6 +7,7 @@
 #include <set>
 
 #include "base/files.h"
+#include "base/search_path.h"
 #include "base/strings.h"
 #include "drivers/qemu/qemu_image.h"
 
@@ -223,10 +224,7 @@ Result<std::string> find_emulator(const std::string& given, const QemuPluginConf
         if (name[0] == '/' && ::access(name.c_str(), X_OK) == 0) return name;
         return make_error(Code::NotFound, "emulator: \"{}\" is no program of this machine", name);
     }
-    for (const std::string& dir : split(search_path, ':'))
-        if (std::string path = join_path(dir, name);
-            !dir.empty() && dir[0] == '/' && ::access(path.c_str(), X_OK) == 0)
-            return path;
+    if (auto found = find_program(name, search_path)) return *found;
     return make_error(Code::NotFound, "emulator: {} is not installed (looked in {})", name, search_path);
 }
 

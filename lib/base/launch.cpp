@@ -12,6 +12,7 @@
 #include <sys/wait.h>
 
 #include "base/process_end.h"
+#include "base/search_path.h"
 #include "base/strings.h"
 #include "base/sys/proc.h"
 
@@ -37,8 +38,6 @@ namespace {
 
 namespace asio = boost::asio;
 namespace process = boost::process::v2;
-
-constexpr char kDefaultPath[] = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 enum class Step : int { Descriptors, Session, Cgroup, Network, Terminal, User, WorkDir, Exec };
 struct Report {

@@ -12,11 +12,11 @@ namespace drover {
 
 std::string search_path() {
     const char* path = std::getenv("PATH");
-    return path && *path ? path : "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+    return path && *path ? path : kDefaultPath;
 }
 
-std::optional<std::string> find_program(std::string_view name) {
-    for (const std::string& folder : split(search_path(), ':'))
+std::optional<std::string> find_program(std::string_view name, const std::string& folders) {
+    for (const std::string& folder : split(folders, ':'))
         if (auto file = join_path(folder, name); folder.starts_with('/') && ::access(file.c_str(), X_OK) == 0)
             return file;
     return std::nullopt;

@@ -8,10 +8,12 @@
 
 namespace drover {
 
-// PATH, or the usual folders when it is empty.
+inline constexpr const char* kDefaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
+// PATH, or kDefaultPath when it is empty.
 std::string search_path();
 
 // The first file of that name that may be executed. Folders that are not absolute are left out.
-std::optional<std::string> find_program(std::string_view name);
+std::optional<std::string> find_program(std::string_view name, const std::string& folders = search_path());
 
 }  // namespace drover
