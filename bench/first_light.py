@@ -6,6 +6,7 @@
     bench/first_light.py latency    one or more of: startup idle latency hundred overhead reattach templates
                                     batch
     bench/first_light.py against /usr/bin/nomad   short tasks of both in turn, for a machine of another speed
+    bench/first_light.py since OTHER/build/release   the same with another build of drover: the ratio of their CPU
 
 Figures are medians of the runs given. The peer's column holds what Nomad v2.0.6-dev measured on a machine of the same
 size (2 vCPU, 24 GiB, cgroup v1; docs/numbers.md says how). Nothing here is a test: it never fails on a slow machine.
@@ -195,6 +196,7 @@ def has_text(path, text):
 def short_tasks(count):
     """Allocations per second, and milliseconds of CPU for each."""
     with Agent() as agent:
+        os.sync()  # or this run would pay for writing out what the one before has left
         wait_for("calm", lambda: still(agent), 60, every=0)  # plugins ask their machines at the start (java, qemu)
         cpu = system_cpu_seconds()
         start = time.monotonic()
@@ -227,15 +229,31 @@ def against(peer):
     row("  CPU each (whole machine), ms", f"{cpu:.1f}", f"{8 * peer_cpu / 146:.1f}", f"{peer_cpu:.0f}")
 
 
+def since(other, pairs=8):
+    """Each build goes first in half of the pairs."""
+    def cpu(build):
+        run = subprocess.run([sys.executable, __file__, "short_tasks", "600"], stdout=subprocess.PIPE, text=True,
+                             env=os.environ | {"DROVER_BUILD_DIR": build}, check=True)
+        return float(run.stdout.split()[1])
+
+    ratios = []
+    for pair in range(pairs):
+        used = {build: cpu(build) for build in ((BUILD, other) if pair % 2 else (other, BUILD))}
+        ratios.append(used[BUILD] / used[other])
+        print(f"{used[BUILD]:.2f} ms, the other {used[other]:.2f} ms", flush=True)
+    row(f"CPU for each /bin/true to the other build's (n={pairs})",
+        f"{median(ratios):.2f} ({min(ratios):.2f}-{max(ratios):.2f})", "1.10", "-")
+
+
 ALL = {f.__name__: f for f in (startup, idle, latency, hundred, overhead, reattach, templates, batch)}
 
 
 def main():
     chosen = sys.argv[1:] or list(ALL)
-    if chosen[0] == "short_tasks":  # for against()
+    if chosen[0] == "short_tasks":  # for against() and since()
         return print(*short_tasks(int(chosen[1])))
-    if chosen[0] == "against" and len(chosen) == 2:
-        against(chosen[1])
+    if chosen[0] in ("against", "since") and len(chosen) == 2:
+        (against if chosen[0] == "against" else since)(chosen[1])
         chosen = []
     for name in chosen:
         if name not in ALL:

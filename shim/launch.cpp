@@ -19,13 +19,12 @@ namespace {
 
 constexpr int kRoomTries = 500;  // a task on a busy machine may need a second for its first steps
 
-// What the child tells the shim, in memory that both see.
-struct Told {
-    Record record;
-    const char* failed;  // the step; nullptr: it has become the command
+// What a child tells the shim when it cannot become the command. Both have the same texts at the same places.
+struct Failure {
+    const char* step;
     int error_number;
 };
-Told* told;
+int failure_pipe[2];
 
 uint32_t number(const char* payload) {
     uint32_t value;
@@ -36,8 +35,8 @@ uint32_t number(const char* payload) {
 // ---- the child, between clone and exec: system calls only
 
 [[noreturn]] void child_fail(const char* step) {
-    told->failed = step;
-    told->error_number = errno;
+    const Failure failure{step, errno};
+    [[maybe_unused]] const ssize_t written = ::write(failure_pipe[1], &failure, sizeof failure);
     ::_exit(127);
 }
 
@@ -144,11 +143,9 @@ char** make_words(Shim& shim) {
     Record& record = shim.record;
     record.pid = ::getpid();
     record.start_ticks = sys::read_proc_stat(record.pid).start_ticks;
-    told->record = record;
     failpoint("cloned");
     if (!write_record(shim))
         child_fail("write record");  // before the task's limits hold, file sizes among them
-    told->record.number = record.number;
     failpoint("started");
     ::setsid();
     if (!joined) join_unified(shim.spec.cgroup2);
@@ -368,28 +365,27 @@ const char* open_fifos(Shim& shim, int* error_number) {
 }
 
 const char* launch(Shim& shim, int* error_number) {
-    void* const shared =
-        ::mmap(nullptr, sizeof(Told), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    if (shared == MAP_FAILED) return *error_number = errno, "share memory";
-    told = static_cast<Told*>(shared);
+    if (::pipe2(failure_pipe, O_CLOEXEC | O_NONBLOCK) != 0) return *error_number = errno, "make a pipe";
     shim.record.started_ns = sys::unix_ns();
     shim.record.phase = shim.spec.pid_file ? Phase::Launching : Phase::Running;
-    told->record = shim.record;
     bool joined;
     const pid_t pid = fork_child(shim, &joined);
     if (pid == 0) run_child(shim, joined);
     if (pid < 0) return *error_number = errno, "clone";
-    const Told child = *told;
-    ::munmap(shared, sizeof(Told));
+    Failure failure{};
+    const bool failed = ::read(failure_pipe[0], &failure, sizeof failure) > 0;
+    for (const int fd : failure_pipe) ::close(fd);
     shim.is_child = true;
-    shim.record = child.record;
-    shim.record.pid = pid;  // also of one that was killed before it could tell
+    if (!read_record(shim, &shim.record)) {  // it has ended before it could write one
+        shim.record.pid = pid;
+        shim.record.start_ticks = sys::read_proc_stat(pid).start_ticks;
+    }
     shim.launch_deadline_ns = sys::mono_ns() + static_cast<int64_t>(shim.spec.launch_ms) * 1'000'000;
-    if (!child.failed) return failpoint("running"), nullptr;
+    if (!failed) return failpoint("running"), nullptr;
     reap(shim, WEXITED);
     static char text[kMessageBytesMax - 64];
-    *error_number = child.error_number;
-    return describe_failure(shim, child.failed, text, sizeof text);
+    *error_number = failure.error_number;
+    return describe_failure(shim, failure.step, text, sizeof text);
 }
 
 void launcher_done(Shim& shim, bool status_known, int wait_status) {

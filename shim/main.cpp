@@ -124,7 +124,7 @@ int serve(char** files, int count, CommandLine line) {
     while (receive(&order, fds)) {
         if (::syscall(SYS_clone, SIGCHLD, nullptr, nullptr, nullptr, nullptr) == 0) {
             ::close(kOrderSocket);
-            ::setsid();
+            ::setpgid(0, 0);  // a session would cost a group of the kernel's scheduler; ours has no terminal
             handle_signal(SIGCHLD, SIG_DFL);
             const bool adopting = order.verb == Verb::Adopt;
             line.show(adopting ? "adopt" : "run", order.dir);

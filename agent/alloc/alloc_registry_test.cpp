@@ -375,7 +375,7 @@ TEST_F(AllocRegistryTest, LogsAreWholeAtTheEndAndTheirFifosGo) {
     auto alloc = make_alloc("batch");
     add_task(alloc, "other");  // keeps the allocation alive
     give(alloc);
-    const std::string fifo = dir_ + "/fifos/" + alloc.id() + "/server.stdout";
+    const std::string fifo = dir_ + "/fifos/" + alloc.id() + ".server.stdout";
     const std::string file = dir_ + "/alloc/" + alloc.id() + "/alloc/logs/server.stdout.0";
     std::string expected;
     for (int round = 0; round < 3; ++round) {

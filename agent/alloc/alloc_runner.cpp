@@ -347,6 +347,8 @@ void AllocRunner::perform(const alloc_action::Remove&) {
                        streams.push_back(fmt::format("{}/{}/{}", id, name, which));
                Status status = remove_task_scopes(cgroups, id, names);
                if (status && logd != nullptr) status = logd->remove(streams);
+               for (const auto& name : names)
+                   if (status) remove_fifos(fifos, name);
                if (status) status = remove_tree(fifos);
                if (status) status = dir.destroy();
                removed(std::move(status));

@@ -149,6 +149,24 @@ TEST_F(CapabilitiesTest, DriversOfOtherSdksFindTheOutputAmongTheAllocationsLogs)
     agent_.reset();
     EXPECT_TRUE((*logd)->shutdown());
 }
+TEST_F(CapabilitiesTest, FifosOfAnEarlierVersionStayWhereTheyAre) {
+    const char* build = ::getenv("DROVER_BUILD_DIR");
+    ASSERT_NE(build, nullptr);
+    auto logd = open_logd(build, dir_);
+    ASSERT_TRUE(logd) << logd.error().message();
+    boot(logd->get());
+    const std::string folder = dir_ + "/fifos/" + alloc_.id();
+    add_task(alloc_, "new");
+    ASSERT_TRUE(make_dirs(folder, 0700));
+    ASSERT_EQ(::mkfifo((folder + "/server.stdout").c_str(), 0600), 0);
+    give();
+    ASSERT_TRUE(driver_->wait_until([&] { return driver_->started.size() == 2; }));
+    agent_.reset();
+    std::set<std::string> told;
+    for (const auto& [id, task] : driver_->tasks) told.insert(task.config.stdout_path.substr(folder.size()));
+    EXPECT_EQ(told, (std::set<std::string>{"/server.stdout", ".new.stdout"}));
+    EXPECT_TRUE((*logd)->shutdown());
+}
 TEST_F(CapabilitiesTest, DevicesGoIntoTheConfig) {
     give_devices();
     std::vector<std::string> asked;

@@ -87,7 +87,9 @@ bool make_executable(const std::string& path, const std::string& dir) {
 }
 
 Status check(const std::string& task_path, const std::vector<ViewEntry>& view, const std::string& own_dir) {
-    std::string path = host_path(task_path, view);
+    // Where the task sees the host's files as they are, the kernel follows the links.
+    const bool as_host = view.size() == 1 && view[0].task_path == "/" && view[0].host_path.empty();
+    const std::string path = as_host ? task_path : host_path(task_path, view);
     if (path.empty())
         return make_error(Code::NotFound, "command \"{}\": no such file in the task's file system", task_path);
     struct stat info {};
@@ -98,7 +100,8 @@ Status check(const std::string& task_path, const std::vector<ViewEntry>& view, c
     if (S_ISDIR(info.st_mode)) return make_error(Code::InvalidArgument, "command \"{}\": is a directory", task_path);
     if (!S_ISREG(info.st_mode))
         return make_error(Code::InvalidArgument, "command \"{}\": is not a regular file", task_path);
-    if ((info.st_mode & 0111) == 0 && (own_dir.empty() || !make_executable(path, own_dir)))
+    if ((info.st_mode & 0111) == 0 &&
+        (own_dir.empty() || !make_executable(host_path(task_path, view), own_dir)))
         return make_error(Code::PermissionDenied, "command \"{}\": is not executable (mode {:04o})", task_path,
                           info.st_mode & 07777);
     return check_format(task_path, path);

@@ -130,15 +130,15 @@ Result<sdk::ProcessSpec> RawExecDriver::prepare(const sdk::TaskConfig& task) {
         spec.network_namespace = task.network_isolation->path;
     DROVER_TRY(spec.rlimits, parse_ulimits(config.ulimit));
     if (config.oom_score_adj) spec.oom_score_adj = *config.oom_score_adj;
-    DROVER_CHECK(place_group(config, task_cgroup(task.id), spec));
+    const std::string own_group = task_cgroup(task.id);
+    DROVER_CHECK(place_group(config, own_group, spec));
     DROVER_TRY(auto pids_max, pids_limit(config.pids_limit, plugin.pids_limit));
     if (spec.cgroup.empty()) {
         if (!config.enforce_limits && !pids_max) return spec;
         return make_error(Code::FailedPrecondition, "enforce_limits and pids_limit require cgroups");
     }
     spec.limits = config.enforce_limits ? resource_limits(task.resources) : cpuset_limits(task.resources);
-    if (spec.cgroup != task_cgroup(task.id) ||
-        spec.cgroup_overrides.contains("cpuset"))  // the job has chosen a group
+    if (spec.cgroup != own_group || spec.cgroup_overrides.contains("cpuset"))  // the job has chosen a group
         spec.limits.cpuset_cpus = task.resources.linux_resources.cpuset_cpus;
     spec.limits.pids_max = pids_max;
     return spec;

@@ -82,7 +82,7 @@ plugin "drover-driver-mock" {{
         self.start("disable_log_collection = true")
         alloc = self.run_one(stdout_string="to the driver's own place\n")
         self.assertEqual(os.listdir(os.path.join(self.agent.alloc_dir(alloc), "alloc", "logs")), [])
-        self.assertFalse(os.path.exists(os.path.join(self.agent.data_dir, "client", "fifos", alloc)))
+        self.assertNotIn(alloc, " ".join(os.listdir(os.path.join(self.agent.data_dir, "client", "fifos"))))
         self.assertEqual(self.agent.cli("alloc", "logs", alloc, ok=False).stdout, "")
         # Its end and its restart wait for no log.
         self.agent.cli("alloc", "restart", alloc)

@@ -157,7 +157,7 @@ plugin "exec" {
 
     def shim(self):
         """The only one; not the process that starts it and goes."""
-        found = [pid for pid in self.agent.find_processes("^drover-shim") if os.getsid(pid) == pid]
+        found = [pid for pid in self.agent.find_processes("^drover-shim") if os.getpgid(pid) == pid]
         return found[0] if len(found) == 1 else None
 
     def test_a_task_whose_shim_is_killed_goes_on_and_ends(self):

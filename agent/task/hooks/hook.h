@@ -49,7 +49,7 @@ struct TaskContext {
     AllocDir dir;
     std::string region;
     std::string cgroup_parent;
-    std::string fifo_dir;  // <data_dir>/client/fifos/<alloc id>
+    std::string fifo_dir;  // <data_dir>/client/fifos/<alloc id>; most FIFOs are beside it and begin so
     const agentconfig::Client* client = nullptr;  // the agent's configuration
     uint32_t dynamic_user = 0;  // made for this task; 0: none
     std::optional<sdk::NetworkIsolation> network;  // none: the host's
@@ -134,7 +134,7 @@ std::shared_ptr<LifeHook> make_services_hook(TaskControl& task);
 
 std::shared_ptr<LifeHook> make_templates_hook(TaskControl& control);
 
-// What logs_hook has made in `fifo_dir`, once logd has let go of it.
+// What logs_hook has made in and beside `fifo_dir`, once logd has let go of it.
 void remove_fifos(const std::string& fifo_dir, const std::string& task);
 
 }  // namespace drover::agent

@@ -34,6 +34,14 @@ LogStream make_stream(const TaskContext& context, const char* which) {
     return stream;
 }
 
+// Beside the allocation's folder, because making that costs a short task more than both of its FIFOs. Those
+// that an earlier version has made are in it.
+std::string own_fifo(const std::string& fifo_dir, const std::string& task, const char* which) {
+    auto path = fmt::format("{}/{}.{}", fifo_dir, task, which);
+    if (!path_exists(path)) path[fifo_dir.size()] = '.';
+    return path;
+}
+
 // The last part of the path for such drivers: among the logs, "<task>.<which>" is the newest file.
 std::string shared_name(const std::string& task, const char* which) {
     return fmt::format(".{}.{}.fifo", task, which);
@@ -60,7 +68,7 @@ std::string TaskContext::stream_id(const char* which) const {
 }
 
 std::string TaskContext::fifo(const char* which) const {
-    return fmt::format("{}/{}.{}", fifo_dir, task->name(), which);
+    return own_fifo(fifo_dir, task->name(), which);
 }
 
 std::string TaskContext::output_path(const char* which) const {
@@ -70,9 +78,11 @@ std::string TaskContext::output_path(const char* which) const {
 
 Status logs_hook(TaskContext& context) {
     if (context.logs_disabled()) return {};
-    DROVER_CHECK(make_dirs(context.fifo_dir, 0700));
-    DROVER_CHECK(context.logd->add({make_stream(context, "stdout"), make_stream(context, "stderr")}));
+    const auto out = make_stream(context, "stdout");
+    DROVER_CHECK(make_dirs(out.fifo.substr(0, out.fifo.rfind('/')), 0700));
+    DROVER_CHECK(context.logd->add({out, make_stream(context, "stderr")}));
     if (context.capabilities.self_contained) return {};
+    DROVER_CHECK(make_dirs(context.fifo_dir, 0700));
     for (const char* which : {"stdout", "stderr"}) {
         DROVER_CHECK(link_fifo(context, which, context.fifo_dir));
         if (auto made = link_fifo(context, which, context.dir.logs()); !made)  // an alloc_dir on another disk, say
@@ -84,7 +94,7 @@ Status logs_hook(TaskContext& context) {
 
 void remove_fifos(const std::string& fifo_dir, const std::string& task) {
     for (const char* which : {"stdout", "stderr"}) {
-        ::unlink(fmt::format("{}/{}.{}", fifo_dir, task, which).c_str());
+        ::unlink(own_fifo(fifo_dir, task, which).c_str());
         ::unlink(join_path(fifo_dir, shared_name(task, which)).c_str());
     }
 }
