@@ -107,7 +107,7 @@ class SimTally {
  public:
     void look(const server::State& state, int64_t time, int64_t step) {
         for (auto& [id, job] : jobs_) job.running = job.waiting = 0;
-        state.summaries.each([&](const std::string&, const server::SummaryPtr& summary) {
+        state.summaries.each([&](std::string_view, const server::SummaryPtr& summary) {
             const auto stored = state.job(summary->namespace_(), summary->job_id());
             if (!stored) return;
             auto& job = jobs_[{stored->namespace_(),
@@ -124,7 +124,7 @@ class SimTally {
             if (job.waiting == 0 && job.running > 0 && !job.ready_after) job.ready_after = time;
         }
         Use use;
-        state.usage.each([&](const std::string&, const server::UsagePtr& usage) {
+        state.usage.each([&](std::string_view, const server::UsagePtr& usage) {
             use.nodes += usage->allocs > 0;
             use.cpu += usage->used.cpu;
             use.memory += usage->used.memory_mb;
@@ -180,7 +180,7 @@ class SimTally {
 // False: nothing waits for room.
 bool show_what_waits(const Invocation& in, const server::State& state) {
     bool any = false;
-    state.evals.each([&](const std::string&, const server::EvalPtr& eval) {
+    state.evals.each([&](std::string_view, const server::EvalPtr& eval) {
         if (eval->status() != model::kEvalStatusBlocked) return;
         any = true;
         in.io.line(in.io.bold(fmt::format("\nJob {} waits for room", quoted(eval->job_id()))));

@@ -37,6 +37,8 @@ target_compile_definitions(drover_flags_generated INTERFACE
   BOOST_ASIO_SEPARATE_COMPILATION BOOST_ASIO_NO_DEPRECATED BOOST_BEAST_SEPARATE_COMPILATION)
 # Paths in binaries begin at the source directory: the same ones whoever builds.
 target_compile_options(drover_flags_generated INTERFACE -fno-omit-frame-pointer -ffile-prefix-map=${PROJECT_SOURCE_DIR}/=)
+# jemalloc frees faster when it is told the size. g++ tells it unasked.
+target_compile_options(drover_flags_generated INTERFACE $<$<COMPILE_LANGUAGE:CXX>:-fsized-deallocation>)
 if(DROVER_SANITIZE)
   target_compile_options(drover_flags_generated INTERFACE -fsanitize=${DROVER_SANITIZE} -fno-sanitize-recover=undefined)
   target_link_options(drover_flags_generated INTERFACE -fsanitize=${DROVER_SANITIZE})

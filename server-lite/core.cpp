@@ -19,6 +19,9 @@
 
 namespace drover::server {
 
+// Freeing the object of such a command takes longer than handing that to another thread.
+constexpr size_t kLargeCommandBytes = 16 << 10;
+
 Core::Core(ServerOptions o)
     : options(std::move(o)),
       config(options.config->server()),
@@ -100,10 +103,16 @@ void Core::propose(cmd::Command command, raft::Consensus::Done done, uint64_t te
     command.set_time(runtime.unix_now());
     // An entry that cannot be read again would keep every later start from replaying the log; an agent in
     // this process hands messages over that no parser has checked.
-    auto bytes = model::readable_bytes(command);
+    auto exact = model::exact_bytes(command);
+    auto bytes = exact ? Result<std::string>(*exact) : model::readable_bytes(command);
     if (!bytes) return done(std::move(bytes).error());
+    const bool large = bytes->size() >= kLargeCommandBytes;
+    const uint64_t ticket =
+        exact ? fsm.proposals().keep(std::move(*exact), std::make_shared<cmd::Command>(std::move(command)))
+              : 0;
     const int64_t began = runtime.mono_now();
-    log->propose(std::move(*bytes), term, [this, began, done = std::move(done)](Result<uint64_t> index) {
+    log->propose(std::move(*bytes), term, [=, this, done = std::move(done)](Result<uint64_t> index) {
+        if (auto left = fsm.proposals().forget(ticket); large) pool.post([left = std::move(left)] {});
         if (index) measures.since(Measures::Timer::Commit, began);
         if (index) *index += store.snapshot()->ahead;
         done(std::move(index));
@@ -135,7 +144,7 @@ std::vector<model::Evaluation> Core::node_evals(const State& state, const model:
         auto job = state.job(alloc.ns, alloc.job_id);
         jobs.emplace(JobId{alloc.ns, alloc.job_id}, job ? job : record->job);
     }
-    state.jobs.each([&](const std::string&, const JobPtr& job) {
+    state.jobs.each([&](std::string_view, const JobPtr& job) {
         if (job->type() == model::kJobTypeSystem && !job->stop() && in_pool(*job, node) &&
             in_datacenters(*job, node))
             jobs.emplace(JobId{job->namespace_(), job->id()}, job);

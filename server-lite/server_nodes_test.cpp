@@ -197,5 +197,63 @@ TEST(ServerNodes, LooksAtJobsAgainOnlyWhenANodeHasChanged) {
     EXPECT_EQ(evals_of(), 1);
 }
 
+TEST(ServerNodes, AClientThatIsUpToDateGetsNewAllocationsWithTheList) {
+    auto server = start();
+    FakeClient client(server->port());
+    ASSERT_TRUE(client.register_node());
+    run(*server, batch_job("first", 1));
+    client.wait_for_allocs(1);
+    NodeClientAllocsRequest poll;
+    poll.set_node_id(client.node.id());
+    poll.set_secret_id(client.node.secret_id());
+    const auto whole = ask<NodeClientAllocsResponse>(server->port(), "Node.GetClientAllocs", poll);
+    EXPECT_TRUE(whole.changed().empty()) << "it may have all of them already";
+
+    run(*server, batch_job("second", 1));
+    poll.mutable_query()->set_min_index(whole.meta().index());
+    poll.set_changes_will_do(true);
+    const auto news = ask<NodeClientAllocsResponse>(server->port(), "Node.GetClientAllocs", poll);
+    ASSERT_EQ(news.changed_size(), 1);
+    model::Allocation alloc;
+    ASSERT_TRUE(alloc.ParseFromString(news.changed(0)));
+    EXPECT_EQ(alloc.job().id(), "second");
+    EXPECT_EQ(alloc.alloc_modify_index(), news.allocs().at(alloc.id()));
+    EXPECT_TRUE(alloc.has_allocated_resources());
+    EXPECT_FALSE(alloc.has_metrics());
+}
+
+TEST(ServerNodes, AReportChangesOnlyWhatClientsMayWriteOfTheirOwnAllocations) {
+    auto server = start();
+    FakeClient client(server->port()), other(server->port());
+    ASSERT_TRUE(client.register_node());
+    run(*server, batch_job("once", 1));
+    AllocGetRequest get;
+    get.set_alloc_id(client.wait_for_allocs(1).at(0).id());
+    const auto stored = [&] { return ask<AllocGetResponse>(server->port(), "Alloc.Get", get).alloc(); };
+    const auto before = stored();
+    ASSERT_TRUE(other.register_node());
+    EXPECT_TRUE(other.report({before}, "failed"));
+    EXPECT_EQ(stored().modify_index(), before.modify_index());
+
+    NodeUpdateAllocsRequest report;
+    report.set_node_id(client.node.id());
+    report.set_secret_id(client.node.secret_id());
+    auto& update = *report.add_allocs();
+    update.set_id(before.id());
+    update.set_client_status("running");
+    update.set_client_description("up");
+    update.set_desired_status("stop");
+    update.mutable_network_status()->set_address("192.0.2.7");
+    (*update.mutable_task_states())["gone"].set_state("running");
+    ask<NodeUpdateAllocsResponse>(server->port(), "Node.UpdateAllocs", report);
+    ASSERT_TRUE(client.report({before}, "running"));
+    const auto after = stored();
+    EXPECT_EQ(after.desired_status(), "run");
+    EXPECT_EQ(after.client_description(), "");
+    EXPECT_EQ(after.network_status().address(), "192.0.2.7") << "it stays until another is told";
+    EXPECT_TRUE(after.task_states().size() == 1 && after.task_states().contains("t"));
+    EXPECT_EQ(after.metrics().nodes_evaluated(), 1);
+}
+
 }  // namespace
 }  // namespace drover::server

@@ -202,15 +202,27 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
                     return self.watch_failed(make_error(Code::Unavailable, "the server lags behind"));
                 if (result->volumes_wait() && self.callbacks.volumes_wait) self.callbacks.volumes_wait();
                 auto ids = self.callbacks.wanted(list);
-                if (ids.empty()) return self.apply(std::move(list), seen, {});
-                self.fetch(std::move(list), seen, std::move(ids));
+                std::vector<model::Allocation> fetched;
+                for (const auto& bytes : result->changed())
+                    if (model::Allocation alloc; alloc.ParseFromString(bytes))
+                        keep_if_wanted(alloc, list, ids, fetched);
+                if (ids.empty()) return self.apply(std::move(list), seen, std::move(fetched));
+                self.fetch(std::move(list), seen, std::move(ids), std::move(fetched));
             });
+    }
+
+    // Moves it from `ids` to `fetched`, unless it is older than the list says.
+    static void keep_if_wanted(model::Allocation& alloc, const std::map<std::string, uint64_t>& list,
+                               std::vector<std::string>& ids, std::vector<model::Allocation>& fetched) {
+        const auto listed = list.find(alloc.id());
+        if (listed == list.end() || alloc.alloc_modify_index() < listed->second) return;
+        if (std::erase(ids, alloc.id()) > 0) fetched.push_back(std::move(alloc));
     }
 
     // The leader may be a moment behind the server that has given the list, so it waits for the newest
     // change.
     void fetch(std::map<std::string, uint64_t> list, uint64_t seen, std::vector<std::string> ids,
-               std::vector<model::Allocation> fetched = {}) {
+               std::vector<model::Allocation> fetched) {
         uint64_t newest = 1;
         for (const auto& id : ids) newest = std::max(newest, list.at(id));
         cluster::AllocGetManyRequest request;
@@ -226,12 +238,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
                 Impl& self, auto result) mutable {
                 if (!result) return self.watch_failed(result.error());
                 const size_t before = ids.size();
-                for (auto& alloc : *result->mutable_allocs()) {
-                    const auto listed = list.find(alloc.id());
-                    if (listed == list.end() || alloc.alloc_modify_index() < listed->second) continue;
-                    std::erase(ids, alloc.id());
-                    fetched.push_back(std::move(alloc));
-                }
+                for (auto& alloc : *result->mutable_allocs()) keep_if_wanted(alloc, list, ids, fetched);
                 if (result->partial() && ids.size() < before)
                     return self.fetch(std::move(list), seen, std::move(ids), std::move(fetched));
                 if (!ids.empty())

@@ -94,8 +94,8 @@ class FakeCluster : public ports::ClusterPort {
         if (blocked) blocked(std::unique_ptr<Message>(std::move(response)));
     }
 
-    // Answers the question that waits with one allocation more and one less.
-    void exchange(const std::string& gone, const std::string& added) {
+    // Answers the question that waits with one allocation more and one less. `bytes` come along.
+    void exchange(const std::string& gone, const std::string& added, const std::string& bytes = "") {
         std::unique_lock lock(mutex);
         auto response = std::make_unique<cluster::NodeClientAllocsResponse>();
         response->mutable_meta()->set_index(++index);
@@ -103,6 +103,7 @@ class FakeCluster : public ports::ClusterPort {
         allocs.erase(gone);
         response->add_removed(gone);
         (*response->mutable_allocs())[added] = allocs[added] = index;
+        if (!bytes.empty()) response->add_changed(bytes);
         auto blocked = std::exchange(waiting, nullptr);
         lock.unlock();
         blocked(std::unique_ptr<Message>(std::move(response)));
@@ -206,6 +207,19 @@ TEST_F(ServerLinkTest, MakesTheWholeListOfChanges) {
     cluster_.exchange("a", "c");
     ASSERT_TRUE(cluster_.wait_until([&] { return last_list_.contains("c"); }));
     EXPECT_EQ(last_list_, (std::map<std::string, uint64_t>{{"b", 1}, {"c", 2}}));
+}
+
+TEST_F(ServerLinkTest, FetchesNothingThatHasComeWithTheList) {
+    link_->start();
+    auto along = alloc("a", "pending");
+    along->set_alloc_modify_index(2);
+    ASSERT_TRUE(cluster_.wait_until([&] { return cluster_.waiting != nullptr; }));
+    cluster_.exchange("", "a", along->SerializeAsString());
+    ASSERT_TRUE(cluster_.wait_until([&] { return !fetched_.empty() && cluster_.waiting != nullptr; }));
+    EXPECT_EQ(cluster_.counts["GetMany"], 0);
+    cluster_.exchange("", "b", "no allocation");
+    ASSERT_TRUE(cluster_.wait_until([&] { return fetched_ == std::vector<std::string>({"a", "b"}); }));
+    EXPECT_EQ(cluster_.counts["GetMany"], 1);
 }
 
 TEST_F(ServerLinkTest, FetchesInPartsWhatOneAnswerDoesNotHold) {

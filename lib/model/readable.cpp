@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "model/readable.h"
 
-#include <algorithm>
+#include <memory>
 #include <vector>
 
-#include <google/protobuf/arena.h>
 #include <google/protobuf/descriptor.h>
 #include <google/protobuf/message.h>
 
 #include "base/strings.h"
+#include "model/wire_fields.h"
 
 namespace drover::model {
 namespace {
@@ -35,20 +35,35 @@ void make_readable(Message& message) {
     }
 }
 
+bool is_plain(std::string_view bytes, const google::protobuf::Descriptor& type, int depth) {
+    using Field = google::protobuf::FieldDescriptor;
+    bool plain = depth > 0;
+    const bool whole = each_wire_field(bytes, [&](const WireField& found) {
+        const Field* field = plain && found.is_text ? type.FindFieldByNumber(found.number) : nullptr;
+        if (field && field->type() == Field::TYPE_MESSAGE)
+            plain = is_plain(found.text, *field->message_type(), depth - 1);
+        else if (field && field->type() == Field::TYPE_STRING)
+            plain = google::protobuf::internal::IsStructurallyValidUTF8(found.text.data(),
+                                                                        static_cast<int>(found.text.size()));
+    });
+    return whole && plain;
+}
+
 }  // namespace
 
-Result<std::string> readable_bytes(const Message& message) {
+std::optional<std::string> exact_bytes(const Message& message) {
+    constexpr int kDepthMax = 50;  // half of what the parser takes
     std::string bytes = message.SerializeAsString();
-    // It is read only to be dropped, which an arena does at once.
-    google::protobuf::ArenaOptions options;
-    options.start_block_size = options.max_block_size =
-        std::clamp<size_t>(8 * bytes.size(), 1 << 10, 64 << 10);
-    google::protobuf::Arena arena(options);
-    Message* const again = message.New(&arena);
-    if (again->ParseFromString(bytes)) return bytes;
+    if (!is_plain(bytes, *message.GetDescriptor(), kDepthMax)) return std::nullopt;
+    return bytes;
+}
+
+Result<std::string> readable_bytes(const Message& message) {
+    if (auto bytes = exact_bytes(message)) return std::move(*bytes);
+    const std::unique_ptr<Message> again(message.New());
     again->CopyFrom(message);
     make_readable(*again);
-    bytes = again->SerializeAsString();
+    std::string bytes = again->SerializeAsString();
     if (!again->ParseFromString(bytes))
         return make_error(Code::InvalidArgument, "the {} is nested too deeply to be read again",
                           message.GetDescriptor()->name());

@@ -3,6 +3,7 @@
 // parse the message: text from outside (a host's name, the last words of a plugin) must not silence a node or close a
 // log.
 #pragma once
+#include <optional>
 #include <string>
 
 #include "base/result.h"
@@ -10,7 +11,10 @@
 
 namespace drover::model {
 
-// InvalidArgument: nested too deeply to be read again.
+// Bytes that parse to this very message. nullopt: it has such a string, or is nested deeply.
+std::optional<std::string> exact_bytes(const google::protobuf::Message& message);
+
+// With such strings mended. InvalidArgument: nested too deeply to be read again.
 Result<std::string> readable_bytes(const google::protobuf::Message& message);
 
 }  // namespace drover::model

@@ -3,7 +3,6 @@
 #include "model/status.h"
 
 #include "base/strings.h"
-#include "model/alloc_status.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::model {

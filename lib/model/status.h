@@ -104,6 +104,13 @@ inline constexpr std::string_view kLifecyclePoststop = "poststop";
 bool client_terminal(const Allocation& alloc);
 // The server wants it stopped or evicted.
 bool server_terminal(const Allocation& alloc);
+// The same, for those who have only the words.
+inline bool is_terminal_client_status(std::string_view status) {
+    return status == kAllocClientComplete || status == kAllocClientFailed || status == kAllocClientLost;
+}
+inline bool is_terminal_desired_status(std::string_view status) {
+    return status == kAllocDesiredStop || status == kAllocDesiredEvict;
+}
 // Either of the two.
 bool terminal(const Allocation& alloc);
 bool eval_terminal(std::string_view status);  // complete, failed, canceled

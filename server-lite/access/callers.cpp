@@ -142,10 +142,10 @@ Result<CallerPtr> Callers::find_workload(const State& state, const std::string& 
     const auto& job = parent.empty() ? alloc.job_id() : parent;
     const auto task = claims->value("nomad_task", "");
     auto caller = std::make_shared<Caller>();
-    state.access_policies.each([&](const std::string& name, const RowPtr<AccessPolicies>& policy) {
+    state.access_policies.each([&](std::string_view, const RowPtr<AccessPolicies>& policy) {
         if (!is_attached(*policy, alloc.namespace_(), job, alloc.task_group(), task)) return;
         caller->rights.add(policy->rules_json());
-        workload.policies.push_back(name);
+        workload.policies.push_back(policy->name());
     });
     auto own = model::own_variables(alloc.job_id(), parent, alloc.task_group(), task);
     if (task.empty()) own.pop_back();

@@ -23,7 +23,7 @@ class Sight {
     }
     bool everywhere() const { return everywhere_; }
     const std::string& asked() const { return namespace_; }
-    bool sees(const std::string& ns) const {
+    bool sees(std::string_view ns) const {
         if (!everywhere_) return ns == namespace_;
         return caller_->node || caller_->rights.may(need_, ns);
     }

@@ -65,7 +65,7 @@ Status write_json(const State& state, const std::string& filter, const std::stri
         any = true;
         text(fmt::format("  \"{}\": [", name_of(T::kId)));
         const char* before = "\n    ";
-        state.of<T>().each([&](const std::string&, const RowPtr<T>& row) {
+        state.of<T>().each([&](std::string_view, const RowPtr<T>& row) {
             const auto message = shown<T>(row);
             if (!fits->matches([&](size_t) { return message; })) return;
             text(before + model::json::encode(*message));

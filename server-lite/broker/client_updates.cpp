@@ -8,40 +8,30 @@
 namespace drover::server {
 namespace {
 
-// An evaluation for each job that has something to repair, once a job.
-void add_evals(const Core& core, const State& state, cmd::AllocClientUpdate& command) {
-    const int64_t now = core.runtime.unix_now();
-    std::set<JobId> done;
-    for (const auto& update : command.allocs()) {
-        const auto record = state.alloc(update.id());
-        if (!record) continue;
-        const bool is_back = record->brief.client_status == model::kAllocClientUnknown;
-        const bool fails = update.client_status() == model::kAllocClientFailed &&
-                           record->brief.client_status != model::kAllocClientFailed;
-        if (!is_back && !fails) continue;
-        const auto& alloc = *record->alloc;
-        const auto job = state.job(alloc.namespace_(), alloc.job_id());
-        if (job && is_back && done.insert({alloc.namespace_(), alloc.job_id()}).second)
-            *command.add_evals() = core.new_eval(*job, model::kTriggerReconnect);
-        if (!job || !fails || job->stop() || model::server_terminal(alloc) ||
-            !alloc.followup_eval_id().empty())
-            continue;
-        const auto* group = model::find_group(*job, alloc.task_group());
-        auto failed = alloc;
-        failed.set_client_status(update.client_status());
-        *failed.mutable_task_states() = update.task_states();
-        if (!group || !reschedule_time(failed, *group, now)) continue;
-        if (!done.insert({alloc.namespace_(), alloc.job_id()}).second) continue;
-        *command.add_evals() = core.new_eval(*job, model::kTriggerRetryFailedAlloc);
-    }
+// Why the report calls for an evaluation of the allocation's job; empty: there is nothing to repair.
+std::string_view trigger_of(const State& state, const AllocRecord& record, const model::Allocation& update,
+                            int64_t now) {
+    const auto& known = record.brief;
+    const bool is_back = known.client_status == model::kAllocClientUnknown;
+    const bool fails = update.client_status() == model::kAllocClientFailed &&
+                       known.client_status != model::kAllocClientFailed;
+    const auto job = is_back || fails ? state.job(known.ns, known.job_id) : nullptr;
+    if (!job) return {};
+    if (is_back) return model::kTriggerReconnect;
+    if (job->stop() || known.server_terminal || !record.alloc->followup_eval_id().empty()) return {};
+    auto failed = *record.alloc;
+    failed.set_client_status(update.client_status());
+    *failed.mutable_task_states() = update.task_states();
+    const auto* group = model::find_group(*job, failed.task_group());
+    return group && reschedule_time(failed, *group, now) ? model::kTriggerRetryFailedAlloc : "";
 }
 
 }  // namespace
 
-void ClientUpdates::add(Updates allocs, Done done) {
+void ClientUpdates::add(Request request, Done done) {
     {
         std::lock_guard lock(mutex_);
-        waiting_.push_back({std::move(allocs), std::move(done)});
+        waiting_.push_back({std::move(request), std::move(done)});
         if (in_flight_) return;
         in_flight_ = true;
     }
@@ -50,32 +40,49 @@ void ClientUpdates::add(Updates allocs, Done done) {
 
 // One entry with what has gathered, as far as it takes it; in_flight_ is ours.
 void ClientUpdates::write() {
-    cmd::Command command;
-    auto& update = *command.mutable_alloc_client_update();
-    std::vector<Done> waiting;
+    const auto reports = std::make_shared<std::vector<Report>>();
     {
         constexpr int kAllocsMax = 5000;
-        std::lock_guard lock(mutex_);
-        if (waiting_.empty()) {
-            in_flight_ = false;
-            return;
-        }
-        for (; !waiting_.empty() && update.allocs_size() < kAllocsMax; waiting_.pop_front()) {
-            auto& report = waiting_.front();
-            std::vector<model::Allocation*> taken(static_cast<size_t>(report.allocs.size()));
-            report.allocs.ExtractSubrange(0, report.allocs.size(), taken.data());
-            for (auto* alloc : taken) update.mutable_allocs()->AddAllocated(alloc);
-            waiting.push_back(std::move(report.done));
-        }
+        const std::lock_guard lock(mutex_);
+        for (int allocs = 0; !waiting_.empty() && allocs < kAllocsMax; waiting_.pop_front())
+            allocs += reports->emplace_back(std::move(waiting_.front())).request->allocs_size();
+        in_flight_ = !reports->empty();
     }
-    add_evals(core_, *core_.store.snapshot(), update);
-    core_.propose(std::move(command), [this, waiting = std::move(waiting)](Result<uint64_t> index) {
-        for (const auto& done : waiting) done(index);
-        if (!core_.pool.post([this] { write(); })) {
-            std::lock_guard lock(mutex_);
-            in_flight_ = false;
-        }
+    if (reports->empty()) return;
+    const auto state = core_.store.snapshot();
+    const int64_t now = core_.runtime.unix_now();
+    cmd::Command command;
+    auto& entry = *command.mutable_alloc_client_update();
+    std::set<JobId> evaluated;
+    std::vector<std::pair<const model::Allocation*, std::string_view>> updates;  // each with who tells it
+    for (const auto& report : *reports)
+        for (const auto& update : report.request->allocs())
+            updates.emplace_back(&update, report.request->node_id());
+    const auto id_of = [](const auto& one) -> std::string_view { return one.first->id(); };
+    state->allocs.each_near(updates, id_of, [&](const auto& one) {
+        const auto& [update, node_id] = one;
+        const auto record = state->alloc(update->id());
+        if (!record || record->brief.node_id != node_id) return;
+        *entry.add_allocs() = *update;
+        const auto& known = record->brief;
+        const auto trigger = trigger_of(*state, *record, *update, now);
+        if (!trigger.empty() && evaluated.emplace(known.ns, known.job_id).second)
+            *entry.add_evals() = core_.new_eval(*state->job(known.ns, known.job_id), trigger);
     });
+    if (entry.allocs().empty()) return answer(reports, state->index);
+    core_.propose(std::move(command),
+                  [this, reports](const Result<uint64_t>& index) { answer(reports, index); });
+}
+
+// Thousands of answers would hold up the thread of the log.
+void ClientUpdates::answer(const Reports& reports, const Result<uint64_t>& index) {
+    const auto tell = [reports, index] {
+        for (const auto& report : std::exchange(*reports, {})) report.done(index);
+    };
+    if (!core_.pool.post(tell)) tell();
+    if (core_.pool.post([this] { write(); })) return;
+    const std::lock_guard lock(mutex_);
+    in_flight_ = false;
 }
 
 }  // namespace drover::server

@@ -8,7 +8,7 @@
 #include <mutex>
 
 #include "base/result.h"
-#include "proto/model/model.pb.h"
+#include "proto/cluster/cluster.pb.h"
 
 namespace drover::server {
 
@@ -17,18 +17,22 @@ struct Core;
 class ClientUpdates {
  public:
     using Done = std::function<void(Result<uint64_t>)>;  // the log index
-    using Updates = google::protobuf::RepeatedPtrField<model::Allocation>;
+    using Request = std::shared_ptr<const cluster::NodeUpdateAllocsRequest>;
     explicit ClientUpdates(Core& core) : core_(core) {}
-    void add(Updates allocs, Done done);
+    // Of a node that has proved itself. What it says of allocations that are not its own is left out.
+    void add(Request request, Done done);
 
  private:
-    void write();
-    Core& core_;
-    std::mutex mutex_;
     struct Report {
-        Updates allocs;
+        Request request;
         Done done;
     };
+    void write();
+    using Reports = std::shared_ptr<std::vector<Report>>;
+    void answer(const Reports& reports, const Result<uint64_t>& index);
+
+    Core& core_;
+    std::mutex mutex_;
     std::deque<Report> waiting_;
     bool in_flight_ = false;
 };

@@ -98,8 +98,8 @@ CheckedPlan check_plan(const State& state, cmd::Plan plan) {
     // A refused node keeps what it has: neither new allocations nor the stops that were to make room for
     // them. But what has its successor on another node is stopped, or both would run.
     auto drop = [&](auto* list, auto node_of) {
-        for (auto it = list->begin(); it != list->end();)
-            it = refused.contains(node_of(*it)) ? list->erase(it) : std::next(it);
+        const auto is_refused = [&](const auto& one) { return refused.contains(node_of(one)); };
+        list->erase(std::remove_if(list->begin(), list->end(), is_refused), list->end());
     };
     drop(plan.mutable_placements(), [](const model::Allocation& a) { return a.node_id(); });
     drop(plan.mutable_updates(), [](const model::Allocation& a) { return a.node_id(); });

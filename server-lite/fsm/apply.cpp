@@ -231,9 +231,9 @@ void remember(StateWriter& w, std::string request_id) {
     w.put<Requests>(std::move(done));
     std::vector<std::string> old;
     const auto& requests = w.state().requests;
-    requests.each([&](const std::string& key, const RowPtr<Requests>& each) {
+    requests.each([&](std::string_view key, const RowPtr<Requests>& each) {
         const bool over = requests.size() > kRequestsMax + old.size() || each->time() < w.time() - kMinute;
-        if (over) old.push_back(key);
+        if (over) old.emplace_back(key);
         return over && old.size() < kForgottenAtOnce;
     });
     for (const auto& key : old) w.remove<Requests>(key);
@@ -333,6 +333,10 @@ void transition(StateWriter& w, const std::string& id, const model::DesiredTrans
 }
 
 Status apply_command(State& state, uint64_t index, cmd::Command command, Changes& changes) {
+    return apply_in_place(state, index, command, changes);
+}
+
+Status apply_in_place(State& state, uint64_t index, cmd::Command& command, Changes& changes) {
     StateWriter writer(state, index, command.time(), changes, event_type(command));
     state.index = index;
     auto request_id = command.request_id();

@@ -16,5 +16,7 @@ namespace drover::server {
 // such namespace), Aborted (compare-and-set), AlreadyExists (done before, see Command.request_id),
 // Unimplemented (a command of a newer version).
 Status apply_command(State& state, uint64_t index, cmd::Command command, Changes& changes);
+// The same, but freeing what is left of the command is up to the caller.
+Status apply_in_place(State& state, uint64_t index, cmd::Command& command, Changes& changes);
 
 }  // namespace drover::server

@@ -107,6 +107,36 @@ void disconnect_alloc(StateWriter& w, const AllocPtr& found) {
     });
 }
 
+// Most writes are these, so the allocation is not parsed: the fields in `news` take the place of its own.
+// The caller lends that object, because it is dear to make.
+void take_report(StateWriter& w, const AllocRecord& found, model::Allocation& update,
+                 model::Allocation& news) {
+    using model::Allocation;
+    AllocFields replaced =
+        alloc_fields({Allocation::kClientStatusFieldNumber, Allocation::kClientDescriptionFieldNumber,
+                      Allocation::kTaskStatesFieldNumber, Allocation::kModifyIndexFieldNumber,
+                      Allocation::kModifyTimeFieldNumber});
+    news.Clear();
+    news.set_client_status(update.client_status());
+    news.set_client_description(update.client_description());
+    news.mutable_task_states()->swap(*update.mutable_task_states());
+    news.set_modify_index(w.index());
+    news.set_modify_time(w.time());
+    if (update.has_network_status()) {
+        replaced |= alloc_fields({Allocation::kNetworkStatusFieldNumber});
+        *news.mutable_network_status() = update.network_status();
+    }
+    // It may have been on its way while the job was changed in place: then it is of a former deployment.
+    if (update.deployment_id() == found.brief.deployment_id && update.deployment_status().has_healthy()) {
+        replaced |= alloc_fields({Allocation::kDeploymentStatusFieldNumber});
+        const auto old = found.alloc.deployment_status();
+        auto& status = *news.mutable_deployment_status() = update.deployment_status();
+        status.set_canary(old.canary());
+        status.set_modify_index(found.brief.healthy == status.healthy() ? old.modify_index() : w.index());
+    }
+    w.put_alloc(news, found.job, found.handed_over, found.alloc.bytes_without(replaced));
+}
+
 }  // namespace
 
 Status apply_plan(StateWriter& w, cmd::Plan& plan) {
@@ -139,11 +169,11 @@ Status apply_plan(StateWriter& w, cmd::Plan& plan) {
     for (const auto& update : plan.updates()) update_alloc(w, update, job);
     const std::set<std::string> as_before(plan.as_before().begin(), plan.as_before().end());
     if (job && current && !current->stop())
-        for (auto& placed : *plan.mutable_placements()) {
+        w.state().allocs.each_near(*plan.mutable_placements(), &model::Allocation::id, [&](auto& placed) {
             const auto previous =
                 as_before.contains(placed.id()) ? w.state().alloc(placed.previous_allocation()) : nullptr;
             place_alloc(w, placed, previous ? previous->job : job);
-        }
+        });
     for (const auto& followup : plan.followups()) follow_up(w, followup);
     put_evals(w, plan.evals());
     put_evals(w, plan.final_evals());
@@ -151,32 +181,20 @@ Status apply_plan(StateWriter& w, cmd::Plan& plan) {
 }
 
 Status client_update(StateWriter& w, cmd::AllocClientUpdate& command) {
-    for (auto& update : *command.mutable_allocs()) {
-        const auto found = w.state().alloc(update.id());
-        if (!found) continue;
-        change_alloc(w, found, [&](model::Allocation& alloc) {
-            if (alloc.client_status() == model::kAllocClientUnknown) {
-                change_client_status(w, alloc, update.client_status());
-                alloc.clear_followup_eval_id();
-            }
-            alloc.set_client_status(update.client_status());
-            alloc.set_client_description(update.client_description());
-            alloc.mutable_task_states()->swap(*update.mutable_task_states());
-            if (update.has_network_status()) *alloc.mutable_network_status() = update.network_status();
-            // It may have been on its way while the job was changed in place: then it is of a former
-            // deployment.
-            const bool of_this = update.deployment_id() == alloc.deployment_id();
-            if (of_this && update.has_deployment_status() && update.deployment_status().has_healthy()) {
-                const bool canary = alloc.deployment_status().canary();
-                const bool same = alloc.deployment_status().has_healthy() &&
-                                  alloc.deployment_status().healthy() == update.deployment_status().healthy();
-                const uint64_t index = same ? alloc.deployment_status().modify_index() : w.index();
-                *alloc.mutable_deployment_status() = update.deployment_status();
-                alloc.mutable_deployment_status()->set_canary(canary);
-                alloc.mutable_deployment_status()->set_modify_index(index);
-            }
-        });
-    }
+    model::Allocation news;
+    w.state().allocs.each_near(*command.mutable_allocs(), &model::Allocation::id,
+                               [&](model::Allocation& update) {
+                                   auto found = w.state().alloc(update.id());
+                                   if (!found) return;
+                                   if (found->brief.client_status == model::kAllocClientUnknown) {
+                                       change_alloc(w, found, [&](model::Allocation& alloc) {
+                                           change_client_status(w, alloc, update.client_status());
+                                           alloc.clear_followup_eval_id();
+                                       });
+                                       found = w.state().alloc(update.id());
+                                   }
+                                   take_report(w, *found, update, news);
+                               });
     put_evals(w, command.evals());
     return {};
 }

@@ -9,7 +9,7 @@ Status check_defaults(const State& state, const cmd::LoginChange& change) {
     Status status;
     for (const auto& method : change.auth_methods())
         if (method.default_())
-            state.auth_methods.each([&](const std::string& name, const RowPtr<AuthMethods>& other) {
+            state.auth_methods.each([&](std::string_view name, const RowPtr<AuthMethods>& other) {
                 if (other->default_() && name != method.name())
                     status = make_error(Code::InvalidArgument,
                                         "auth method \"{}\" is the default one already", name);
@@ -19,8 +19,8 @@ Status check_defaults(const State& state, const cmd::LoginChange& change) {
 
 void make_one_time(StateWriter& w, const model::OneTimeToken& token) {
     std::vector<std::string> old;
-    w.state().one_time_tokens.each([&](const std::string& accessor, const RowPtr<OneTimeTokens>& other) {
-        if (other->expires_at() <= w.time()) old.push_back(accessor);
+    w.state().one_time_tokens.each([&](std::string_view accessor, const RowPtr<OneTimeTokens>& other) {
+        if (other->expires_at() <= w.time()) old.emplace_back(accessor);
     });
     for (const auto& accessor : old) w.remove<OneTimeTokens>(accessor);
     put_row<OneTimeTokens>(w, token);

@@ -128,7 +128,7 @@ Status root_key_set(StateWriter& w, const cmd::RootKeySet& command) {
         if ((active ? active->key_id() : "") != command.replaces())
             return make_error(Code::Aborted, "another root key was made active in the meantime");
         std::vector<RowPtr<RootKeys>> others;
-        w.state().root_keys.each([&](const std::string& id, const RowPtr<RootKeys>& other) {
+        w.state().root_keys.each([&](std::string_view id, const RowPtr<RootKeys>& other) {
             const bool used = other->state() == kActive || (command.reseal() && other->state() == kInactive);
             if (used && id != key.key_id()) others.push_back(other);
         });

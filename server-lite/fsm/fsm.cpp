@@ -35,13 +35,15 @@ Status Fsm::apply(Batch& batch, const raft::Entry& entry) {
     const uint64_t index = entry.index + state.ahead;
     state.index = index;
     if (entry.command.empty()) return {};  // the log's own
-    cmd::Command command;
-    if (!command.ParseFromArray(entry.command.data(), static_cast<int>(entry.command.size())))
+    const auto proposed = proposals_.take(entry.command);
+    cmd::Command parsed;
+    auto& command = proposed ? *proposed : parsed;
+    if (!proposed && !parsed.ParseFromArray(entry.command.data(), static_cast<int>(entry.command.size())))
         return make_error(Code::DataLoss, "the command cannot be read");
     if (command.has_decided_on() && command.decided_on() != state.restored)
         return make_error(Code::Aborted, "another state has been restored since this was decided");
     if (command.has_restore()) return apply_restore(batch, entry.index, std::move(command));
-    return apply_command(state, index, std::move(command), batch.changes);
+    return apply_in_place(state, index, command, batch.changes);
 }
 
 Status Fsm::Incoming::add(const std::string& bytes) {

@@ -9,14 +9,10 @@
 #include <functional>
 #include <optional>
 
+#include "server-lite/fsm/proposals.h"
 #include "server-lite/fsm/snapshot.h"
 #include "server-lite/raft/consensus.h"
 #include "server-lite/state/state_store.h"
-
-namespace drover::cmd {
-class Command;
-class Restore;
-}  // namespace drover::cmd
 
 namespace drover::server {
 
@@ -31,6 +27,8 @@ class Fsm final : public raft::StateMachine {
     void set_hook(std::function<void(const Changes&)> hook) { hook_ = std::move(hook); }
     // The same for a command that has put another state in the place of the former.
     void set_restored(std::function<void()> hook) { restored_ = std::move(hook); }
+
+    Proposals& proposals() { return proposals_; }
 
     std::vector<Status> apply(std::span<const raft::Entry> entries) override;
     std::function<Status(const raft::RecordSink&)> capture() override;
@@ -53,6 +51,7 @@ class Fsm final : public raft::StateMachine {
 
     StateStore& store_;
     const Parallel parallel_;
+    Proposals proposals_;
     std::function<void(const Changes&)> hook_;
     std::function<void()> restored_;
     std::optional<Incoming> incoming_;

@@ -230,5 +230,34 @@ TEST(Fsm, StopsAtAnEntryThatItCannotRead) {
     }
 }
 
+// The kept command is made to differ from its bytes, to see which of the two was applied.
+TEST(Fsm, TakesWhatThisServerHasProposedOnceAndParsesAllElse) {
+    Replica replica;
+    auto& proposals = replica.fsm().proposals();
+    const auto keep = [&](const std::string& id) {
+        return proposals.keep(job(id).SerializeAsString(), std::make_shared<cmd::Command>(job("kept-" + id)));
+    };
+    const auto refused = keep("a"), overtaken = keep("b"), first = keep("c");
+    EXPECT_TRUE(proposals.forget(refused));
+    for (const char* id : {"c", "a", "b", "c", "d"}) ASSERT_TRUE(replica.apply(job(id)));
+    std::vector<std::string> ids;
+    replica.state()->jobs.each([&](std::string_view, const JobPtr& one) { ids.push_back(one->id()); });
+    EXPECT_EQ(ids, (std::vector<std::string>{"a", "c", "d", "kept-b", "kept-c"}));
+    for (const auto ticket : {overtaken, first}) {
+        EXPECT_TRUE(proposals.forget(ticket));
+        EXPECT_FALSE(proposals.forget(ticket));
+    }
+}
+
+TEST(Placements, AlwaysKnowTheLastFewChanges) {
+    Placements::Ptr last;
+    for (uint64_t index = 1; index < 200; ++index) {
+        last = Placements::after(last, index - 1, {std::to_string(index)});
+        const uint64_t behind = std::min<uint64_t>(index, 8);
+        ASSERT_EQ(last->ids_after(index - behind).value_or(std::set<std::string>()).size(), behind) << index;
+        ASSERT_LE(last->length, Placements::kKept);
+    }
+}
+
 }  // namespace
 }  // namespace drover::server

@@ -31,7 +31,7 @@ class Writer {
     template <class T>
     Status write(const Rows<T>& rows) {
         Status status;
-        rows.each([&](const std::string&, const RowPtr<T>& row) {
+        rows.each([&](std::string_view, const RowPtr<T>& row) {
             SnapshotRecord record;
             status = fill<T>(record, row);
             if (status) status = sink_(record.SerializeAsString());
@@ -120,7 +120,7 @@ State StateReader::take(uint64_t changed_at) {
     if (changed_at > 0) {
         state_.table_index.fill(changed_at);
         std::vector<AllocPtr> live;
-        state_.allocs.each([&](const std::string&, const AllocPtr& record) {
+        state_.allocs.each([&](std::string_view, const AllocPtr& record) {
             if (!record->brief.client_terminal) live.push_back(record);
         });
         for (const auto& record : live) {  // so that clients look at them, and tell what they know

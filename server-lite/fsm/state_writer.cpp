@@ -7,8 +7,6 @@
 namespace drover::server {
 namespace {
 
-using model::client_terminal;
-
 template <class T>
 std::shared_ptr<const T> freeze(T&& value) {
     return std::make_shared<const std::decay_t<T>>(std::forward<T>(value));
@@ -124,7 +122,7 @@ void StateWriter::remove_job(const std::string& ns, const std::string& id) {
     const auto is_its = [&](const model::HostVolumeClaim& claim) {
         return claim.job_id() == id && claim.namespace_() == ns;
     };
-    Rows<Volumes>(s_.volumes).each([&](const std::string&, const RowPtr<Volumes>& volume) {
+    Rows<Volumes>(s_.volumes).each([&](std::string_view, const RowPtr<Volumes>& volume) {
         if (std::none_of(volume->claims().begin(), volume->claims().end(), is_its)) return;
         auto freed = *volume;
         auto& claims = *freed.mutable_claims();
@@ -162,15 +160,17 @@ void StateWriter::forget_purged(const JobId& id) {
 
 void StateWriter::finish() {
     for (const auto& id : stale_) forget_purged(id);
-    for (auto& [node_id, ids] : std::exchange(placed_, {})) {
-        auto& of = usage(node_id);
-        // A snapshot says nothing of nodes without allocations: what was removed there before is not known.
-        const uint64_t since = of.placed_index != 0 ? of.placed_index : index_;
-        of.placements = Placements::after(std::move(of.placements), since, std::move(ids));
-        of.placed_index = index_;
+    for (auto& [node_id, node] : nodes_) {
+        if (auto& of = *node.usage; !node.placed.empty()) {
+            // A snapshot says nothing of nodes without allocations: what was removed there before is not
+            // known.
+            const uint64_t since = of.placed_index != 0 ? of.placed_index : index_;
+            of.placements = Placements::after(std::move(of.placements), since, std::move(node.placed));
+            of.placed_index = index_;
+        }
+        s_.usage.set(node_id, std::move(node.usage));
     }
-    for (auto& [node_id, usage] : usage_) s_.usage.set(node_id, freeze(std::move(usage)));
-    usage_.clear();
+    nodes_.clear();
     for (auto& [ns, use] : quota_use_) s_.quota_use.set(ns, freeze(std::move(use)));
     quota_use_.clear();
     for (const auto& id : stale_) refresh_status(id);
@@ -265,10 +265,10 @@ void StateWriter::put_eval(model::Evaluation eval) {
 
 // ---- allocations
 
-NodeUsage& StateWriter::usage(const std::string& node_id) {
-    auto [found, fresh] = usage_.try_emplace(node_id);
-    if (fresh) found->second = s_.usage_of(node_id);
-    return found->second;
+StateWriter::OnNode& StateWriter::on_node(std::string_view node_id) {
+    auto& node = nodes_[std::string(node_id)];
+    if (!node.usage) node.usage = std::make_shared<NodeUsage>(s_.usage_of(node_id));
+    return node;
 }
 
 // What an allocation was given stays the same for its life.
@@ -277,11 +277,11 @@ void StateWriter::count_resources(const AllocRecord* before, const AllocRecord* 
     const auto change = [&](bool (*has)(const AllocRecord&)) {
         return static_cast<int>(after && has(*after)) - static_cast<int>(before && has(*before));
     };
-    const int on_node = change(holds_resources), of_quota = change(takes_quota);
-    if (on_node == 0 && of_quota == 0) return;
+    const int of_node = change(holds_resources), of_quota = change(takes_quota);
+    if (of_node == 0 && of_quota == 0) return;
     std::optional<model::Allocation> parsed;
     if (!given) given = &parsed.emplace((after ? after : before)->alloc.without(kAllocMetrics | kAllocTasks));
-    if (on_node != 0) (on_node > 0 ? add_usage : subtract_usage)(usage(given->node_id()), *given);
+    if (of_node != 0) (of_node > 0 ? add_usage : subtract_usage)(*on_node(given->node_id()).usage, *given);
     if (of_quota == 0) return;
     auto [found, fresh] = quota_use_.try_emplace(given->namespace_());
     if (fresh) found->second = s_.quota_use_of(given->namespace_());
@@ -294,29 +294,32 @@ void StateWriter::put_alloc(const model::Allocation& alloc, JobPtr job, bool han
         std::make_shared<const AllocRecord>(packed_alloc(alloc, rest), std::move(job), handed_over);
     auto before = s_.allocs.put(record);
     count_resources(before.get(), record.get(), rest.empty() ? &alloc : nullptr);
-    if (is_placement(before.get(), record.get())) placed_[alloc.node_id()].push_back(alloc.id());
-    count_summary(before.get(), alloc, record->job);
-    count_deployment(before.get(), alloc);
-    if (client_terminal(alloc)) remove_services(Services::ByAlloc, alloc.id());
-    stale_.insert({alloc.namespace_(), alloc.job_id()});
+    const auto& brief = record->brief;
+    if (is_placement(before.get(), record.get())) on_node(brief.node_id).placed.emplace_back(brief.id);
+    const JobId of(brief.ns, brief.job_id);
+    count_summary(before.get(), *record, of);
+    count_deployment(before.get(), *record);
+    if (brief.client_terminal) remove_services(Services::ByAlloc, brief.id);
+    stale_.insert(of);
     note(Allocs::kId, std::move(before), record);
 }
 
-void StateWriter::count_summary(const AllocRecord* before, const model::Allocation& alloc, const JobPtr& of) {
-    const JobId job = {alloc.namespace_(), alloc.job_id()};
+void StateWriter::count_summary(const AllocRecord* before, const AllocRecord& after, const JobId& job) {
+    const auto& of = after.job;
+    const auto status = after.brief.client_status;
     const auto* known = summary(job);
     if (!known) return;
     if (of && of->create_index() != known->create_index()) return;  // of a job that was purged
     // A job takes over the allocations of a purged one with its name; its summary does not know them yet.
     const bool counted = before && (!before->job || !of || before->job->create_index() == of->create_index());
     const std::string_view old_status = counted ? before->brief.client_status : "";
-    if (counted && old_status == alloc.client_status()) return;
-    if (!known->summary().contains(alloc.task_group())) return;
-    auto& group = edit_summary(job).mutable_summary()->at(alloc.task_group());
+    if (counted && old_status == status) return;
+    const std::string name(after.alloc.task_group());
+    if (!known->summary().contains(name)) return;
+    auto& group = edit_summary(job).mutable_summary()->at(name);
     if (!before && group.queued() > 0) group.set_queued(group.queued() - 1);
     if (counted && count_of(group, old_status) > 0)
         set_count(group, old_status, count_of(group, old_status) - 1);
-    const auto& status = alloc.client_status();
     if (status == model::kAllocClientComplete)
         group.set_complete(group.complete() + 1);
     else if (status == model::kAllocClientFailed)
@@ -325,23 +328,24 @@ void StateWriter::count_summary(const AllocRecord* before, const model::Allocati
         set_count(group, status, count_of(group, status) + 1);
 }
 
-void StateWriter::count_deployment(const AllocRecord* before, const model::Allocation& alloc) {
-    if (alloc.deployment_id().empty()) return;
-    auto found = s_.deployment(alloc.deployment_id());
+void StateWriter::count_deployment(const AllocRecord* before, const AllocRecord& after) {
+    const auto& alloc = after.brief;
+    if (alloc.deployment_id.empty()) return;
+    auto found = s_.deployment(alloc.deployment_id);
     if (!found) return;
-    const bool same = before && before->brief.deployment_id == alloc.deployment_id();
-    const auto health = [](bool known, bool healthy) { return !known ? 0 : healthy ? 1 : -1; };
-    const int was = health(same && before->brief.healthy, same && before->brief.healthy == true);
-    const int is = health(alloc.deployment_status().has_healthy(), alloc.deployment_status().healthy());
+    const bool same = before && before->brief.deployment_id == alloc.deployment_id;
+    const auto health = [](const AllocBrief& of) { return !of.healthy ? 0 : *of.healthy ? 1 : -1; };
+    const int was = same ? health(before->brief) : 0, is = health(alloc);
     if (same && was == is) return;
+    const auto status = after.alloc.deployment_status();
     auto deployment = *found;
-    auto entry = deployment.mutable_task_groups()->find(alloc.task_group());
+    auto entry = deployment.mutable_task_groups()->find(std::string(after.alloc.task_group()));
     if (entry == deployment.mutable_task_groups()->end()) return;
     auto& group = entry->second;
     const int64_t deadline = group.progress_deadline();
     if (!same) {
         group.set_placed_allocs(group.placed_allocs() + 1);
-        if (alloc.deployment_status().canary()) group.add_placed_canaries(alloc.id());
+        if (status.canary()) group.add_placed_canaries(std::string(alloc.id));
         // The successor of one that was healthy has its whole time, however long ago the last progress was.
         const bool was_done = group.healthy_allocs() >= wanted_healthy(group);
         if (deadline > 0 && (group.require_progress_by() == 0 || was_done))
@@ -353,8 +357,7 @@ void StateWriter::count_deployment(const AllocRecord* before, const model::Alloc
         if (is == -1) group.set_unhealthy_allocs(group.unhealthy_allocs() + 1);
         if (is == 1) {
             group.set_healthy_allocs(group.healthy_allocs() + 1);
-            const int64_t at =
-                alloc.deployment_status().timestamp() ? alloc.deployment_status().timestamp() : time_;
+            const int64_t at = status.timestamp() ? status.timestamp() : time_;
             if (deadline > 0)
                 group.set_require_progress_by(std::max(group.require_progress_by(), at + deadline));
         }
@@ -366,12 +369,12 @@ void StateWriter::remove_alloc(const std::string& id) {
     const auto found = s_.alloc(id);
     if (!found) return;
     count_resources(found.get(), nullptr, nullptr);
-    placed_[std::string(found->brief.node_id)].push_back(id);
+    on_node(found->brief.node_id).placed.push_back(id);
     remove_services(Services::ByAlloc, id);
     remove<Allocs>(id);
 }
 
-void StateWriter::remove_services(Services::Group group, const std::string& of) {
+void StateWriter::remove_services(Services::Group group, std::string_view of) {
     if (s_.services.empty()) return;
     for (const auto& service : s_.services.in(group, of)) remove<Services>(service->id());
 }

@@ -3,10 +3,10 @@
 // indexes and note the change; the functions of single tables besides keep in step what hangs on a value:
 // node usage, job summaries, deployment counters, job status, services. Pure: index and time come with it.
 #pragma once
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <map>
 #include <set>
 #include <string>
-#include <unordered_map>
 #include <utility>
 #include <vector>
 
@@ -44,8 +44,7 @@ class StateWriter {
     // Stamps indexes and times; a completed evaluation without failures cancels the job's blocked ones.
     void put_eval(model::Evaluation eval);
 
-    // Indexes are the caller's business. `rest`: the parts that it has left serialized
-    // (PackedAlloc::without).
+    // Indexes are the caller's business. `rest`: the fields that `alloc` does not have, serialized.
     void put_alloc(const model::Allocation& alloc, JobPtr job, bool handed_over = false,
                    std::string_view rest = {});
     void remove_alloc(const std::string& id);
@@ -62,19 +61,20 @@ class StateWriter {
 
  private:
     void note(TableId table, std::shared_ptr<const void> before, std::shared_ptr<const void> after);
-    NodeUsage& usage(const std::string& node_id);
+    struct OnNode;
+    OnNode& on_node(std::string_view node_id);
     // `given` is the allocation with its resources, if the caller has it so.
     void count_resources(const AllocRecord* before, const AllocRecord* after, const model::Allocation* given);
     const model::JobSummary* summary(const JobId& id) const;
     model::JobSummary& edit_summary(const JobId& id);
-    void count_summary(const AllocRecord* before, const model::Allocation& alloc, const JobPtr& of);
-    void count_deployment(const AllocRecord* before, const model::Allocation& alloc);
+    void count_summary(const AllocRecord* before, const AllocRecord& after, const JobId& job);
+    void count_deployment(const AllocRecord* before, const AllocRecord& after);
     void refresh_status(const JobId& id);
     // Of a job that another is the pattern of, in the summary of that; empty: it did not exist, or does not
     // any more.
     void count_child(const model::Job& child, std::string_view before, std::string_view after);
     void forget_purged(const JobId& id);
-    void remove_services(Services::Group group, const std::string& of);
+    void remove_services(Services::Group group, std::string_view of);
     std::string job_status(const model::Job& job) const;
 
     State& s_;
@@ -83,14 +83,16 @@ class StateWriter {
     Changes& changes_;
     std::string_view cause_;
     // Where in changes_ the rows are that this command wrote.
-    std::array<std::unordered_map<const void*, size_t>, kTables> written_;
+    std::array<boost::unordered_flat_map<const void*, size_t>, kTables> written_;
     std::set<JobId> stale_;  // jobs whose status may have changed
     // As this command leaves them: copied once for all allocations that it changes.
-    std::map<std::string, NodeUsage> usage_;     // by node
+    struct OnNode {
+        std::shared_ptr<NodeUsage> usage;
+        std::vector<std::string> placed;  // the allocations that its client must look at
+    };
+    boost::unordered_flat_map<std::string, OnNode> nodes_;
     std::map<std::string, QuotaUse> quota_use_;  // by namespace
     std::map<JobId, model::JobSummary> summaries_;
-    std::map<std::string, std::vector<std::string>>
-        placed_;  // by node, the allocations that its client must look at
 };
 
 }  // namespace drover::server

@@ -96,7 +96,8 @@ void KeyExchange::look() {
     for (const auto& give : again) give();
     auto request = std::make_shared<cluster::RootKeyIds>();
     const bool leads = core_.leader();
-    core_.store.snapshot()->root_keys.each([&](const std::string& id, const RowPtr<RootKeys>&) {
+    core_.store.snapshot()->root_keys.each([&](std::string_view, const RowPtr<RootKeys>& key) {
+        const auto& id = key->key_id();
         if (!core_.keyring->has(id))
             request->add_key_ids(id);
         else if (!leads)  // which settles its own, and may be taking this one out

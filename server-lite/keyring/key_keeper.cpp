@@ -27,12 +27,12 @@ void KeyKeeper::begin(const State& state) {
     auto& keyring = *term_.core.keyring;
     // At once, although it renames a file or two: what is proposed from now on makes pending keys of its own.
     keyring.settle_all([&](const std::string& id) { return state.root_keys.find(id) != nullptr; });
-    state.root_keys.each([&](const std::string& id, const RowPtr<RootKeys>& key) {
-        const auto used = state.variables.in(Variables::ByRootKey, id).size();
-        if (!keyring.has(id) && alone() && (used > 0 || key->state() == "active"))
+    state.root_keys.each([&](std::string_view, const RowPtr<RootKeys>& key) {
+        const auto used = state.variables.in(Variables::ByRootKey, key->key_id()).size();
+        if (!keyring.has(key->key_id()) && alone() && (used > 0 || key->state() == "active"))
             log::error("server.keyring",
                        "a root key is missing: the variables that it has sealed are out of reach",
-                       {{"key", id}, {"variables", used}});
+                       {{"key", key->key_id()}, {"variables", used}});
     });
     term_.post([this] { look(); });
 }
@@ -139,7 +139,7 @@ void KeyKeeper::look() {
     const int64_t lifetime = term_.core.config.root_key_rotation_threshold();
     RowPtr<RootKeys> next;
     std::string worn, unused, old_key;
-    state->root_keys.each([&](const std::string& id, const RowPtr<RootKeys>& key) {
+    state->root_keys.each([&](std::string_view id, const RowPtr<RootKeys>& key) {
         const int64_t age = now - std::max(key->create_time(), key->publish_time());
         if (key->state() == "prepublished" && (!next || key->publish_time() < next->publish_time()))
             next = key;

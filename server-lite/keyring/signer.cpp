@@ -84,7 +84,8 @@ void Signer::look() {
         timer_ = term_.after(term_.core.config.root_key_gc_interval(), [this] { look(); });
     }
     if (state->signing_keys.size() == 0) return;  // nobody asks for identities here
-    state->root_keys.each([&](const std::string& id, const RowPtr<RootKeys>& key) {
+    state->root_keys.each([&](std::string_view, const RowPtr<RootKeys>& key) {
+        const auto& id = key->key_id();
         const bool signs = key->state() == "active" || key->state() == "prepublished";
         if (!signs || state->signing_keys.find(id) || !term_.core.keyring->has(id)) return;
         make(id, [id](const Status& made) {
@@ -94,12 +95,12 @@ void Signer::look() {
         });
     });
     std::vector<RowPtr<SigningKeys>> ended;
-    state->signing_keys.each([&](const std::string&, const RowPtr<SigningKeys>& key) {
+    state->signing_keys.each([&](std::string_view, const RowPtr<SigningKeys>& key) {
         if (key->ended_index() != 0) ended.push_back(key);
     });
     if (ended.empty()) return;
     uint64_t oldest = state->index;
-    state->allocs.each([&](const std::string&, const AllocPtr& record) {
+    state->allocs.each([&](std::string_view, const AllocPtr& record) {
         if (!record->brief.client_terminal) oldest = std::min(oldest, record->brief.create_index);
     });
     cmd::Command command;

@@ -43,8 +43,8 @@ void CsiAttacher::changed(const Effects& effects) {
 
 void CsiAttacher::look_at_all() {
     term_.core.store.snapshot()->csi_volumes.each(
-        [this](const std::string& key, const RowPtr<CsiVolumes>& volume) {
-            if (!volume->attachments().empty()) look(key);
+        [this](std::string_view key, const RowPtr<CsiVolumes>& volume) {
+            if (!volume->attachments().empty()) look(std::string(key));
         });
 }
 

@@ -64,8 +64,9 @@ int64_t deadline(Core& core, const model::DeploymentState& group) {
 }  // namespace
 
 void DeploymentWatcher::begin(const State& state) {
-    state.deployments.each([&](const std::string& id, const DeploymentPtr& deployment) {
-        if (model::deployment_active(deployment->status())) term_.post([this, id] { look(id); });
+    state.deployments.each([&](std::string_view, const DeploymentPtr& deployment) {
+        if (model::deployment_active(deployment->status()))
+            term_.post([this, id = deployment->id()] { look(id); });
     });
 }
 

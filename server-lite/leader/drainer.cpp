@@ -46,8 +46,8 @@ int64_t deadline(Core& core, const model::DrainStrategy& strategy) {
 }  // namespace
 
 void Drainer::begin(const State& state) {
-    state.nodes.each([&](const std::string& id, const NodePtr& node) {
-        if (node->has_drain_strategy()) term_.post([this, id] { look(id); });
+    state.nodes.each([&](std::string_view, const NodePtr& node) {
+        if (node->has_drain_strategy()) term_.post([this, id = node->id()] { look(id); });
     });
 }
 

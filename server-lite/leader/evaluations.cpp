@@ -47,7 +47,7 @@ void Evaluations::end() {
 void Evaluations::restore(const State& state) {
     if (!broker.enabled()) return;
     batch.room_anywhere(state.index);
-    state.evals.each([&](const std::string&, const EvalPtr& eval) {
+    state.evals.each([&](std::string_view, const EvalPtr& eval) {
         if (eval->status() == model::kEvalStatusBlocked && BatchQueue::takes(*eval))
             block(eval, state);
         else if (eval->status() == model::kEvalStatusPending || eval->status() == model::kEvalStatusBlocked)

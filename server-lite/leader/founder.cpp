@@ -12,8 +12,8 @@ void Founder::write_namespaces(const State& state) {
     const auto first = state.namespaces.get(model::kNamespaceDefault);
     if (first->create_index() != 0) return;
     std::set<std::string> names;
-    state.jobs.each([&](const std::string&, const JobPtr& job) { names.insert(job->namespace_()); });
-    state.variables.each([&](const std::string&, const RowPtr<Variables>& variable) {
+    state.jobs.each([&](std::string_view, const JobPtr& job) { names.insert(job->namespace_()); });
+    state.variables.each([&](std::string_view, const RowPtr<Variables>& variable) {
         names.insert(variable->meta().namespace_());
     });
     cmd::Command command;

@@ -23,12 +23,13 @@ bool awaits_evaluation(const State& state, const model::Allocation& alloc, uint6
 }  // namespace
 
 void Heartbeats::begin(const State& state) {
-    state.nodes.each([&](const std::string& id, const NodePtr& node) {
-        if (node->status() != model::kNodeStatusDown) start(id, term_.core.config.failover_heartbeat_ttl());
+    state.nodes.each([&](std::string_view, const NodePtr& node) {
+        if (node->status() != model::kNodeStatusDown)
+            start(node->id(), term_.core.config.failover_heartbeat_ttl());
     });
     term_.post([this] {
         term_.core.store.snapshot()->usage.each(
-            [&](const std::string& id, const UsagePtr&) { look_at_lost(id); });
+            [&](std::string_view id, const UsagePtr&) { look_at_lost(std::string(id)); });
     });
 }
 

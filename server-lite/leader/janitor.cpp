@@ -83,7 +83,7 @@ struct Collector {
     }
 
     void jobs() {
-        state.jobs.each([&](const std::string&, const JobPtr& job) {
+        state.jobs.each([&](std::string_view, const JobPtr& job) {
             if (job->has_version_tag() || job->submit_time() > cutoffs.job) return;
             const bool never_ends = model::is_periodic(*job) || model::is_parameterized(*job);
             if (never_ends ? !job->stop() : job->status() != model::kJobStatusDead) return;
@@ -109,18 +109,18 @@ struct Collector {
     }
 
     void nodes() {
-        state.nodes.each([&](const std::string& id, const NodePtr& node) {
+        state.nodes.each([&](std::string_view, const NodePtr& node) {
             if (node->status() != model::kNodeStatusDown ||
                 node->status_updated_at() * kSecond > cutoffs.node)
                 return;
-            for (const auto& record : state.node_allocs(id))
+            for (const auto& record : state.node_allocs(node->id()))
                 if (!record->brief.terminal()) return;
-            out.add_nodes(id);
+            out.add_nodes(node->id());
         });
     }
 
     void deployments() {
-        state.deployments.each([&](const std::string& id, const DeploymentPtr& deployment) {
+        state.deployments.each([&](std::string_view, const DeploymentPtr& deployment) {
             if (model::deployment_active(deployment->status()) ||
                 deployment->modify_time() > cutoffs.deployment)
                 return;
@@ -130,8 +130,8 @@ struct Collector {
                 is_of_version(*deployment, *job))
                 return;
             for (const auto& record : state.job_allocs(deployment->namespace_(), deployment->job_id()))
-                if (record->brief.deployment_id == id && !record->brief.terminal()) return;
-            out.add_deployments(id);
+                if (record->brief.deployment_id == deployment->id() && !record->brief.terminal()) return;
+            out.add_deployments(deployment->id());
         });
     }
 };
@@ -142,7 +142,7 @@ cmd::Reap collectible(const State& state, const GcCutoffs& cutoffs) {
     Collector c{state, cutoffs, {}, {}, {}};
     if (cutoffs.job > 0) c.jobs();
     if (cutoffs.eval > 0)
-        state.evals.each([&](const std::string&, const EvalPtr& eval) {
+        state.evals.each([&](std::string_view, const EvalPtr& eval) {
             c.eval(*eval, model::runs_to_completion(eval->type()) ? cutoffs.batch_eval : cutoffs.eval);
         });
     if (cutoffs.deployment > 0) c.deployments();
@@ -171,7 +171,7 @@ void Janitor::forget_tokens() {
         auto& removed = *command.mutable_access_change()->mutable_removed_tokens();
         const bool all = term_.core.authoritative_region == term_.core.region;  // else global ones are copies
         term_.core.store.snapshot()->access_tokens.each(
-            [&](const std::string& accessor, const RowPtr<AccessTokens>& token) {
+            [&](std::string_view accessor, const RowPtr<AccessTokens>& token) {
                 if ((all || !token->global()) && token->expiration_time() != 0 &&
                     token->expiration_time() < cutoff && removed.size() < kTokensAtOnce)
                     removed.Add(std::string(accessor));

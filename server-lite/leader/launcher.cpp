@@ -29,7 +29,7 @@ cmd::JobLaunch periodic_launch(const Core& core, const model::Job& parent, int64
 
 void Launcher::begin(const State& /*state*/) {
     term_.post([this] {
-        term_.core.store.snapshot()->jobs.each([&](const std::string&, const JobPtr& job) {
+        term_.core.store.snapshot()->jobs.each([&](std::string_view, const JobPtr& job) {
             if (model::is_periodic(*job)) look({job->namespace_(), job->id()});
         });
     });

@@ -55,6 +55,7 @@ void PlanApplier::apply(const std::vector<Pending*>& batch) {
     auto& core = term_.core;
     for (auto* pending : batch) {
         const int64_t began = core.runtime.mono_now();
+        const int asked = pending->plan.placements_size();
         auto checked = check_plan(working, std::move(pending->plan));
         const int64_t judged = core.runtime.mono_now();
         core.measures.took(Measures::Timer::PlanEvaluate, judged - began);
@@ -68,7 +69,7 @@ void PlanApplier::apply(const std::vector<Pending*>& batch) {
                           {{"node_id", mark.node_eligibility().node_id()}});
                 term_.propose_quietly(std::move(mark), "mark a node as ineligible");
             }
-        const PlanResult result{checked.full(), !checked.empty()};
+        const PlanResult result{checked.full(), !checked.empty(), asked - checked.accepted.placements_size()};
         if (checked.empty()) {
             answer(*pending, result);
             continue;

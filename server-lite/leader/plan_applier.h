@@ -18,6 +18,7 @@ namespace drover::server {
 struct PlanResult {
     bool full = true;       // everything asked for is done (and the plan's final evaluations are written)
     bool progress = false;  // something was done
+    int refused = 0;        // of its placements
 };
 
 class PlanApplier final : public Duty {

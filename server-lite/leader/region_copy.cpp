@@ -36,8 +36,8 @@ void copy_table(const State& state, const RowList<T>& wanted, RowList<T>& change
         if (!here || !alike(*here, row)) *changed.Add() = row;
         keys.insert(T::key(row));
     }
-    state.of<T>().each([&](const std::string& key, const RowPtr<T>&) {
-        if (!keys.contains(key)) *removed.Add() = key;
+    state.of<T>().each([&](std::string_view key, const RowPtr<T>&) {
+        if (!keys.contains(std::string(key))) *removed.Add() = key;
     });
 }
 
@@ -83,9 +83,9 @@ std::optional<std::vector<cmd::Command>> changes_to_copy(const State& state,
             out.emplace_back();
         *out.back().mutable_access_change()->add_tokens() = token;
     }
-    state.access_tokens.each([&](const std::string& accessor, const RowPtr<AccessTokens>& token) {
-        if (token->global() && !tokens.contains(accessor))
-            out[first].mutable_access_change()->add_removed_tokens(accessor);
+    state.access_tokens.each([&](std::string_view, const RowPtr<AccessTokens>& token) {
+        if (token->global() && !tokens.contains(token->accessor_id()))
+            out[first].mutable_access_change()->add_removed_tokens(token->accessor_id());
     });
     std::erase_if(out, [](cmd::Command& command) {
         if (command.has_namespace_change()) return false;

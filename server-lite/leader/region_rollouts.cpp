@@ -24,7 +24,7 @@ JobPtr job_in_regions(const State& state, const DeploymentPtr& deployment) {
 }  // namespace
 
 void RegionRollouts::begin(const State& state) {
-    state.deployments.each([&](const std::string& id, const DeploymentPtr&) { watch(state, id); });
+    state.deployments.each([&](std::string_view, const DeploymentPtr& one) { watch(state, one->id()); });
 }
 
 void RegionRollouts::changed(const Effects& effects) {

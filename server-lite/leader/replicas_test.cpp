@@ -3,9 +3,12 @@
 // has begun is brought to its end by the next.
 #include <grpcpp/grpcpp.h>
 
+#include <deque>
+
 #include "server-lite/core_fixture.h"
 #include "server-lite/keyring/keyring.h"
 #include "server-lite/raft_io/raft_log.h"
+#include "server-lite/rpc/door.h"
 
 namespace drover::server {
 namespace {
@@ -72,6 +75,16 @@ class Replicas : public ::testing::Test {
             return done.get_future().get();
         }));
     }
+    model::Node add_node() {
+        auto node = testing::node();
+        node.set_scheduling_eligibility("eligible");
+        put([&](Core&) {
+            cmd::Command command;
+            *command.mutable_node_upsert()->mutable_node() = node;
+            return command;
+        });
+        return node;
+    }
     void run(const std::string& name) {
         auto job = testing::service_job(name, 1);
         model::canonicalize(job, {});
@@ -95,13 +108,31 @@ class Replicas : public ::testing::Test {
     ReplicaServer replicas[3];
 };
 
+TEST_F(Replicas, OnlyTheLeaderSendsAllocationsAlong) {
+    const auto node = add_node();
+    run("first");
+    ASSERT_TRUE(eventually([&] { return placed_everywhere("first"); }));
+    cluster::NodeClientAllocsRequest poll;
+    poll.set_node_id(node.id());
+    poll.set_secret_id(node.secret_id());
+    poll.set_changes_will_do(true);
+    poll.mutable_query()->set_allow_stale(true);
+    poll.mutable_query()->set_min_index(replicas[0].core->store.snapshot()->usage_of(node.id()).placed_index);
+    run("second");
+    std::deque<Door> doors;
+    for (auto& replica : replicas) {
+        auto& door = doors.emplace_back(*replica.core, nullptr);
+        EXPECT_TRUE(eventually([&] {  // another may begin to lead meanwhile
+            const auto news =
+                testing::ask<cluster::NodeClientAllocsResponse>(door, "Node.GetClientAllocs", poll);
+            return news.allocs_size() == 1 && news.changed_size() == (leader() == &replica ? 1 : 0);
+        }));
+    }
+    for (auto& replica : replicas) replica.core->stop();  // while the doors are there
+}
+
 TEST_F(Replicas, GoOnWhereTheLeaderWasLost) {
-    put([](Core&) {
-        cmd::Command command;
-        *command.mutable_node_upsert()->mutable_node() = testing::node();
-        command.mutable_node_upsert()->mutable_node()->set_scheduling_eligibility("eligible");
-        return command;
-    });
+    add_node();
     run("first");
     EXPECT_TRUE(eventually([&] { return placed_everywhere("first"); }));
     leader()->stop();

@@ -159,9 +159,8 @@ TEST_F(TermTest, EndsALockThatWasTakenInAnEarlierOne) {
     put(std::move(command));
     const auto locked = [&] {
         bool out = false;
-        core_->store.snapshot()->variables.each([&](const std::string&, const RowPtr<Variables>& variable) {
-            out |= variable->meta().has_lock();
-        });
+        core_->store.snapshot()->variables.each(
+            [&](std::string_view, const RowPtr<Variables>& variable) { out |= variable->meta().has_lock(); });
         return out;
     };
     ASSERT_TRUE(locked());
@@ -280,7 +279,7 @@ TEST_F(TermTest, LosesNothingWhileTermsComeAndGoUnderLoad) {
     EXPECT_TRUE(eventually([&] {
         size_t open = 0;
         core_->store.snapshot()->evals.each(
-            [&](const std::string&, const EvalPtr& eval) { open += !model::eval_terminal(eval->status()); });
+            [&](std::string_view, const EvalPtr& eval) { open += !model::eval_terminal(eval->status()); });
         return open == 0;
     })) << "an evaluation was forgotten";
     EXPECT_TRUE(settled());

@@ -6,8 +6,9 @@
 namespace drover::server {
 
 void VariableLocks::begin(const State& state) {
-    state.variables.each(
-        [&](const std::string& key, const RowPtr<Variables>& variable) { look(key, variable.get()); });
+    state.variables.each([&](std::string_view key, const RowPtr<Variables>& variable) {
+        look(std::string(key), variable.get());
+    });
 }
 
 void VariableLocks::changed(const Effects& effects) {

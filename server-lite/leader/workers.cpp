@@ -26,6 +26,8 @@ void measure_delivery(Measures& measures, const model::Evaluation& eval, Now tak
 
 }  // namespace
 
+Workers::Workers(Term& term) : Duty(term), turns_(term.core.runtime) {}
+
 // On threads of their own: they wait for evaluations and for the log. One that is still busy with an earlier
 // term finds out at its next step.
 void Workers::begin(const State& /*state*/) {
@@ -56,7 +58,13 @@ void Workers::process(const EvalBroker::Delivery& delivery) {
     const auto& id = delivery.eval->id();
     const int attempts = attempts_max(delivery.eval->type());
     bool refused = false;
+    const auto job = core.store.snapshot()->job(delivery.eval->namespace_(), delivery.eval->job_id());
+    Turns::Turn turn;
     for (int attempt = 0; attempt < attempts; ++attempt) {
+        if (!turn && job && turns_.needed_for(*job)) {
+            if (!broker.pause(id, delivery.token)) return;  // waiting is not being slow
+            turn = turns_.take();
+        }
         if (!broker.extend(id, delivery.token, evaluations.now())) return;  // too slow: another worker has it
         const auto state = core.store.snapshot();
         const auto eval = state->eval(id);
@@ -93,6 +101,7 @@ void Workers::process(const EvalBroker::Delivery& delivery) {
             return;
         }
         refused = refused || !result->full;
+        turns_.refused(result->refused);
         if (result->progress) attempt = -1;
     }
     give_up(delivery);

@@ -3,19 +3,22 @@
 // plan applier, and begins again when not all of it could be done.
 #pragma once
 #include "server-lite/broker/eval_broker.h"
+#include "server-lite/broker/turns.h"
 #include "server-lite/leader/duty.h"
 
 namespace drover::server {
 
 class Workers final : public Duty {
  public:
-    using Duty::Duty;
+    explicit Workers(Term& term);
     void begin(const State& state) override;
 
  private:
     void run();
     void process(const EvalBroker::Delivery& delivery);
     void give_up(const EvalBroker::Delivery& delivery);
+
+    Turns turns_;
 };
 
 }  // namespace drover::server

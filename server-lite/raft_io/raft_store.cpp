@@ -119,10 +119,11 @@ Status RaftStore::open_db() {
                                    SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX, nullptr);
     db_.reset(raw);
     if (rc != SQLITE_OK) return db_error("open");
-    // EXCLUSIVE: one server per directory, and no shared-memory file.
+    // EXCLUSIVE: one server per directory, and no shared-memory file. secure_delete: Debian's SQLite would
+    // overwrite all entries that a snapshot replaces, and the log would stand still meanwhile.
     for (const char* sql :
          {"PRAGMA locking_mode=EXCLUSIVE", "PRAGMA journal_mode=WAL", "PRAGMA synchronous=FULL",
-          "PRAGMA cache_size=-512", "PRAGMA wal_autocheckpoint=1000"})
+          "PRAGMA cache_size=-512", "PRAGMA wal_autocheckpoint=1000", "PRAGMA secure_delete=FAST"})
         DROVER_CHECK(exec(sql));
     {
         Query tables(db_.get(), "SELECT count(*) FROM sqlite_master WHERE name='meta'");

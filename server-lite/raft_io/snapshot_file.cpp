@@ -14,6 +14,7 @@ namespace {
 constexpr std::string_view kMagic = "DROVERS1";
 constexpr uint32_t kTailMark = 0xffffffff;
 constexpr uint32_t kRecordBytesMax = 256u << 20;
+constexpr size_t kSentAtOnce = 8u << 20;
 
 template <class T>
 void put(std::string& out, T value) {
@@ -49,9 +50,17 @@ Status write_snapshot_file(const std::string& path, uint64_t index, uint64_t ter
     std::string buffer(kMagic);
     put<uint64_t>(buffer, index);
     put<uint64_t>(buffer, term);
+    size_t unsent = 0;
     auto flush = [&]() -> Status {
         crc = crc32(buffer, crc);
         auto written = write_all(fd.get(), buffer);
+        // Goes to the disk bit by bit: a gigabyte at the end would keep the log's own writes waiting.
+        if (unsent += buffer.size(); written && unsent >= kSentAtOnce) {
+            unsent = 0;
+            if (::sync_file_range(fd.get(), 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) != 0 &&
+                (errno == EIO || errno == ENOSPC))  // which fsync() would not tell again
+                written = Error::from_errno("to the disk");
+        }
         buffer.clear();
         return std::move(written).context(fmt::format("write {}", temporary));
     };

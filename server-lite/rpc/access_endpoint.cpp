@@ -276,8 +276,9 @@ void register_access_endpoints(Endpoints& e) {
     e.read<ListRequest, PolicyListResponse>(
         "Access.Policies", policies, [caller](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             DROVER_TRY(const auto who, caller(r, s));
-            s.access_policies.each([&](const std::string& name, const RowPtr<AccessPolicies>& policy) {
-                if (!name.starts_with(r.query().prefix()) || !has_policy(s, *who, name)) return;
+            s.access_policies.each([&](std::string_view, const RowPtr<AccessPolicies>& policy) {
+                if (!policy->name().starts_with(r.query().prefix()) || !has_policy(s, *who, policy->name()))
+                    return;
                 auto& stub = *out.add_policies();
                 fill_stub(stub, *policy);
                 stub.set_description(policy->description());
@@ -304,11 +305,11 @@ void register_access_endpoints(Endpoints& e) {
     e.read<ListRequest, TokenListResponse>(
         "Access.Tokens", tokens, [caller](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             DROVER_TRY(const auto who, caller(r, s));
-            s.access_tokens.each([&](const std::string& accessor, const RowPtr<AccessTokens>& token) {
-                if (!accessor.starts_with(r.query().prefix())) return;
+            s.access_tokens.each([&](std::string_view, const RowPtr<AccessTokens>& token) {
+                if (!token->accessor_id().starts_with(r.query().prefix())) return;
                 auto& stub = *out.add_tokens();
                 fill_stub(stub, *token);
-                stub.set_accessor_id(accessor);
+                stub.set_accessor_id(token->accessor_id());
                 stub.set_type(token->type());
                 *stub.mutable_policies() = token->policies();
                 *stub.mutable_roles() = token->roles();
@@ -340,8 +341,9 @@ void register_access_endpoints(Endpoints& e) {
     e.read<ListRequest, RoleListResponse>(
         "Access.Roles", roles, [caller](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             DROVER_TRY(const auto who, caller(r, s));
-            s.access_roles.each([&](const std::string& id, const RowPtr<AccessRoles>& role) {
-                if (id.starts_with(r.query().prefix()) && has_role(*who, id)) *out.add_roles() = *role;
+            s.access_roles.each([&](std::string_view, const RowPtr<AccessRoles>& role) {
+                if (role->id().starts_with(r.query().prefix()) && has_role(*who, role->id()))
+                    *out.add_roles() = *role;
             });
             return s.table(TableId::AccessRoles);
         });

@@ -61,7 +61,7 @@ template <class Response, class T>
 Response written_at(const State& state, uint64_t index, typename T::Row* (Response::*row)()) {
     Response response;
     response.mutable_meta()->set_index(index);
-    state.of<T>().each([&](const std::string&, const RowPtr<T>& one) {
+    state.of<T>().each([&](std::string_view, const RowPtr<T>& one) {
         if (one->modify_index() == index) *(response.*row)() = *one;
     });
     return response;

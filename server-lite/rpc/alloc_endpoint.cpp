@@ -1,17 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Alloc service, and the question whose turn it is to restart.
 #include "model/status.h"
-#include "model/volumes.h"
 #include "proto/cluster/restart.pb.h"
 #include "server-lite/leader/term.h"
+#include "server-lite/rpc/client_allocs.h"
 #include "server-lite/rpc/endpoints.h"
 #include "server-lite/scheduler/disconnect.h"
 
 namespace drover::server {
 namespace {
-
-// Where an answer of GetMany ends; each allocation brings its whole job, and gRPC takes 64 MiB.
-constexpr size_t kGetManyBytes = 8 << 20;
 
 Status alloc_list(const cluster::AllocListRequest& r, const State& s, const Sight& sight,
                   const Onlooker& onlooker, cluster::AllocListResponse& out) {
@@ -21,7 +18,7 @@ Status alloc_list(const cluster::AllocListRequest& r, const State& s, const Sigh
     DROVER_CHECK(check_id_prefix(r.query(), "alloc"));
     DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
     auto add = [&](const Age& age, const AllocPtr& record) {
-        if (!sight.sees(std::string(record->brief.ns))) return true;
+        if (!sight.sees(record->brief.ns)) return true;
         if (!s.job(record->brief.ns, record->brief.job_id)) return true;  // purged, and about to end
         auto seen = [&](size_t view) -> std::shared_ptr<const google::protobuf::Message> {
             if (view == 0) return record->job;
@@ -37,20 +34,6 @@ Status alloc_list(const cluster::AllocListRequest& r, const State& s, const Sigh
     };
     return each_by_age(
         s.allocs, r.query(), [](const AllocPtr& a) { return a->brief.create_index; }, add);
-}
-
-// Where the disk of the one before it is, if that is to move to another node and can be had.
-void tell_previous_disk(const State& state, model::Allocation& alloc) {
-    const auto* group = model::find_group(alloc.job(), alloc.task_group());
-    const auto previous =
-        group && group->ephemeral_disk().migrate() ? state.alloc(alloc.previous_allocation()) : nullptr;
-    if (!previous || previous->alloc->node_id() == alloc.node_id()) return;
-    const auto node = state.node(previous->alloc->node_id());
-    if (is_cut_off(node.get()) || !model::terminal(*previous->alloc)) return;
-    auto& source = *alloc.mutable_previous_disk();
-    source.set_http_address(node->http_addr());
-    source.set_tls(node->tls_enabled());
-    source.set_token(model::disk_token(node->secret_id(), previous->alloc->id()));
 }
 
 void alloc_stop(Core& core, const cluster::AllocStopRequest& r,
@@ -104,19 +87,18 @@ void register_alloc_endpoints(Endpoints& e) {
         },
         [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto askers = s.nodes.in(Nodes::BySecret, r.query().auth_token());
+            const std::string asker = askers.empty() ? "" : askers[0]->id();
             uint64_t index = 0;
             size_t bytes = 0;
             for (const auto& id : r.alloc_ids())
                 if (const auto record = s.alloc(id)) {
-                    if (bytes > kGetManyBytes) {
+                    if (bytes > kClientAllocsBytes) {
                         out.set_partial(true);
                         break;
                     }
-                    auto& alloc = *out.add_allocs() =
-                        record->alloc.without(kAllocMetrics);  // of no use to a client
-                    if (record->job) *alloc.mutable_job() = full_job(*record->job);
-                    if (!askers.empty() && askers[0]->id() == alloc.node_id()) tell_previous_disk(s, alloc);
-                    bytes += alloc.ByteSizeLong();
+                    const auto alloc = client_alloc(s, *record, asker);
+                    out.add_allocs()->ParseFromString(alloc);
+                    bytes += alloc.size();
                     index = std::max(index, record->brief.modify_index);
                 }
             return index != 0 ? index : s.table(TableId::Allocs);

@@ -131,7 +131,7 @@ void node_metrics(const State& state, const std::string& id, cluster::MetricsRes
 void job_metrics(const State& state, const acl::Rights& rights, cluster::MetricsResponse& out) {
     static const auto kRead = acl::Need::parse("read-job").value();
     std::map<std::string, int64_t> by_status = {{"pending", 0}, {"running", 0}, {"dead", 0}};
-    state.jobs.each([&](const std::string&, const JobPtr& job) {
+    state.jobs.each([&](std::string_view, const JobPtr& job) {
         ++by_status[job->status()];
         const auto summary = state.summary(job->namespace_(), job->id());
         if (!summary || !rights.may(kRead, job->namespace_())) return true;
@@ -172,13 +172,13 @@ void consensus_metrics(Core& core, cluster::MetricsResponse& out) {
 void node_status_metrics(const State& state, cluster::MetricsResponse& out) {
     std::map<std::string, int64_t> by_status = {
         {"initializing", 0}, {"ready", 0}, {"down", 0}, {"disconnected", 0}};
-    state.nodes.each([&](const std::string&, const NodePtr& node) { ++by_status[node->status()]; });
+    state.nodes.each([&](std::string_view, const NodePtr& node) { ++by_status[node->status()]; });
     for (const auto& [status, count] : by_status) gauge(out, "nomad.nodes", {{"status", status}}, count);
 }
 
 void name_readable_namespaces(const State& state, const acl::Rights& rights, cluster::MetricsResponse& out) {
     static const auto kRead = acl::Need::parse("read-job").value();
-    state.namespaces.each([&](const std::string&, const RowPtr<Namespaces>& one) {
+    state.namespaces.each([&](std::string_view, const RowPtr<Namespaces>& one) {
         if (rights.may(kRead, one->name()))
             ports::add_counter(out, ports::kReadableNamespace, {{"namespace", one->name()}}, 1);
     });

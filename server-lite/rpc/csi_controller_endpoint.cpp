@@ -147,7 +147,7 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
                    able_controller(core_, volume_.plugin_id(), &CSIControllerInfo::supports_create_delete,
                                    "make volumes: register one that exists"));
         bool taken = false;  // a plugin knows its volumes by name, and would answer with the other one
-        core_.store.snapshot()->csi_volumes.each([&](const std::string&, const RowPtr<CsiVolumes>& other) {
+        core_.store.snapshot()->csi_volumes.each([&](std::string_view, const RowPtr<CsiVolumes>& other) {
             return !(taken = other->plugin_id() == volume_.plugin_id() && other->name() == volume_.name());
         });
         if (taken)

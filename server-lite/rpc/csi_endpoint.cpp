@@ -44,7 +44,7 @@ Status list_csi_volumes(const CSIQuery& r, const State& s, const Sight& sight,
     auto next = r.query().next_token();  // "<namespace>.<id>"; no namespace has a dot
     if (const auto dot = next.find('.'); dot != next.npos) next[dot] = '\0';
     each_by_key(s.csi_volumes, "", next, r.query().reverse(),
-                [&](const std::string&, const RowPtr<CsiVolumes>& row) {
+                [&](std::string_view, const RowPtr<CsiVolumes>& row) {
                     if (!sight.sees(row->namespace_()) || !row->id().starts_with(r.query().prefix()) ||
                         (!r.plugin_id().empty() && row->plugin_id() != r.plugin_id()) ||
                         (!r.on_node().empty() && !model::find_csi_attachment(*row, r.on_node())))

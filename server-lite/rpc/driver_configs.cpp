@@ -9,7 +9,7 @@ std::shared_ptr<const DriverConfigs::Schemas> DriverConfigs::schemas(const State
     const std::lock_guard lock(mutex_);
     if (schemas_ && index_ == state.table(TableId::Nodes)) return schemas_;
     auto found = std::make_shared<Schemas>();
-    state.nodes.each([&](const std::string&, const NodePtr& node) {
+    state.nodes.each([&](std::string_view, const NodePtr& node) {
         if (node->status() == model::kNodeStatusDown) return;
         for (const auto& [name, driver] : node->drivers())
             if (driver.detected()) (*found)[name].insert(driver.task_config_schema());

@@ -233,10 +233,9 @@ void register_identity_endpoints(Endpoints& e) {
         const auto tell = [&core, done] {
             IdentityKeysResponse response;
             response.set_issuer(core.config.oidc_issuer());
-            core.store.snapshot()->signing_keys.each(
-                [&](const std::string&, const RowPtr<SigningKeys>& each) {
-                    response.add_keys(each->public_key());
-                });
+            core.store.snapshot()->signing_keys.each([&](std::string_view, const RowPtr<SigningKeys>& each) {
+                response.add_keys(each->public_key());
+            });
             done(std::move(response));
         };
         if (core.store.snapshot()->signing_keys.size() > 0) return tell();

@@ -110,7 +110,7 @@ Status admit(Core& core, const State& state, Job& job, const std::string& ns,
     DROVER_CHECK(admit_to_namespace(state, job));
     if (job.node_pool() != model::kNodePoolDefault && job.node_pool() != model::kNodePoolAll) {
         bool known = false;
-        state.nodes.each([&](const std::string&, const NodePtr& node) {
+        state.nodes.each([&](std::string_view, const NodePtr& node) {
             known = node->node_pool() == job.node_pool();
             return !known;
         });

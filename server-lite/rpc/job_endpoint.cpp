@@ -224,7 +224,7 @@ Status job_list(const cluster::ListRequest& request, const State& state, const S
     const auto next = dot == std::string::npos
                           ? query.next_token()
                           : job_key(query.next_token().substr(0, dot), query.next_token().substr(dot + 1));
-    auto add = [&](const std::string&, const JobPtr& job) {
+    auto add = [&](std::string_view, const JobPtr& job) {
         // In a list of all namespaces.
         if (!job->id().starts_with(query.prefix()) || !sight.sees(job->namespace_())) return true;
         auto seen = [&](size_t view) -> std::shared_ptr<const google::protobuf::Message> {

@@ -74,8 +74,9 @@ std::vector<JobPtr> jobs_by_change(const cluster::JobStatusesRequest& r, const S
     for (const auto& one : r.jobs()) named.insert(job_key(namespace_of(one), one.id()));
     std::vector<JobPtr> jobs;
     each_by_key(state.jobs, sight.everywhere() ? "" : job_key(sight.asked(), ""), "", false,
-                [&](const std::string& key, const JobPtr& job) {
-                    if (sight.sees(job->namespace_()) && (named.empty() || named.contains(key)) &&
+                [&](std::string_view key, const JobPtr& job) {
+                    if (sight.sees(job->namespace_()) &&
+                        (named.empty() || named.contains(std::string(key))) &&
                         (r.include_children() || job->parent_id().empty()))
                         jobs.push_back(job);
                     return true;

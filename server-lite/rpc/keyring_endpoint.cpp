@@ -41,8 +41,7 @@ void register_keyring_endpoints(Endpoints& e) {
     e.list<ListRequest, KeyringListResponse>(
         "Keyring.List", {TableId::RootKeys},
         [](const auto&, const State& s, const Sight&, auto& out) -> Status {
-            s.root_keys.each(
-                [&](const std::string&, const RowPtr<RootKeys>& key) { *out.add_keys() = *key; });
+            s.root_keys.each([&](std::string_view, const RowPtr<RootKeys>& key) { *out.add_keys() = *key; });
             return {};
         });
     e.write<KeyringRotateRequest, KeyringRotateResponse>(

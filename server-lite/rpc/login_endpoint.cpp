@@ -314,11 +314,11 @@ void register_login_endpoints(Endpoints& e) {
 
     e.read<ListRequest, AuthMethodListResponse>(
         "Login.AuthMethods", methods, [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
-            s.auth_methods.each([&](const std::string& name, const RowPtr<AuthMethods>& method) {
-                if (!name.starts_with(r.query().prefix())) return;
+            s.auth_methods.each([&](std::string_view, const RowPtr<AuthMethods>& method) {
+                if (!method->name().starts_with(r.query().prefix())) return;
                 auto& stub = *out.add_methods();
                 begin_stub(stub, *method);
-                stub.set_name(name);
+                stub.set_name(method->name());
                 stub.set_type(method->type());
                 stub.set_default_(method->default_());
             });
@@ -338,11 +338,11 @@ void register_login_endpoints(Endpoints& e) {
 
     e.read<ListRequest, BindingRuleListResponse>(
         "Login.BindingRules", rules, [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
-            s.binding_rules.each([&](const std::string& id, const RowPtr<BindingRules>& rule) {
-                if (!id.starts_with(r.query().prefix())) return;
+            s.binding_rules.each([&](std::string_view, const RowPtr<BindingRules>& rule) {
+                if (!rule->id().starts_with(r.query().prefix())) return;
                 auto& stub = *out.add_rules();
                 begin_stub(stub, *rule);
-                stub.set_id(id);
+                stub.set_id(rule->id());
                 stub.set_description(rule->description());
                 stub.set_auth_method(rule->auth_method());
             });

@@ -76,7 +76,7 @@ class Deletion : public std::enable_shared_from_this<Deletion> {
 // fn(quota) for those with the prefix that the caller sees.
 template <class Fn>
 void each_quota(const State& state, const Sight& sight, const std::string& prefix, Fn&& fn) {
-    state.quotas.scan_prefix(prefix, [&](const std::string& name, const RowPtr<Quotas>& quota) {
+    state.quotas.scan_prefix(prefix, [&](std::string_view name, const RowPtr<Quotas>& quota) {
         if (sees_quota(state, sight.caller(), name)) fn(*quota);
         return true;
     });
@@ -127,7 +127,7 @@ void register_namespace_endpoints(Endpoints& e) {
         "Cluster.Namespaces", {TableId::Namespaces},
         [](const auto& r, const State& s, const Sight& sight, auto& out) -> Status {
             s.namespaces.scan_prefix(r.query().prefix(),
-                                     [&](const std::string& name, const RowPtr<Namespaces>& one) {
+                                     [&](std::string_view name, const RowPtr<Namespaces>& one) {
                                          if (sight.caller().rights.sees_namespace(name))
                                              *out.add_namespaces() = *one;
                                          return true;

@@ -10,6 +10,7 @@
 #include "proto/agent/config.pb.h"
 #include "server-lite/broker/client_updates.h"
 #include "server-lite/leader/term.h"
+#include "server-lite/rpc/client_allocs.h"
 #include "server-lite/rpc/endpoints.h"
 #include "server-lite/rpc/servers.h"
 #include "server-lite/scheduler/disconnect.h"
@@ -155,8 +156,9 @@ void node_update_status(Core& core, const cluster::NodeUpdateStatusRequest& r,
     });
 }
 
-void node_update_allocs(Core& core, const cluster::NodeUpdateAllocsRequest& r,
+void node_update_allocs(Core& core, const ClientUpdates::Request& request,
                         std::function<void(Result<cluster::NodeUpdateAllocsResponse>)> done) {
+    const auto& r = *request;
     const auto state = core.store.snapshot();
     const auto node = state->node(r.node_id());
     if (!node) return done(make_error(Code::NotFound, "node not found"));
@@ -165,17 +167,7 @@ void node_update_allocs(Core& core, const cluster::NodeUpdateAllocsRequest& r,
         return done(make_error(Code::FailedPrecondition,
                                "node {} is not allowed to update allocs while in status {}", node->id(),
                                node->status()));
-    ClientUpdates::Updates allocs;
-    for (const auto& alloc : r.allocs()) {
-        const auto record = state->alloc(alloc.id());
-        if (record && record->brief.node_id == r.node_id()) *allocs.Add() = alloc;
-    }
-    if (allocs.empty()) {
-        cluster::NodeUpdateAllocsResponse response;
-        response.mutable_meta()->set_index(state->index);
-        return done(std::move(response));
-    }
-    core.client_updates->add(std::move(allocs), [done = std::move(done)](Result<uint64_t> index) {
+    core.client_updates->add(request, [done = std::move(done)](Result<uint64_t> index) {
         if (!index) return done(index.error());
         cluster::NodeUpdateAllocsResponse response;
         response.mutable_meta()->set_index(*index);
@@ -281,7 +273,9 @@ void node_deregister(Core& core, const cluster::NodeDeregisterRequest& r,
     answer_update(std::move(command), core, "", evals, std::move(done));
 }
 
-void list_client_allocs(const cluster::NodeClientAllocsRequest& r, const State& state,
+// Only the leader sends allocations along. Another server may be a moment ahead of it, and the leader would
+// drop what the client then reports of an allocation that it does not know yet.
+void list_client_allocs(const cluster::NodeClientAllocsRequest& r, const State& state, bool leads,
                         cluster::NodeClientAllocsResponse& out) {
     const auto add = [&](const AllocPtr& record) {
         (*out.mutable_allocs())[Allocs::key(*record)] = record->brief.alloc_modify_index;
@@ -290,9 +284,12 @@ void list_client_allocs(const cluster::NodeClientAllocsRequest& r, const State& 
         r.changes_will_do() ? state.usage_of(r.node_id()).placed_after(r.query().min_index()) : std::nullopt;
     if (!changed) return state.allocs.each_in(Allocs::ByNode, r.node_id(), add);
     out.set_only_changes(true);
+    size_t bytes = 0;
     for (const auto& id : *changed) {
         const auto record = state.alloc(id);
         record ? add(record) : out.add_removed(id);
+        if (leads && record && bytes <= kClientAllocsBytes)
+            bytes += (*out.add_changed() = client_alloc(state, *record, r.node_id())).size();
     }
 }
 
@@ -335,7 +332,7 @@ Status node_list(const cluster::NodeListRequest& r, const State& s, const Sight&
     static const Filter::View kViews[] = {{Node::descriptor(), ""}, {model::NodeListStub::descriptor(), ""}};
     DROVER_CHECK(check_id_prefix(r.query(), "node"));
     DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
-    auto add = [&](const std::string& id, const NodePtr& node) {
+    auto add = [&](std::string_view, const NodePtr& node) {
         auto seen = [&](size_t view) -> std::shared_ptr<const google::protobuf::Message> {
             if (view == 1) return std::make_shared<model::NodeListStub>(stub_of(*node, r));
             if (!node->has_drain_strategy()) return node;
@@ -343,7 +340,7 @@ Status node_list(const cluster::NodeListRequest& r, const State& s, const Sight&
             draining->set_drain(true);
             return draining;
         };
-        if (page.takes(seen, [&] { return id; })) *out.add_nodes() = stub_of(*node, r);
+        if (page.takes(seen, [&] { return node->id(); })) *out.add_nodes() = stub_of(*node, r);
         return !page.full();
     };
     each_by_key(s.nodes, r.query().prefix(), r.query().next_token(), r.query().reverse(), add);
@@ -378,7 +375,7 @@ void register_node_endpoints(Endpoints& e) {
     e.write<NodeUpdateStatusRequest, NodeHeartbeatResponse>(
         "Node.UpdateStatus", [&core](auto r, auto done) { node_update_status(core, *r, done); });
     e.write<NodeUpdateAllocsRequest, NodeUpdateAllocsResponse>(
-        "Node.UpdateAllocs", [&core](auto r, auto done) { node_update_allocs(core, *r, done); });
+        "Node.UpdateAllocs", [&core](auto r, auto done) { node_update_allocs(core, r, done); });
     e.write<NodeUpdateDrainRequest, NodeUpdateResponse>(
         "Node.UpdateDrain", [&core](auto r, auto done) { node_update_drain(core, *r, done); });
     e.write<NodeUpdateEligibilityRequest, NodeUpdateResponse>(
@@ -387,12 +384,8 @@ void register_node_endpoints(Endpoints& e) {
         "Node.Deregister", [&core](auto r, auto done) { node_deregister(core, *r, done); });
 
     e.poll<NodeClientAllocsRequest, NodeClientAllocsResponse>(
-        "Node.GetClientAllocs",
-        [](const auto& r) {
-            return Keys{watch::placements(r.node_id()), watch::row<Nodes>(r.node_id()),
-                        watch::group<Volumes>(Volumes::ByNode, r.node_id())};
-        },
-        [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+        "Node.GetClientAllocs", [](const auto& r) { return Keys{watch::client(r.node_id())}; },
+        [&core](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto node = s.node(r.node_id());
             if (!node)
                 return make_error(Code::NotFound,
@@ -400,7 +393,7 @@ void register_node_endpoints(Endpoints& e) {
             DROVER_CHECK(check_secret(*node, r.secret_id()));
             const uint64_t index = std::max(
                 {s.usage_of(r.node_id()).placed_index, node->create_index(), s.table(TableId::Volumes)});
-            list_client_allocs(r, s, out);
+            list_client_allocs(r, s, core.term() != nullptr, out);
             s.volumes.each_in(Volumes::ByNode, r.node_id(), [&](const RowPtr<Volumes>& volume) {
                 if (model::awaits_node(*volume)) out.set_volumes_wait(true);
             });
@@ -428,8 +421,7 @@ void register_node_endpoints(Endpoints& e) {
             // Not the table's: whole allocations are too much to be sent for a change on another node.
             uint64_t index = s.usage_of(r.node_id()).placed_index;  // moves with removals too
             for (const auto& record : s.node_allocs(r.node_id())) {
-                if (sight.sees(std::string(record->brief.ns)))
-                    *out.add_allocs() = onlooker.shown(full_alloc(*record));
+                if (sight.sees(record->brief.ns)) *out.add_allocs() = onlooker.shown(full_alloc(*record));
                 index = std::max(index, record->brief.modify_index);
             }
             return index != 0 ? index : s.table(TableId::Allocs);

@@ -38,8 +38,8 @@ cluster::NodeUpdateResponse node_was_evaluated(const NodeEvaluateRequest& r, con
     response.mutable_meta()->set_index(index);
     response.set_eval_create_index(index);
     if (const auto node = state.node(r.id())) response.set_node_modify_index(node->modify_index());
-    state.evals.each([&](const std::string& id, const EvalPtr& eval) {
-        if (eval->create_index() == index) response.add_eval_ids(id);
+    state.evals.each([&](std::string_view, const EvalPtr& eval) {
+        if (eval->create_index() == index) response.add_eval_ids(eval->id());
     });
     return response;
 }

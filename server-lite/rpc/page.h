@@ -42,17 +42,16 @@ template <class V, class Fn>
 void each_by_key(const Table<V>& table, const std::string& prefix, const std::string& next, bool reverse,
                  Fn&& fn) {
     if (!reverse)
-        return table.scan(std::max(prefix, next), [&](const std::string& key, const V& value) {
+        return table.scan(std::max(prefix, next), [&](std::string_view key, const V& value) {
             return key.starts_with(prefix) && fn(key, value);
         });
-    std::vector<std::pair<const std::string*, const V*>> items;
-    table.scan_prefix(prefix, [&](const std::string& key, const V& value) {
+    std::vector<std::pair<std::string_view, const V*>> items;
+    table.scan_prefix(prefix, [&](std::string_view key, const V& value) {
         if (!next.empty() && key > next) return false;
-        items.emplace_back(&key, &value);
+        items.emplace_back(key, &value);
         return true;
     });
-    std::all_of(items.rbegin(), items.rend(),
-                [&](const auto& item) { return fn(*item.first, *item.second); });
+    std::all_of(items.rbegin(), items.rend(), [&](const auto& item) { return fn(item.first, *item.second); });
 }
 
 // The place of an item in a list by age, and its token: "<create index>.<id>", with the number padded.
@@ -77,7 +76,7 @@ Status each_by_age(const Table<V>& table, const cluster::QueryOptions& query, Cr
     }
     const bool reverse = query.reverse();
     std::vector<Item> items;
-    table.scan_prefix(query.prefix(), [&](const std::string& id, const V& value) {
+    table.scan_prefix(query.prefix(), [&](std::string_view id, const V& value) {
         const Age age{created(value), id};
         if (next.id.empty() || (reverse ? age <= next : age >= next)) items.push_back({age, &value});
     });

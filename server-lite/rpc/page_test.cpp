@@ -19,8 +19,8 @@ Table<int> numbers() {
 
 Keys by_key(const std::string& prefix, const std::string& next, bool reverse, size_t most) {
     Keys seen;
-    each_by_key(numbers(), prefix, next, reverse, [&](const std::string& key, int) {
-        seen.push_back(key);
+    each_by_key(numbers(), prefix, next, reverse, [&](std::string_view key, int) {
+        seen.emplace_back(key);
         return seen.size() < most;
     });
     return seen;

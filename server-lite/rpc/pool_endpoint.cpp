@@ -21,7 +21,7 @@ std::map<std::string, model::NodePool> pools_of(const State& state) {
     pools["all"].set_description("Node pool with all nodes in the cluster.");
     pools["default"].set_description("Default node pool.");
     state.nodes.each(
-        [&](const std::string&, const NodePtr& node) { add(node->node_pool(), node->create_index()); });
+        [&](std::string_view, const NodePtr& node) { add(node->node_pool(), node->create_index()); });
     return pools;
 }
 

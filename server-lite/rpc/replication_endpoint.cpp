@@ -8,7 +8,7 @@ namespace {
 
 template <class T>
 void copy_rows(const State& state, google::protobuf::RepeatedPtrField<typename T::Row>& to) {
-    state.of<T>().each([&](const std::string&, const RowPtr<T>& row) { *to.Add() = *row; });
+    state.of<T>().each([&](std::string_view, const RowPtr<T>& row) { *to.Add() = *row; });
 }
 
 }  // namespace
@@ -31,12 +31,12 @@ void register_replication_endpoints(Endpoints& e) {
             copy_rows<BindingRules>(s, *out.mutable_binding_rules());
             // Rows of a restored state are as old as they were.
             const auto since = s.restored > r.query().min_index() ? 0 : r.query().min_index();
-            s.access_tokens.each([&](const std::string& accessor, const RowPtr<AccessTokens>& token) {
+            s.access_tokens.each([&](std::string_view, const RowPtr<AccessTokens>& token) {
                 if (!token->global()) return;
                 if (token->modify_index() > since)
                     *out.add_tokens() = *token;
                 else
-                    out.add_same_tokens(accessor);
+                    out.add_same_tokens(token->accessor_id());
             });
             return {};
         });

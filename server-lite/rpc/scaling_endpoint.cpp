@@ -162,7 +162,7 @@ void each_policy(const model::Job& job, Fn&& fn) {
 
 Status list_policies(const cluster::ScalingPolicyQuery& r, const State& s, const Sight& sight,
                      cluster::ScalingPoliciesResponse& out) {
-    s.jobs.each([&](const std::string&, const JobPtr& job) {
+    s.jobs.each([&](std::string_view, const JobPtr& job) {
         if (!sight.sees(job->namespace_()) || (!r.job_id().empty() && job->id() != r.job_id())) return;
         each_policy(*job, [&](model::ScalingPolicy policy) {
             if (!policy.type().starts_with(r.type()) || !policy.id().starts_with(r.query().prefix())) return;
@@ -179,7 +179,7 @@ Result<uint64_t> find_policy(const Endpoints& e, const cluster::ScalingPolicyQue
     auto query = r.query();
     query.set_namespace_("*");
     DROVER_TRY(const auto sight, e.sight(query, right_of("Scaling.Policy")));
-    s.jobs.each([&](const std::string&, const JobPtr& job) {
+    s.jobs.each([&](std::string_view, const JobPtr& job) {
         each_policy(*job, [&](model::ScalingPolicy policy) {
             if (policy.id() == r.id() && sight.sees(job->namespace_()))
                 *out.add_policies() = std::move(policy);

@@ -62,13 +62,13 @@ class Contexts {
 template <class Value>
 void match(const Table<Value>& table, const std::string& prefix, cluster::SearchResponse::Matches& out,
            const std::function<bool(const Value&)>& wanted = nullptr) {
-    table.scan_prefix(prefix, [&](const std::string& id, const Value& value) {
+    table.scan_prefix(prefix, [&](std::string_view id, const Value& value) {
         if (wanted && !wanted(value)) return true;
         if (out.ids_size() == kMatchesMax) {
             out.set_truncated(true);
             return false;
         }
-        out.add_ids(id);
+        out.add_ids(std::string(id));
         return true;
     });
 }
@@ -90,7 +90,7 @@ Result<uint64_t> search(const Endpoints& e, const cluster::SearchRequest& r, con
     const auto &jobs = contexts.jobs, &variables = contexts.variables;
     auto& found = *out.mutable_contexts();
     if (contexts.in("jobs", jobs.may_look()))
-        s.jobs.each([&, &matches = found["jobs"]](const std::string&, const JobPtr& job) {
+        s.jobs.each([&, &matches = found["jobs"]](std::string_view, const JobPtr& job) {
             return !jobs.sees(job->namespace_()) || add_id(job->id(), r.prefix(), matches);
         });
     // Ids are lower-case hex; a prefix that cannot be one matches nothing.
@@ -105,12 +105,11 @@ Result<uint64_t> search(const Endpoints& e, const cluster::SearchRequest& r, con
         match<DeploymentPtr>(s.deployments, r.prefix(), found["deployment"],
                              [&](const DeploymentPtr& d) { return jobs.sees(d->namespace_()); });
     if (contexts.in("vars"))
-        s.variables.each(
-            [&, &matches = found["vars"]](const std::string&, const RowPtr<Variables>& variable) {
-                const auto& path = variable->meta().path();
-                return !variables.sees_variable(variable->meta().namespace_(), path) ||
-                       add_id(path, r.prefix(), matches);
-            });
+        s.variables.each([&, &matches = found["vars"]](std::string_view, const RowPtr<Variables>& variable) {
+            const auto& path = variable->meta().path();
+            return !variables.sees_variable(variable->meta().namespace_(), path) ||
+                   add_id(path, r.prefix(), matches);
+        });
     if (contexts.in("namespaces"))
         match<RowPtr<Namespaces>>(s.namespaces, r.prefix(), found["namespaces"], [&](const auto& one) {
             return jobs.caller().rights.sees_namespace(one->name());
@@ -121,7 +120,7 @@ Result<uint64_t> search(const Endpoints& e, const cluster::SearchRequest& r, con
     DROVER_TRY(const auto volumes, e.sight(r.query(), right_of("CSI.ListVolumes")));
     if (contexts.in("volumes", volumes.may_look()))
         s.csi_volumes.each(
-            [&, &matches = found["volumes"]](const std::string&, const RowPtr<CsiVolumes>& volume) {
+            [&, &matches = found["volumes"]](std::string_view, const RowPtr<CsiVolumes>& volume) {
                 return !volumes.sees(volume->namespace_()) || add_id(volume->id(), r.prefix(), matches);
             });
     DROVER_TRY(const auto plugins, e.sight(r.query(), right_of("CSI.ListPlugins")));
@@ -141,7 +140,7 @@ class Closest {
  public:
     Closest(std::string_view text, size_t most) : text_(to_lower(text)), most_(most) {}
 
-    void add(const std::string& context, const std::string& name, std::vector<std::string> scope = {}) {
+    void add(const std::string& context, std::string_view name, std::vector<std::string> scope = {}) {
         const auto at = to_lower(name).find(text_);
         if (at == std::string::npos) return;
         auto& [matches, truncated] = found_[context];
@@ -220,40 +219,40 @@ Result<uint64_t> search_names(const Endpoints& e, const agentconfig::Search& rul
     for (const auto part : kParts)
         if (contexts.in(part, jobs.may_look())) parts.insert(part);
     if (!parts.empty())
-        s.jobs.each([&](const std::string&, const JobPtr& job) {
+        s.jobs.each([&](std::string_view, const JobPtr& job) {
             if (jobs.sees(job->namespace_())) search_job(*job, parts, closest);
         });
     if (contexts.in("allocs", jobs.may_look()))
-        s.allocs.each([&](const std::string& id, const AllocPtr& record) {
+        s.allocs.each([&](std::string_view id, const AllocPtr& record) {
             const std::string ns(record->brief.ns);
-            if (jobs.sees(ns)) closest.add("allocs", std::string(record->brief.name), {ns, id});
+            if (jobs.sees(ns)) closest.add("allocs", record->brief.name, {ns, std::string(id)});
         });
     if (contexts.in("nodes", contexts.nodes.may_look()))
         s.nodes.each(
-            [&](const std::string& id, const NodePtr& node) { closest.add("nodes", node->name(), {id}); });
+            [&](std::string_view, const NodePtr& node) { closest.add("nodes", node->name(), {node->id()}); });
     // These have only ids.
     if (contexts.in("evals", jobs.may_look()))
-        s.evals.scan_prefix(r.text(), [&](const std::string& id, const EvalPtr& eval) {
+        s.evals.scan_prefix(r.text(), [&](std::string_view id, const EvalPtr& eval) {
             if (jobs.sees(eval->namespace_())) closest.add("evals", id);
             return true;
         });
     if (contexts.in("deployment", jobs.may_look()))
-        s.deployments.scan_prefix(r.text(), [&](const std::string& id, const DeploymentPtr& deployment) {
+        s.deployments.scan_prefix(r.text(), [&](std::string_view id, const DeploymentPtr& deployment) {
             if (jobs.sees(deployment->namespace_())) closest.add("deployment", id);
             return true;
         });
     if (contexts.in("vars"))
-        s.variables.each([&](const std::string&, const RowPtr<Variables>& variable) {
+        s.variables.each([&](std::string_view, const RowPtr<Variables>& variable) {
             const auto& meta = variable->meta();
             if (contexts.variables.sees_variable(meta.namespace_(), meta.path()))
                 closest.add("vars", meta.path(), {meta.namespace_()});
         });
     if (contexts.in("namespaces"))
-        s.namespaces.each([&](const std::string& name, const RowPtr<Namespaces>&) {
+        s.namespaces.each([&](std::string_view name, const RowPtr<Namespaces>&) {
             if (jobs.caller().rights.sees_namespace(name)) closest.add("namespaces", name);
         });
     if (contexts.in("quotas"))
-        s.quotas.each([&](const std::string& name, const RowPtr<Quotas>&) {
+        s.quotas.each([&](std::string_view name, const RowPtr<Quotas>&) {
             if (sees_quota(s, jobs.caller(), name)) closest.add("quotas", name);
         });
     DROVER_CHECK(contexts.end());

@@ -102,7 +102,7 @@ void delete_service(Core& core, const cluster::ServiceDeleteRequest& r,
 Status list_services(const cluster::ListRequest& r, const State& s, const Sight& sight,
                      cluster::ServiceListResponse& out) {
     std::map<std::string, std::map<std::string, std::set<std::string>>> found;  // namespace, name, tags
-    s.services.each([&](const std::string&, const ServicePtr& service) {
+    s.services.each([&](std::string_view, const ServicePtr& service) {
         if (!sight.sees(service->namespace_()) || !service->service_name().starts_with(r.query().prefix()))
             return;
         auto& tags = found[service->namespace_()][service->service_name()];
@@ -178,7 +178,7 @@ Result<uint64_t> instances(const cluster::ServiceInstancesRequest& r, const Stat
     if (const Narrowest narrowest(r); narrowest.group)
         s.services.each_in(*narrowest.group, narrowest.of, add);
     else
-        s.services.each([&](const std::string&, const ServicePtr& service) { add(service); });
+        s.services.each([&](std::string_view, const ServicePtr& service) { add(service); });
 
     DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
     std::map<std::string, ServicePtr> in_order;  // by token

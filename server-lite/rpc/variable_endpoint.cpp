@@ -198,7 +198,7 @@ Status list(const cluster::ListRequest& r, const State& s, const Sight& sight,
                           : pair_key(query.next_token().substr(0, dot), query.next_token().substr(dot + 1));
     DROVER_TRY(auto page, Page::of(query, kViews, *out.mutable_meta()));
     each_by_key(s.variables, sight.everywhere() ? "" : pair_key(sight.asked(), query.prefix()), next,
-                query.reverse(), [&](const std::string&, const RowPtr<Variables>& stored) {
+                query.reverse(), [&](std::string_view, const RowPtr<Variables>& stored) {
                     const auto& meta = stored->meta();
                     if (!meta.path().starts_with(query.prefix()) ||
                         !sight.sees_variable(meta.namespace_(), meta.path()))

@@ -46,7 +46,7 @@ Result<NodePtr> node_for_volume(const State& state, const HostVolume& volume) {
     NodePtr best;
     size_t fewest = SIZE_MAX;
     std::map<std::string, int> misfits;
-    state.nodes.each([&](const std::string& id, const NodePtr& node) {
+    state.nodes.each([&](std::string_view id, const NodePtr& node) {
         if (!volume.node_id().empty() && volume.node_id() != id) return;
         if (const auto why = volume_misfit(state, volume, *node); !why.empty()) {
             ++misfits[why];
@@ -143,12 +143,12 @@ Status list_volumes(const VolumeQuery& r, const State& s, const Sight& sight,
     DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
     const auto& prefix = r.query().prefix();
     each_by_key(s.volumes, "", r.query().next_token(), r.query().reverse(),
-                [&](const std::string& id, const RowPtr<Volumes>& volume) {
+                [&](std::string_view, const RowPtr<Volumes>& volume) {
                     if (sight.sees(volume->namespace_()) &&
-                        (id.starts_with(prefix) || volume->name().starts_with(prefix)) &&
+                        (volume->id().starts_with(prefix) || volume->name().starts_with(prefix)) &&
                         (r.on_node().empty() || volume->node_id() == r.on_node()) &&
                         (r.node_pool().empty() || volume->node_pool() == r.node_pool()) &&
-                        page.takes([&](size_t) { return volume; }, [&] { return id; }))
+                        page.takes([&](size_t) { return volume; }, [&] { return volume->id(); }))
                         *out.add_volumes() = *volume;
                     return !page.full();
                 });
@@ -160,7 +160,7 @@ Status list_claims(const VolumeQuery& r, const State& s, const Sight& sight,
     const auto is = [](const std::string& wanted, const std::string& found) {
         return wanted.empty() || wanted == found;
     };
-    s.volumes.each([&](const std::string&, const RowPtr<Volumes>& volume) {
+    s.volumes.each([&](std::string_view, const RowPtr<Volumes>& volume) {
         for (const auto& claim : volume->claims())
             if (sight.sees(claim.namespace_()) && claim.id().starts_with(r.query().prefix()) &&
                 is(r.job_id(), claim.job_id()) && is(r.task_group(), claim.task_group_name()) &&
@@ -218,10 +218,10 @@ void register_volume_endpoints(Endpoints& e) {
     e.write<VolumeDeleteRequest, WriteMeta>("Volumes.DeleteClaim", [&core](auto r, auto done) {
         cmd::Command command;
         command.set_request_id(r->write().request_id());
-        core.store.snapshot()->volumes.each([&](const std::string& id, const RowPtr<Volumes>& volume) {
+        core.store.snapshot()->volumes.each([&](std::string_view, const RowPtr<Volumes>& volume) {
             for (const auto& claim : volume->claims())
                 if (claim.id() == r->id() && claim.namespace_() == namespace_of(r->write()))
-                    command.mutable_volume_change()->set_delete_id(id);
+                    command.mutable_volume_change()->set_delete_id(volume->id());
         });
         if (!command.has_volume_change()) return done(make_error(Code::NotFound, "claim not found"));
         command.mutable_volume_change()->set_delete_claim(r->id());

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <time.h>
 
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <condition_variable>
 #include <deque>
 #include <map>
 #include <mutex>
 #include <thread>
-#include <unordered_map>
 
 #include "base/clock.h"
 #include "base/uuid.h"
@@ -78,7 +78,7 @@ class TimerThread final : public TimerQueue {
     std::mutex mutex_;
     std::condition_variable wake_;
     std::map<std::pair<int64_t, uint64_t>, std::function<void()>> timers_;
-    std::unordered_map<uint64_t, int64_t> at_;
+    boost::unordered_flat_map<uint64_t, int64_t> at_;
     uint64_t next_id_ = 1;
     bool stopping_ = false;
     std::thread thread_;

@@ -164,7 +164,7 @@ class Story {
 
     std::string nodes() {
         std::string out;
-        state_.nodes.each([&](const std::string& id, const NodePtr& node) {
+        state_.nodes.each([&](std::string_view id, const NodePtr& node) {
             out += fmt::format("{}: {}, {}{}; {}\n", id, node->status(), node->scheduling_eligibility(),
                                node->has_drain_strategy() ? ", draining" : "",
                                node->events().rbegin()->message());

@@ -76,7 +76,7 @@ Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool c
             {nodes_.back(), entry.available, entry.allocs_max, entry.kind, entry.hardware.get(), idle});
     }
     auto next = by_id_.begin();
-    state.usage.each([&](const std::string& id, const UsagePtr& usage) {
+    state.usage.each([&](std::string_view id, const UsagePtr& usage) {
         while (next != by_id_.end() && next->first < id) ++next;
         if (next != by_id_.end() && next->first == id) columns_[next++->second].usage = usage.get();
     });

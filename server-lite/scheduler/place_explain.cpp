@@ -167,7 +167,7 @@ void Placer::explain_room(const GroupView& v, const Column& column, Shortages& l
 
 // No node was even looked at: those of the pool are not there, or not for this job.
 void Placer::explain_absence(Shortages& lacking) const {
-    state_.nodes.each([&](const std::string&, const NodePtr& node) {
+    state_.nodes.each([&](std::string_view, const NodePtr& node) {
         if (!in_pool(job_, *node)) return;
         if (node->status() != model::kNodeStatusReady)
             lacking.instead("node status ready", node->status(), *node);

@@ -41,7 +41,7 @@ Roster next_roster(const Roster& last, const State& state) {
         return number->second;
     };
     auto old = last.entries.begin();
-    state.nodes.each([&](const std::string& id, const NodePtr& node) {
+    state.nodes.each([&](std::string_view id, const NodePtr& node) {
         while (old != last.entries.end() && old->node != node && old->id <= id) ++old;
         if (old != last.entries.end() && old->node == node) {
             out.entries.emplace_back(*old).kind = kind_of(last.kinds[old->kind].key, *node);

@@ -30,7 +30,7 @@ std::string there_are(const Names& known) {
 template <class Map>
 void look_for(const State& state, const Map& (model::Node::*map)() const, Names& wanted, Names& known) {
     if (wanted.empty()) return;
-    state.nodes.each([&](const std::string&, const NodePtr& node) {
+    state.nodes.each([&](std::string_view, const NodePtr& node) {
         for (const auto& [name, value] : ((*node).*map)())
             if (known.insert(name).second) wanted.erase(name);
         return !wanted.empty();
@@ -40,7 +40,7 @@ void look_for(const State& state, const Map& (model::Node::*map)() const, Names&
 void note_datacenters(const State& state, const Job& job, std::vector<std::string>& notes) {
     Names known;
     bool any = false;
-    state.nodes.each([&](const std::string&, const NodePtr& node) {
+    state.nodes.each([&](std::string_view, const NodePtr& node) {
         known.insert(node->datacenter());
         any = in_datacenters(job, *node);
         return !any;
@@ -95,7 +95,7 @@ std::string device_trouble(const State& state, const model::RequestedDevice& req
     std::string most_name, incomparable;
     size_t most = 0;
     bool named = false, enough = false;
-    state.nodes.each([&](const std::string&, const NodePtr& node) {
+    state.nodes.each([&](std::string_view, const NodePtr& node) {
         for (const auto& device : node->node_resources().devices()) {
             known.insert(full_name(device));
             named = named || device_named(request, device);

@@ -2,6 +2,8 @@
 #include "server-lite/sim/machine.h"
 
 #include "model/status.h"
+#include "model/wire_fields.h"
+#include "server-lite/state/alloc_record.h"
 
 namespace drover::server::sim {
 namespace {
@@ -11,6 +13,17 @@ constexpr int64_t kMachineReportsTogether = 200 * kMillisecond;
 
 bool has_ended(const Machine::Task& task) {
     return task.finished_at != 0;
+}
+
+// Most machines hear of the same job one after the other. A real one would parse it on cores of its own.
+const model::Job& job_of(std::string_view alloc_bytes) {
+    thread_local std::pair<std::string, model::Job> last;
+    if (const auto bytes = model::wire_text(alloc_bytes, model::Allocation::kJobFieldNumber);
+        bytes != last.first) {
+        last.first = bytes;
+        last.second.ParseFromString(last.first);
+    }
+    return last.second;
 }
 
 }  // namespace
@@ -76,13 +89,21 @@ void Machine::switch_off() {
     on_ = polls_ = reports_ = false;
     ++life_;
     polled_ = 0;
-    fetched_.clear();
-    std::erase_if(tasks_, [](const auto& one) { return !has_ended(one.second); });
+    std::erase_if(tasks_, [](const auto& one) { return !has_ended(*one.second); });
+    for (const auto& [id, task] : tasks_) task->fetched = 0;
 }
 
-void Machine::after(int64_t delay, std::function<void()> work) {
+template <class Work>
+void Machine::after(int64_t delay, Work work) {
     site_.timers.schedule(site_.runtime.mono_now() + delay, [this, life = life_, work = std::move(work)] {
         if (life == life_) work();
+    });
+}
+
+template <class Work>
+void Machine::after(int64_t delay, const TaskPtr& task, Work work) {
+    after(delay, [weak = std::weak_ptr(task), work = std::move(work)] {
+        if (const auto found = weak.lock(); found && !has_ended(*found)) work(found);
     });
 }
 
@@ -139,22 +160,18 @@ void Machine::fetch(const cluster::NodeClientAllocsResponse& list) {
     const uint64_t index = list.meta().index();
     if (index < polled_)
         return after(kMachineRetry, [this] { poll(); });  // of a leader that is none any more
-    const auto is_gone = [&](const auto& one) { return !list.allocs().contains(one.first); };
-    if (!list.only_changes()) {
-        std::erase_if(tasks_, is_gone);
-        std::erase_if(fetched_, is_gone);
-    }
-    for (const auto& id : list.removed()) {
-        tasks_.erase(id);
-        fetched_.erase(id);
-    }
+    if (!list.only_changes())
+        std::erase_if(tasks_, [&](const auto& one) { return !list.allocs().contains(one.second->id); });
+    for (const auto& id : list.removed()) tasks_.erase(id);
+    for (const auto& bytes : list.changed()) take(bytes);
     cluster::AllocGetManyRequest request;
     for (const auto& [id, changed] : list.allocs())
-        if (fetched_[id] < changed) request.add_alloc_ids(id);
+        if (const auto known = tasks_.find(id); known == tasks_.end() || known->second->fetched < changed)
+            request.add_alloc_ids(id);
     std::sort(request.mutable_alloc_ids()->begin(), request.mutable_alloc_ids()->end());
     const auto got = [this, index,
                       wanted = request.alloc_ids_size()](const cluster::AllocGetManyResponse& answer) {
-        for (const auto& alloc : answer.allocs()) take(alloc);
+        for (const auto& alloc : answer.allocs()) take(alloc.SerializeAsString());
         if (answer.allocs_size() == wanted) polled_ = index;
         poll();
     };
@@ -162,78 +179,73 @@ void Machine::fetch(const cluster::NodeClientAllocsResponse& list) {
     ask<cluster::AllocGetManyResponse>("Alloc.GetMany", std::move(request), got, &Machine::poll);
 }
 
-void Machine::take(const model::Allocation& alloc) {
-    const auto& id = alloc.id();
-    fetched_[id] = alloc.alloc_modify_index();
-    if (!tasks_.contains(id) && model::client_terminal(alloc)) return;
-    const auto [found, is_new] = tasks_.try_emplace(id);
-    auto& task = found->second;
+void Machine::take(std::string_view alloc_bytes) {
+    const AllocBrief alloc(alloc_bytes);
+    const auto& job = job_of(alloc_bytes);
+    const auto known = tasks_.find(alloc.id);
+    const bool is_new = known == tasks_.end();
+    const auto task = is_new ? std::make_shared<Task>() : known->second;
+    task->fetched = alloc.alloc_modify_index;
     if (is_new) {
-        task.name = alloc.name();
-        task.status = model::kAllocClientPending;
-        task.is_batch = model::runs_to_completion(alloc.job().type());
-        after(site_.start_time, [this, id] { start(id); });
+        task->id = alloc.id;
+        task->name = alloc.name;
+        task->status = alloc.client_terminal ? model::kAllocClientComplete : model::kAllocClientPending;
+        task->is_batch = model::runs_to_completion(job.type());
+        tasks_.emplace(task->id, task);
+        // It has ended without this machine, which has nothing to say about it.
+        if (alloc.client_terminal) task->finished_at = site_.runtime.unix_now();
+        after(site_.start_time, task, [this](const TaskPtr& it) { start(it); });
     }
-    if (alloc.client_status() == model::kAllocClientUnknown) report(id);
-    if (model::terminal(alloc)) return end(id, model::kAllocClientComplete);
-    if (!task.is_batch && (is_new || task.deployment_id != alloc.deployment_id())) watch_health(alloc);
-}
-
-void Machine::start(const std::string& id) {
-    const auto found = tasks_.find(id);
-    if (found == tasks_.end() || has_ended(found->second)) return;
-    auto& task = found->second;
-    task.status = model::kAllocClientRunning;
-    task.started_at = site_.runtime.unix_now();
-    report(id);
-    if (site_.started) site_.started(task.name);
-    if (!task.is_batch) return;
-    after(site_.batch_time, [this, id, name = task.name] {
-        if (!tasks_.contains(id) || has_ended(tasks_.at(id))) return;
-        if (site_.finished) site_.finished(name);
-        end(id, model::kAllocClientComplete);
-    });
-}
-
-void Machine::watch_health(const model::Allocation& alloc) {
-    auto& task = tasks_.at(alloc.id());
-    task.deployment_id = alloc.deployment_id();
-    task.healthy_at.reset();
-    const auto* group = model::find_group(alloc.job(), alloc.task_group());
+    if (alloc.client_status == model::kAllocClientUnknown) report(task);
+    if (alloc.terminal()) return end(task, model::kAllocClientComplete);
+    if (task->is_batch || (!is_new && task->deployment_id == alloc.deployment_id)) return;
+    task->deployment_id = alloc.deployment_id;
+    task->healthy_at.reset();
+    const auto* group =
+        model::find_group(job, model::wire_text(alloc_bytes, model::Allocation::kTaskGroupFieldNumber));
     const int64_t needed = site_.start_time + (group ? group->update().min_healthy_time() : 0);
-    after(needed, [this, id = alloc.id(), deployment = alloc.deployment_id()] {
-        const auto found = tasks_.find(id);
-        if (found == tasks_.end() || has_ended(found->second) || found->second.deployment_id != deployment)
-            return;
-        found->second.healthy_at = site_.runtime.unix_now();
-        report(id);
+    after(needed, task, [this, deployment = task->deployment_id](const TaskPtr& it) {
+        if (it->deployment_id != deployment) return;
+        it->healthy_at = site_.runtime.unix_now();
+        report(it);
     });
 }
 
-void Machine::end(const std::string& id, std::string_view status) {
-    auto& task = tasks_.at(id);
-    if (has_ended(task)) return;
-    task.status = status;
-    task.finished_at = site_.runtime.unix_now();
-    report(id);
+void Machine::start(const TaskPtr& task) {
+    task->status = model::kAllocClientRunning;
+    task->started_at = site_.runtime.unix_now();
+    report(task);
+    if (site_.started) site_.started(task->name);
+    if (!task->is_batch) return;
+    after(site_.batch_time, task, [this](const TaskPtr& it) {
+        if (site_.finished) site_.finished(it->name);
+        end(it, model::kAllocClientComplete);
+    });
 }
 
-void Machine::report(const std::string& id) {
-    unreported_[id] = ++changes_;
+void Machine::end(const TaskPtr& task, std::string_view status) {
+    if (has_ended(*task)) return;
+    task->status = status;
+    task->finished_at = site_.runtime.unix_now();
+    report(task);
+}
+
+void Machine::report(const TaskPtr& task) {
+    if (std::exchange(task->unreported, ++changes_) == 0) unreported_.push_back(task);
     if (!std::exchange(reports_, true)) after(kMachineReportsTogether, [this] { send_reports(); });
 }
 
 void Machine::send_reports() {
-    std::erase_if(unreported_, [this](const auto& one) { return !tasks_.contains(one.first); });
+    std::erase_if(unreported_, [](const auto& task) { return task.expired(); });
     reports_ = !unreported_.empty();
     if (!reports_) return;
     cluster::NodeUpdateAllocsRequest request;
     request.set_node_id(node_.id());
     request.set_secret_id(node_.secret_id());
-    for (const auto& [id, change] : unreported_) {
-        const auto& task = tasks_.at(id);
+    for (const auto& one : unreported_) {
+        const auto& task = *one.lock();  // tasks_ holds it
         auto& update = *request.add_allocs();
-        update.set_id(id);
+        update.set_id(task.id);
         update.set_client_status(std::string(task.status));
         update.set_deployment_id(task.deployment_id);
         auto& state = (*update.mutable_task_states())["task"];
@@ -246,7 +258,11 @@ void Machine::send_reports() {
         update.mutable_deployment_status()->set_timestamp(task.healthy_at.value_or(task.finished_at));
     }
     const auto stored = [this, sent = changes_](const cluster::NodeUpdateAllocsResponse&) {
-        std::erase_if(unreported_, [sent](const auto& one) { return one.second <= sent; });
+        for (const auto& one : std::exchange(unreported_, {}))
+            if (const auto task = one.lock(); task && task->unreported > sent)
+                unreported_.push_back(task);
+            else if (task)
+                task->unreported = 0;
         after(kMachineReportsTogether, [this] { send_reports(); });
     };
     ask<cluster::NodeUpdateAllocsResponse>("Node.UpdateAllocs", std::move(request), stored,

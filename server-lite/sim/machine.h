@@ -3,7 +3,7 @@
 // that they run, are healthy and have ended; nothing is really started. On simulated time as on real time:
 // all of it runs on the timers that it is given, and so must whoever calls it.
 #pragma once
-#include <map>
+#include <memory>
 #include <unordered_map>
 
 #include "base/clock.h"
@@ -33,12 +33,16 @@ void add_simulated_driver(model::Node& node, const std::string& name);
 class Machine {
  public:
     struct Task {
-        std::string name, deployment_id;
+        std::string id, name, deployment_id;  // of its allocation
         std::string_view status;
         bool is_batch = false;
         std::optional<int64_t> healthy_at;
         int64_t started_at = 0, finished_at = 0;
+        uint64_t fetched = 0;     // AllocModifyIndex
+        uint64_t unreported = 0;  // the number of its last change; 0: the servers know it
     };
+    using TaskPtr = std::shared_ptr<Task>;
+    using Tasks = std::unordered_map<std::string_view, TaskPtr>;  // by id
 
     // It must outlive what it has put on the timers.
     Machine(const Site& site, model::Node node) : site_(site), node_(std::move(node)) {}
@@ -46,16 +50,18 @@ class Machine {
     void switch_on();
     void switch_off();  // its tasks die; they begin anew after switch_on() if they are still wanted
     void cut_off(bool cut) { cut_ = cut; }  // its tasks run on
-    void fail(const std::string& alloc_id) { end(alloc_id, "failed"); }
+    void fail(const std::string& alloc_id) { end(tasks_.at(alloc_id), "failed"); }
 
     const model::Node& node() const { return node_; }
     bool is_on() const { return on_; }
-    const std::unordered_map<std::string, Task>& tasks() const {
-        return tasks_;
-    }  // by their allocations' ids
+    const Tasks& tasks() const { return tasks_; }
 
  private:
-    void after(int64_t delay, std::function<void()> work);
+    template <class Work>
+    void after(int64_t delay, Work work);
+    // The same, unless the task has ended or is gone by then.
+    template <class Work>
+    void after(int64_t delay, const TaskPtr& task, Work work);
     // Calls `again` some seconds after a failure.
     template <class Response, class Request>
     void ask(std::string_view method, Request request, std::function<void(Response)> then,
@@ -64,11 +70,10 @@ class Machine {
     void beat();
     void poll();
     void fetch(const cluster::NodeClientAllocsResponse& list);
-    void take(const model::Allocation& alloc);
-    void start(const std::string& id);
-    void watch_health(const model::Allocation& alloc);
-    void end(const std::string& id, std::string_view status);
-    void report(const std::string& id);
+    void take(std::string_view alloc_bytes);
+    void start(const TaskPtr& task);
+    void end(const TaskPtr& task, std::string_view status);
+    void report(const TaskPtr& task);
     void send_reports();
 
     const Site& site_;
@@ -76,9 +81,8 @@ class Machine {
     bool on_ = false, cut_ = false, polls_ = false, reports_ = false;
     uint64_t life_ = 0;  // what an earlier one has begun comes to nothing
     uint64_t polled_ = 0;
-    std::unordered_map<std::string, uint64_t> fetched_;  // AllocModifyIndex
-    std::unordered_map<std::string, Task> tasks_;
-    std::map<std::string, uint64_t> unreported_;  // with the number of the last change
+    Tasks tasks_;
+    std::vector<std::weak_ptr<Task>> unreported_;
     uint64_t changes_ = 0;
 };
 

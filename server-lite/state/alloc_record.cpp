@@ -1,68 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/state/alloc_record.h"
 
-#include <google/protobuf/io/coded_stream.h>
-#include <google/protobuf/wire_format_lite.h>
-
-#include "model/alloc_status.h"
+#include "model/status.h"
+#include "model/wire_fields.h"
 
 namespace drover::server {
 namespace {
 
-struct WireField {
-    int number = 0;
-    bool is_integer = false, is_text = false;  // a field of another kind than expected is an unknown one
-    uint64_t integer = 0;
-    std::string_view text;   // or a message
-    std::string_view whole;  // with its tag
-};
+using model::each_wire_field;
+using model::WireField;
 
-// Calls fn(field) for each field of a serialized message. False: the bytes end in something else.
-template <class Fn>
-bool each_wire_field(std::string_view bytes, const Fn& fn) {
-    using Wire = google::protobuf::internal::WireFormatLite;
-    google::protobuf::io::CodedInputStream in(reinterpret_cast<const uint8_t*>(bytes.data()),
-                                              static_cast<int>(bytes.size()));
-    const auto position = [&] { return static_cast<size_t>(in.CurrentPosition()); };
-    for (size_t at = 0; at < bytes.size(); at = position()) {
-        const uint32_t tag = in.ReadTag();
-        WireField field;
-        field.number = Wire::GetTagFieldNumber(tag);
-        if (field.number == 0) return false;
-        field.is_integer = Wire::GetTagWireType(tag) == Wire::WIRETYPE_VARINT;
-        field.is_text = Wire::GetTagWireType(tag) == Wire::WIRETYPE_LENGTH_DELIMITED;
-        if (field.is_integer) {
-            if (!in.ReadVarint64(&field.integer)) return false;
-        } else if (field.is_text) {
-            int size = 0;
-            if (!in.ReadVarintSizeAsInt(&size) || !in.Skip(size)) return false;
-            field.text = bytes.substr(position() - static_cast<size_t>(size), static_cast<size_t>(size));
-        } else if (!Wire::SkipField(&in, tag)) {
-            return false;
-        }
-        field.whole = bytes.substr(at, position() - at);
-        fn(field);
-    }
-    return true;
-}
-
-unsigned part_of_field(int number) {
-    using model::Allocation;
-    switch (number) {
-        case Allocation::kMetricsFieldNumber:
-            return kAllocMetrics;
-        case Allocation::kResourcesFieldNumber:
-        case Allocation::kTaskResourcesFieldNumber:
-        case Allocation::kAllocatedResourcesFieldNumber:
-        case Allocation::kSharedResourcesFieldNumber:
-            return kAllocResources;
-        case Allocation::kServicesFieldNumber:
-        case Allocation::kTaskStatesFieldNumber:
-        case Allocation::kNetworkStatusFieldNumber:
-            return kAllocTasks;
-        default:
-            return 0;
-    }
+bool is_among(AllocFields fields, int number) {
+    return number < std::numeric_limits<AllocFields>::digits && (fields >> number & 1) != 0;
 }
 
 }  // namespace
@@ -118,19 +67,37 @@ model::Allocation PackedAlloc::whole() const {
     return out;
 }
 
-model::Allocation PackedAlloc::without(unsigned parts, std::string* rest) const {
+model::Allocation PackedAlloc::without(AllocFields fields, std::string* rest) const {
+    model::Allocation out;
+    out.ParseFromString(bytes_without(fields, rest));
+    return out;
+}
+
+std::string PackedAlloc::bytes_without(AllocFields fields, std::string* rest) const {
     std::string wanted;
     wanted.reserve(bytes_.size());
     if (rest) rest->reserve(bytes_.size());
+    size_t taken = 0;  // up to here the bytes have gone where they belong
     each_wire_field(bytes_, [&](const WireField& field) {
-        if ((part_of_field(field.number) & parts) == 0)
-            wanted.append(field.whole);
-        else if (rest)
-            rest->append(field.whole);
+        if (!is_among(fields, field.number)) return;
+        const auto at = static_cast<size_t>(field.whole.data() - bytes_.data());
+        wanted.append(bytes_, taken, at - taken);
+        if (rest) rest->append(field.whole);
+        taken = at + field.whole.size();
     });
-    model::Allocation out;
-    out.ParseFromString(wanted);
-    return out;
+    wanted.append(bytes_, taken);
+    return wanted;
+}
+
+std::string_view PackedAlloc::task_group() const {
+    return model::wire_text(bytes_, model::Allocation::kTaskGroupFieldNumber);
+}
+
+model::AllocDeploymentStatus PackedAlloc::deployment_status() const {
+    const auto bytes = model::wire_text(bytes_, model::Allocation::kDeploymentStatusFieldNumber);
+    model::AllocDeploymentStatus status;
+    status.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()));
+    return status;
 }
 
 // One message after another of its type is a message too: with the fields of both.

@@ -29,12 +29,21 @@ struct AllocBrief {
     bool readable = false;  // its bytes are fields to their end
 };
 
-// The large parts of an allocation. They can be combined with |.
-enum AllocPart : unsigned {
-    kAllocMetrics = 1,    // why it runs where it does
-    kAllocResources = 2,  // what it was given there
-    kAllocTasks = 4,      // what its tasks did
-};
+// Some fields of an allocation, a bit for the number of each. They can be combined with |.
+using AllocFields = uint64_t;
+constexpr AllocFields alloc_fields(std::initializer_list<int> numbers) {
+    AllocFields fields = 0;
+    for (const int number : numbers) fields |= AllocFields{1} << number;
+    return fields;
+}
+// Its large parts: why it runs where it does, what it was given there, and what its tasks did.
+inline constexpr AllocFields kAllocMetrics = alloc_fields({model::Allocation::kMetricsFieldNumber});
+inline constexpr AllocFields kAllocResources = alloc_fields(
+    {model::Allocation::kResourcesFieldNumber, model::Allocation::kTaskResourcesFieldNumber,
+     model::Allocation::kAllocatedResourcesFieldNumber, model::Allocation::kSharedResourcesFieldNumber});
+inline constexpr AllocFields kAllocTasks =
+    alloc_fields({model::Allocation::kServicesFieldNumber, model::Allocation::kTaskStatesFieldNumber,
+                  model::Allocation::kNetworkStatusFieldNumber});
 
 class PackedAlloc {
  public:
@@ -48,9 +57,14 @@ class PackedAlloc {
     const model::Allocation& operator*() const;
     const model::Allocation* operator->() const { return &**this; }
 
-    // These two parse at each call, and keep nothing. `rest` gets the parts that were left out, serialized.
+    // These two parse at each call, and keep nothing. `rest` gets the fields that were left out, serialized.
     model::Allocation whole() const;
-    model::Allocation without(unsigned parts, std::string* rest = nullptr) const;
+    model::Allocation without(AllocFields fields, std::string* rest = nullptr) const;
+
+    // These parse nothing else, for code that runs at each change of an allocation.
+    std::string bytes_without(AllocFields fields, std::string* rest = nullptr) const;
+    std::string_view task_group() const;
+    model::AllocDeploymentStatus deployment_status() const;
 
     const std::string& bytes() const { return bytes_; }
 
@@ -72,7 +86,7 @@ struct AllocRecord {
     bool handed_over;
 };
 
-// The bytes of an allocation with the `rest` that PackedAlloc::without() has set aside.
+// The bytes of an allocation with the `rest` of its fields, which are serialized already.
 std::string packed_alloc(const model::Allocation& alloc, std::string_view rest = {});
 
 }  // namespace drover::server

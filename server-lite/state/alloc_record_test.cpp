@@ -60,7 +60,8 @@ TEST(AllocRecord, ItsBriefSaysWhatTheAllocationDoes) {
 TEST(AllocRecord, PartsThatWereSetAsideComeBack) {
     const auto alloc = with_every_part();
     const PackedAlloc packed(packed_alloc(alloc));
-    for (unsigned parts = 0; parts <= (kAllocMetrics | kAllocResources | kAllocTasks); ++parts) {
+    for (const AllocFields parts : {AllocFields{0}, kAllocMetrics, kAllocResources, kAllocTasks,
+                                    kAllocMetrics | kAllocTasks, ~AllocFields{0}}) {
         std::string rest;
         const auto some = packed.without(parts, &rest);
         EXPECT_EQ(some.has_metrics(), (parts & kAllocMetrics) == 0);

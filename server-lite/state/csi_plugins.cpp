@@ -7,7 +7,7 @@ namespace drover::server {
 
 std::map<std::string, model::CSIPlugin> csi_plugins(const State& state) {
     std::map<std::string, model::CSIPlugin> out;
-    state.nodes.each([&](const std::string& node_id, const NodePtr& node) {
+    state.nodes.each([&](std::string_view node_id, const NodePtr& node) {
         const auto add = [&](const std::string& id, model::CSIInfo info, bool controller) {
             auto& plugin = out[id];
             plugin.set_id(id);
@@ -40,7 +40,7 @@ std::map<std::string, model::CSIPlugin> csi_plugins(const State& state) {
 Result<model::CSIControllerInfo> csi_controller(const State& state, const std::string& plugin_id) {
     const model::CSIControllerInfo* healthy = nullptr;
     int others = 0;
-    state.nodes.each([&](const std::string&, const NodePtr& node) {
+    state.nodes.each([&](std::string_view, const NodePtr& node) {
         const auto found = node->csi_controller_plugins().find(plugin_id);
         if (found == node->csi_controller_plugins().end()) return true;
         if (found->second.healthy() && !is_cut_off(node.get())) healthy = &found->second.controller_info();

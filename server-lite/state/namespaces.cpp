@@ -45,7 +45,7 @@ std::vector<std::string> leftovers(const State& state, std::string_view ns) {
     std::vector<std::string> out;
     const auto note = [&](const auto& table, std::string what, const auto& is_left) {
         bool any = false;
-        table.scan_prefix(pair_key(ns, ""), [&](const std::string&, const auto& row) {
+        table.scan_prefix(pair_key(ns, ""), [&](std::string_view, const auto& row) {
             any = is_left(*row);
             return !any;
         });
@@ -58,7 +58,7 @@ std::vector<std::string> leftovers(const State& state, std::string_view ns) {
     note(state.csi_volumes, "CSI volumes associated with it", [](const auto&) { return true; });
     bool volumes = false;
     state.volumes.each(
-        [&](const std::string&, const auto& volume) { return !(volumes = volume->namespace_() == ns); });
+        [&](std::string_view, const auto& volume) { return !(volumes = volume->namespace_() == ns); });
     if (volumes) out.emplace_back("volumes associated with it");
     return out;
 }

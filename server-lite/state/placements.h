@@ -21,9 +21,14 @@ struct Placements {
     int length = 1;
 
     static Ptr after(Ptr last, uint64_t since, std::vector<std::string> ids) {
-        if (last && last->length == kKept) last = nullptr;
+        if (last && last->length == kKept) last = newest(last, kKept / 4);
         const int length = last ? last->length + 1 : 1;
         return std::make_shared<const Placements>(Placements{since, std::move(ids), std::move(last), length});
+    }
+
+    // A copy of so many changes, without those before them.
+    static Ptr newest(const Ptr& last, int count) {
+        return count == 0 ? nullptr : after(newest(last->before, count - 1), last->since, last->ids);
     }
 
     // What this change and those before it have touched after that index; nullopt: not all of it is known.

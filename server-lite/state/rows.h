@@ -27,7 +27,7 @@ class Rows : public Table<RowPtr<T>> {
     template <class Fn>
     void each_in(typename T::Group group, std::string_view of, Fn&& fn) const {
         if (const auto* keys = groups_[group].find(of))
-            keys->each([&](const std::string& key, Nothing) { return fn(*Base::find(key)); });
+            keys->each([&](std::string_view key, Nothing) { return fn(*Base::find(key)); });
     }
     std::vector<RowPtr<T>> in(typename T::Group group, std::string_view of) const {
         std::vector<RowPtr<T>> out;
@@ -43,13 +43,13 @@ class Rows : public Table<RowPtr<T>> {
 
     // Both answer what was there before.
     RowPtr<T> put(RowPtr<T> row) {
-        const auto key = std::make_shared<const std::string>(T::key(*row));
+        const auto key = T::key(*row);
         const auto now = T::groups(*row);
         auto before = std::exchange(Base::edit(key), std::move(row));
         const auto was = before ? T::groups(*before) : now;
         for (size_t i = 0; i < kGroups; ++i) {
             if (before && was[i] == now[i]) continue;
-            if (before) leave(i, was[i], *key);
+            if (before) leave(i, was[i], key);
             groups_[i].edit(now[i]).edit(key);
         }
         return before;
@@ -72,47 +72,40 @@ class Rows : public Table<RowPtr<T>> {
     struct Nothing {};
     using Keys = Table<Nothing>;
 
-    using Members = std::unordered_map<std::string, std::vector<std::pair<TableKey, Nothing>>>;  // by group
+    using Members = std::unordered_map<std::string, typename Keys::Builder>;  // by group
 
     // Makes the empty table of these rows. False, and nothing is done: they are not in the order of their
     // keys. Takes some thousands at a time, because fresh memory for all would cost more than the work.
-    bool fill(std::vector<RowPtr<T>>& rows, const Parallel& parallel) {
+    bool fill(const std::vector<RowPtr<T>>& rows, const Parallel& parallel) {
         constexpr size_t kAtOnce = 16'384, kParts = 8;
-        std::vector<std::pair<TableKey, RowPtr<T>>> all(rows.size());
+        std::vector<std::string> keys;
         std::vector<std::array<std::string, kGroups>> of(std::min(kAtOnce, rows.size()));
+        typename Base::Builder all;
         std::array<Members, kGroups> members;
         for (size_t first = 0; first < rows.size(); first += kAtOnce) {
             const size_t count = std::min(kAtOnce, rows.size() - first);
+            keys.resize(count);
             parallel(kParts, [&](size_t part) {
                 for (size_t i = count * part / kParts; i < count * (part + 1) / kParts; ++i) {
-                    const auto& row = rows[first + i];
-                    all[first + i] = {std::make_shared<const std::string>(T::key(*row)), row};
-                    of[i] = T::groups(*row);
+                    keys[i] = T::key(*rows[first + i]);
+                    of[i] = T::groups(*rows[first + i]);
                 }
             });
-            for (size_t i = std::max<size_t>(first, 1); i < first + count; ++i)
-                if (*all[i - 1].first >= *all[i].first) return false;
-            parallel(kGroups, [&](size_t group) {
+            if (first > 0 && T::key(*rows[first - 1]) >= keys.front()) return false;
+            if (std::ranges::adjacent_find(keys, std::greater_equal()) != keys.end()) return false;
+            parallel(kGroups + 1, [&](size_t part) {
                 for (size_t i = 0; i < count; ++i)
-                    members[group][of[i][group]].emplace_back(all[first + i].first, Nothing());
+                    if (part < kGroups)
+                        members[part][of[i][part]].add(keys[i], {});
+                    else
+                        all.add(keys[i], rows[first + i]);
             });
         }
-        parallel(kGroups + 1, [&](size_t part) {
-            if (part < kGroups)
-                groups_[part] = grouped(members[part]);
-            else
-                static_cast<Base&>(*this) = Base(std::move(all));
+        static_cast<Base&>(*this) = std::move(all).take();
+        parallel(kGroups, [&](size_t group) {
+            for (auto& [name, member] : members[group]) groups_[group].set(name, std::move(member).take());
         });
         return true;
-    }
-    static Table<Keys> grouped(Members& members) {
-        std::vector<std::pair<TableKey, Keys>> groups;
-        groups.reserve(members.size());
-        for (auto& [name, keys] : members)
-            groups.emplace_back(std::make_shared<const std::string>(name), Keys(std::exchange(keys, {})));
-        std::sort(groups.begin(), groups.end(),
-                  [](const auto& a, const auto& b) { return *a.first < *b.first; });
-        return Table<Keys>(std::move(groups));
     }
     void leave(size_t group, const std::string& of, std::string_view key) {
         auto& keys = groups_[group].edit(of);

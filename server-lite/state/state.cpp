@@ -129,7 +129,7 @@ JobPtr State::job(std::string_view ns, std::string_view id) const {
 
 std::vector<JobPtr> State::job_children(std::string_view ns, std::string_view id) const {
     std::vector<JobPtr> out;
-    jobs.scan_prefix(job_key(ns, fmt::format("{}/", id)), [&](const std::string&, const JobPtr& job) {
+    jobs.scan_prefix(job_key(ns, fmt::format("{}/", id)), [&](std::string_view, const JobPtr& job) {
         if (job->parent_id() == id) out.push_back(job);
     });
     return out;
@@ -238,7 +238,7 @@ std::optional<uint64_t> State::done_at(std::string_view request_id) const {
 
 RowPtr<RootKeys> State::active_root_key() const {
     RowPtr<RootKeys> active;
-    root_keys.each([&](const std::string&, const RowPtr<RootKeys>& key) {
+    root_keys.each([&](std::string_view, const RowPtr<RootKeys>& key) {
         if (key->state() == "active") active = key;
         return !active;
     });

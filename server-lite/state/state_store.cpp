@@ -23,8 +23,8 @@ std::string row(TableId id, std::string_view of) {
 std::string group(TableId id, size_t group, std::string_view of) {
     return key('g', id, group, of);
 }
-std::string placements(std::string_view node_id) {
-    return key('p', TableId::Allocs, 0, node_id);
+std::string client(std::string_view node_id) {
+    return key('c', TableId::Allocs, 0, node_id);
 }
 }  // namespace watch
 
@@ -33,8 +33,9 @@ namespace {
 constexpr size_t kKindBytes = 3;  // at the beginning of a key
 
 // Only of the kinds that somebody waits for: most changes concern nobody's rows or groups.
-std::unordered_set<std::string> keys_of(const Changes& changes, const std::map<std::string, size_t>& kinds) {
-    std::unordered_set<std::string> keys;
+boost::unordered_flat_set<std::string> keys_of(const Changes& changes,
+                                               const std::map<std::string, size_t>& kinds) {
+    boost::unordered_flat_set<std::string> keys;
     std::bitset<kTables> seen, watches_groups;
     for (const auto& [kind, count] : kinds)
         if (kind[0] == 'g') watches_groups.set(static_cast<size_t>(kind[1]));
@@ -51,8 +52,14 @@ std::unordered_set<std::string> keys_of(const Changes& changes, const std::map<s
                     if (kinds.contains(watch::group(T::kId, i, "")))
                         keys.insert(watch::group(T::kId, i, groups[i]));
             }
-            if constexpr (std::is_same_v<T, Allocs>)
-                if (is_placement(before, after)) keys.insert(watch::placements(row.brief.node_id));
+            if constexpr (std::is_same_v<T, Allocs>) {
+                if (is_placement(before, after)) keys.insert(watch::client(row.brief.node_id));
+            } else if constexpr (std::is_same_v<T, Nodes>) {
+                keys.insert(watch::client(row.id()));
+            } else if constexpr (std::is_same_v<T, Volumes>) {
+                for (const auto* one : {before, after})
+                    if (one) keys.insert(watch::client(one->node_id()));
+            }
         });
     return keys;
 }

@@ -2,12 +2,12 @@
 // StateStore: the current State, and who waits for it to change. Written by the apply thread alone; read from
 // any thread: a reader takes a snapshot and never blocks the writer. Watchers are told once, by key.
 #pragma once
+#include <boost/unordered/unordered_flat_map.hpp>
+#include <boost/unordered/unordered_flat_set.hpp>
 #include <functional>
 #include <map>
 #include <mutex>
 #include <string>
-#include <unordered_map>
-#include <unordered_set>
 #include <vector>
 
 #include "server-lite/state/history.h"
@@ -28,8 +28,8 @@ template <class T>
 std::string group(typename T::Group group, std::string_view of) {
     return watch::group(T::kId, group, of);
 }
-// Of what is desired on a node, not of what its client tells itself.
-std::string placements(std::string_view node_id);
+// Of what a node's client has to hear of: the node, its volumes, and what is desired of its allocations.
+std::string client(std::string_view node_id);
 }  // namespace watch
 
 class StateStore {
@@ -56,8 +56,8 @@ class StateStore {
     mutable std::mutex mutex_;
     StatePtr state_;
     uint64_t next_id_ = 1;
-    std::unordered_map<uint64_t, Waiter> waiters_;
-    std::unordered_map<std::string, std::unordered_set<uint64_t>> by_key_;
+    boost::unordered_flat_map<uint64_t, Waiter> waiters_;
+    boost::unordered_flat_map<std::string, boost::unordered_flat_set<uint64_t>> by_key_;
 
     // How many of those begin alike: are of one table, its rows, or one of its groups.
     std::map<std::string, size_t> kinds_;

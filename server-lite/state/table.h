@@ -7,32 +7,23 @@
 // when they are full and dropped when they are empty, never merged; the depth stays logarithmic in the number
 // of keys that were ever put.
 #pragma once
-#include <algorithm>
-#include <boost/endian/conversion.hpp>
+#include <boost/container/static_vector.hpp>
 #include <boost/smart_ptr/intrusive_ptr.hpp>
 #include <boost/smart_ptr/intrusive_ref_counter.hpp>
 #include <functional>
 #include <memory>
-#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
-namespace drover::server {
+#include "server-lite/state/table_keys.h"
 
-using TableKey = std::shared_ptr<const std::string>;  // tables may share them
+namespace drover::server {
 
 template <class V>
 class Table {
  public:
-    Table() = default;
-    // Of all these at once, in far less time than one by one. The keys are in order, and each comes once.
-    explicit Table(std::vector<std::pair<TableKey, V>> items) : size_(items.size()) {
-        if (items.empty()) return;
-        auto level = nodes_of(items, &Node::rows);
-        while (level.size() > 1) level = nodes_of(level, &Node::children);
-        root_ = std::move(level.front().second);
-    }
+    class Builder;
 
     size_t size() const { return size_; }
     bool empty() const { return size_ == 0; }
@@ -40,29 +31,58 @@ class Table {
     // Whether it is a copy of the other, and neither has changed since.
     bool same_as(const Table& other) const { return root_ == other.root_; }
 
-    // What find() and edit() answer is good until this table is changed again.
+    // What find() and edit() answer, and the keys that scans show, are good until this table is changed.
     const V* find(std::string_view key) const {
         if (!root_) return nullptr;
-        const Sought sought(key);
         const Node* node = root_.get();
-        while (!node->children.empty()) node = node->children[child_for(*node, sought)].value.get();
-        const auto found = row_for(node->rows, sought);
-        return found != node->rows.end() && sought.place(*found) == 0 ? &found->value : nullptr;
+        while (!node->is_leaf) node = fetched(slots<Link>(*node)[node->keys.last_up_to(key)]);
+        const size_t at = node->keys.below(key);
+        return node->keys.has_at(at, key) ? &slots<V>(*node)[at] : nullptr;
     }
 
-    // The value of this table alone, to be changed; a new one if there was none.
+    // The value of this table alone, to be changed; a new one if there was none. Splits full nodes on the way
+    // down, so that each parent has room for one more child.
     V& edit(std::string_view key) {
-        return value_of(key, [&] { return std::make_shared<const std::string>(key); });
-    }
-    V& edit(const TableKey& key) {
-        return value_of(*key, [&] { return key; });
+        if (!root_) root_ = new NodeOf<V>;
+        if (root_->full()) {
+            Link below = std::exchange(root_, new NodeOf<Link>);
+            insert(*root_, 0, "", std::move(below));
+        }
+        Node* node = &own(root_);
+        while (!node->is_leaf) {
+            size_t at = node->keys.last_up_to(key);
+            if (const Node* child = fetched(slots<Link>(*node)[at]); child->full()) {
+                child->is_leaf ? split<V>(*node, at) : split<Link>(*node, at);
+                if (key >= node->keys[at + 1]) ++at;
+            }
+            node = &own(slots<Link>(*node)[at]);
+        }
+        const size_t at = node->keys.below(key);
+        if (!node->keys.has_at(at, key)) {
+            insert(*node, at, key, V());
+            ++size_;
+        }
+        return slots<V>(*node)[at];
     }
     void set(std::string_view key, V value) { edit(key) = std::move(value); }
 
+    // Calls fn(item) for each item in order, and fn may change the table. Has the places of the next few,
+    // key_of(item), on their way from memory together; one find() after the other would wait for each.
+    template <class Items, class KeyOf, class Fn>
+    void each_near(Items& items, const KeyOf& key_of, const Fn& fn) const {
+        for (auto item = items.begin(); item != items.end();) {
+            Paths paths;
+            for (auto next = item; next != items.end() && paths.size() < paths.capacity(); ++next)
+                paths.emplace_back(std::invoke(key_of, *next), root_.get());
+            if (root_ && paths.size() > 1) follow(paths);
+            for (size_t i = 0; i < paths.size(); ++i) fn(*item++);
+        }
+    }
+
     bool erase(std::string_view key) {
         if (find(key) == nullptr) return false;
-        if (erase_below(root_, Sought(key))) root_.reset();
-        while (root_ && root_->children.size() == 1) root_ = Link(root_->children.front().value);
+        if (erase_below(root_, key)) root_.reset();
+        while (root_ && !root_->is_leaf && root_->keys.size() == 1) root_ = Link(slots<Link>(*root_).front());
         --size_;
         return true;
     }
@@ -76,8 +96,8 @@ class Table {
     // All keys that start with `prefix`; fn may answer void, or false to end.
     template <class Fn>
     void scan_prefix(std::string_view prefix, Fn&& fn) const {
-        scan(prefix, [&](const std::string& key, const V& value) {
-            if (!prefix.empty() && !std::string_view(key).starts_with(prefix)) return false;
+        scan(prefix, [&](std::string_view key, const V& value) {
+            if (!prefix.empty() && !key.starts_with(prefix)) return false;
             if constexpr (std::is_void_v<decltype(fn(key, value))>) {
                 fn(key, value);
                 return true;
@@ -93,187 +113,167 @@ class Table {
     }
 
  private:
-    static constexpr size_t kSlots = 16;  // of a full node
-
-    // The first eight bytes as a number. It tells most keys apart without reading them, which in a large
-    // table is two misses of the cache each.
-    static uint64_t head_of(std::string_view key) {
-        char bytes[8] = {};
-        key.copy(bytes, sizeof bytes);
-        return boost::endian::load_big_u64(reinterpret_cast<const unsigned char*>(bytes));
-    }
-
-    template <class T>
-    struct Slot {
-        uint64_t head;
-        TableKey key;
-        [[no_unique_address]] T value;
-    };
-    struct Sought {
-        explicit Sought(std::string_view text) : key(text), head(head_of(text)) {}
-        // As key.compare(*slot.key).
-        template <class T>
-        int place(const Slot<T>& slot) const {
-            return head == slot.head ? key.compare(*slot.key) : head < slot.head ? -1 : 1;
-        }
-        std::string_view key;
-        uint64_t head;
-    };
-
-    struct Node;
-    using Link = boost::intrusive_ptr<Node>;
-    // A leaf has rows, any other node has children. No key below a child is less than the child's, but for
-    // the first child: its key means nothing.
+    // A leaf is a NodeOf<V>, any other node a NodeOf<Link>. No key below a child is less than the child's,
+    // but for the first child: its key means nothing.
     struct Node : boost::intrusive_ref_counter<Node> {
-        Node() = default;
-        Node(const Node& other)
-            : boost::intrusive_ref_counter<Node>(),
-              rows(copied(other.rows)),
-              children(copied(other.children)) {}
-        ~Node() {
-            fetch_counts(rows);
-            fetch_counts(children);
+        explicit Node(bool leaf) : is_leaf(leaf) {}
+        Node(const Node&) = default;
+        virtual ~Node() = default;
+        virtual Node* copy() const = 0;
+        bool full() const { return keys.size() == TableKeys::kMax; }
+        const bool is_leaf;
+        TableKeys keys;
+    };
+    using Link = boost::intrusive_ptr<Node>;
+    template <class T>
+    struct NodeOf final : Node {
+        NodeOf() : Node(std::is_same_v<T, V>) {}
+        NodeOf(const NodeOf&) = default;
+        ~NodeOf() override { fetch_slots(); }
+        Node* copy() const override {
+            fetch_slots();
+            return new NodeOf(*this);
         }
-        bool full() const { return rows.size() + children.size() == kSlots; }
-        std::vector<Slot<V>> rows;
-        std::vector<Slot<Link>> children;
+        // Copying or dropping a node changes a count of references for each slot, one after the other. This
+        // has the memory of all of them on its way at once.
+        void fetch_slots() const {
+            for (const T& slot : slots) fetch_slot(slot);
+        }
+        boost::container::static_vector<T, TableKeys::kMax> slots;  // one for each key
     };
 
-    // Copying or dropping a node changes a count of references for each key and value, one after the other.
-    // This has the memory of all of them on its way at once.
     template <class T>
-    static void fetch_counts(const std::vector<Slot<T>>& slots) {
-        // make_shared() puts the counts just before the object.
-        const auto fetch_shared = [](const void* object) {
-            if (object) __builtin_prefetch(static_cast<const char*>(object) - 8);
-        };
-        for (const auto& slot : slots) {
-            fetch_shared(slot.key.get());
-            if constexpr (std::is_same_v<T, Link>)
-                __builtin_prefetch(slot.value.get());
-            else if constexpr (requires { slot.value.use_count(); })
-                fetch_shared(slot.value.get());
-        }
+    static auto& slots(Node& node) {
+        return static_cast<NodeOf<T>&>(node).slots;
     }
     template <class T>
-    static std::vector<Slot<T>> copied(const std::vector<Slot<T>>& slots) {
-        std::vector<Slot<T>> copy;
-        if (slots.empty()) return copy;
-        fetch_counts(slots);
-        copy.reserve(std::min(slots.size() + 1, kSlots));  // most copies are made for one more
-        copy.assign(slots.begin(), slots.end());
-        return copy;
+    static const auto& slots(const Node& node) {
+        return static_cast<const NodeOf<T>&>(node).slots;
+    }
+
+    template <class T>
+    static void fetch_slot([[maybe_unused]] const T& slot) {
+        if constexpr (std::is_same_v<T, Link>) {
+            __builtin_prefetch(slot.get());
+        } else if constexpr (requires { slot.use_count(); }) {
+            // make_shared() puts the counts just before the object.
+            if (slot) __builtin_prefetch(reinterpret_cast<const char*>(slot.get()) - 8);
+        }
+    }
+
+    // Has all of the node on its way, so that its slots are not waited for after its keys.
+    static const Node* fetched(const Link& link) {
+        constexpr size_t kCacheLine = 64;
+        for (size_t at = 0; at < sizeof(NodeOf<V>); at += kCacheLine)
+            __builtin_prefetch(reinterpret_cast<const char*>(link.get()) + at);
+        return link.get();
+    }
+
+    // Takes all keys down the tree side by side. All leaves are equally deep.
+    using Paths = boost::container::static_vector<std::pair<std::string_view, const Node*>, 16>;
+    static void follow(Paths& paths) {
+        while (!paths.front().second->is_leaf)
+            for (auto& [key, node] : paths) node = fetched(slots<Link>(*node)[node->keys.last_up_to(key)]);
+        for (const auto& [key, leaf] : paths) {
+            const size_t at = leaf->keys.near(key);
+            __builtin_prefetch(leaf->keys[at].data());
+            fetch_slot(slots<V>(*leaf)[at]);
+        }
     }
 
     // What `link` leads to, to be changed: a copy if another table has it too.
     static Node& own(Link& link) {
-        if (link->use_count() > 1) link = new Node(*link);
+        if (link->use_count() > 1) link = link->copy();
         return *link;
     }
 
-    static size_t child_for(const Node& node, const Sought& sought) {
-        const auto behind = first_from(node.children.begin() + 1, node.children.end(), sought, 0);
-        return static_cast<size_t>(behind - node.children.begin()) - 1;
-    }
-    template <class Rows>
-    static auto row_for(Rows& rows, const Sought& sought) {
-        return first_from(rows.begin(), rows.end(), sought, 1);
-    }
-    // The first slot for which place() is less than `limit`. Goes through the heads in order, so that the
-    // processor fetches them ahead.
-    template <class It>
-    static It first_from(It first, It last, const Sought& sought, int limit) {
-        while (first != last && first->head < sought.head) ++first;
-        It ties = first;
-        while (ties != last && ties->head == sought.head) ++ties;
-        return std::partition_point(first, ties,
-                                    [&](const auto& slot) { return sought.place(slot) >= limit; });
-    }
-
-    // The nodes that hold these, each with its first key. They have room for a few more.
     template <class T>
-    static std::vector<std::pair<TableKey, Link>> nodes_of(std::vector<std::pair<TableKey, T>>& items,
-                                                           std::vector<Slot<T>> Node::*slots) {
-        constexpr size_t kFill = kSlots * 3 / 4;
-        std::vector<std::pair<TableKey, Link>> nodes;
-        nodes.reserve(items.size() / kFill + 1);
-        for (size_t i = 0; i < items.size(); ++i) {
-            if (i + 8 < items.size()) {  // for head_of()
-                __builtin_prefetch(items[i + 8].first.get());
-                __builtin_prefetch(items[i + 4].first->data());
-            }
-            auto& [key, value] = items[i];
-            if (i % kFill == 0)
-                (*nodes.emplace_back(key, new Node).second.*slots).reserve(std::min(kFill, items.size() - i));
-            (*nodes.back().second.*slots).push_back({head_of(*key), std::move(key), std::move(value)});
-        }
-        return nodes;
+    static void insert(Node& node, size_t at, std::string_view key, T slot) {
+        node.keys.insert(at, key);
+        slots<T>(node).insert(slots<T>(node).nth(at), std::move(slot));
+    }
+    template <class T>
+    static void remove(Node& node, size_t at) {
+        node.keys.erase(at);
+        slots<T>(node).erase(slots<T>(node).nth(at));
     }
 
     // Moves the upper half of a full child to a new one behind it.
+    template <class T>
     static void split(Node& parent, size_t child) {
-        Node& lower = own(parent.children[child].value);
-        const Link upper(new Node);
-        const auto halve = [&](auto& from, auto& to) {
-            const auto middle = from.begin() + kSlots / 2;
-            to.assign(std::make_move_iterator(middle), std::make_move_iterator(from.end()));
-            from.erase(middle, from.end());
-            parent.children.insert(parent.children.begin() + static_cast<std::ptrdiff_t>(child) + 1,
-                                   {to.front().head, to.front().key, upper});
-        };
-        lower.rows.empty() ? halve(lower.children, upper->children) : halve(lower.rows, upper->rows);
-    }
-
-    // Splits full nodes on the way down, so that each parent has room for one more child.
-    template <class MakeKey>
-    V& value_of(std::string_view key, const MakeKey& make_key) {
-        const Sought sought(key);
-        if (!root_) root_ = new Node;
-        if (root_->full()) {
-            Link below = std::exchange(root_, new Node);
-            root_->children.push_back({0, nullptr, std::move(below)});
-        }
-        Node* node = &own(root_);
-        while (!node->children.empty()) {
-            size_t child = child_for(*node, sought);
-            if (node->children[child].value->full()) {
-                split(*node, child);
-                if (sought.place(node->children[child + 1]) >= 0) ++child;
-            }
-            node = &own(node->children[child].value);
-        }
-        const auto found = row_for(node->rows, sought);
-        if (found != node->rows.end() && sought.place(*found) == 0) return found->value;
-        ++size_;
-        return node->rows.insert(found, {sought.head, make_key(), V()})->value;
+        constexpr size_t kHalf = TableKeys::kMax / 2;
+        Node& lower = own(slots<Link>(parent)[child]);
+        const Link upper(new NodeOf<T>);
+        lower.keys.move_to(upper->keys, kHalf);
+        auto& from = slots<T>(lower);
+        slots<T>(*upper).assign(std::make_move_iterator(from.nth(kHalf)),
+                                std::make_move_iterator(from.end()));
+        from.erase(from.nth(kHalf), from.end());
+        insert(parent, child + 1, upper->keys[0], upper);
     }
 
     // The key is there. Answers whether nothing is left below `link`.
-    static bool erase_below(Link& link, const Sought& sought) {
+    static bool erase_below(Link& link, std::string_view key) {
         Node& node = own(link);
-        if (node.children.empty()) {
-            node.rows.erase(row_for(node.rows, sought));
-            return node.rows.empty();
-        }
-        const auto child = node.children.begin() + static_cast<std::ptrdiff_t>(child_for(node, sought));
-        if (erase_below(child->value, sought)) node.children.erase(child);
-        return node.children.empty();
+        if (node.is_leaf)
+            remove<V>(node, node.keys.below(key));
+        else if (const size_t at = node.keys.last_up_to(key); erase_below(slots<Link>(node)[at], key))
+            remove<Link>(node, at);
+        return node.keys.size() == 0;
     }
 
     template <class Fn>
     static bool walk(const Node& node, std::string_view from, Fn& fn) {
-        if (node.children.empty()) {
-            fetch_counts(node.rows);  // and with them the beginning of each row
-            const auto first = from.empty() ? node.rows.begin() : row_for(node.rows, Sought(from));
-            return std::all_of(first, node.rows.end(),
-                               [&](const auto& row) { return fn(*row.key, row.value); });
+        const size_t size = node.keys.size();
+        if (node.is_leaf) {
+            static_cast<const NodeOf<V>&>(node).fetch_slots();  // and with them the beginning of each row
+            for (size_t at = from.empty() ? 0 : node.keys.below(from); at < size; ++at)
+                if (!fn(node.keys[at], slots<V>(node)[at])) return false;
+            return true;
         }
-        for (size_t i = from.empty() ? 0 : child_for(node, Sought(from)); i < node.children.size(); ++i)
-            if (!walk(*node.children[i].value, std::exchange(from, {}), fn)) return false;
+        for (size_t at = from.empty() ? 0 : node.keys.last_up_to(from); at < size; ++at) {
+            if (at + 1 < size) fetched(slots<Link>(node)[at + 1]);
+            if (!walk(*slots<Link>(node)[at], std::exchange(from, {}), fn)) return false;
+        }
         return true;
     }
 
     Link root_;
+    size_t size_ = 0;
+};
+
+// Makes a table of rows that come in the order of their keys, in far less time than edit() would.
+template <class V>
+class Table<V>::Builder {
+ public:
+    void add(std::string_view key, V value) {
+        append(leaves_, key, std::move(value));
+        ++size_;
+    }
+
+    Table take() && {
+        auto level = std::move(leaves_);
+        while (level.size() > 1)
+            for (const auto& child : std::exchange(level, {})) append(level, child->keys[0], child);
+        Table table;
+        if (!level.empty()) table.root_ = level.front();
+        table.size_ = size_;
+        return table;
+    }
+
+ private:
+    // Leaves room for a few more in each node.
+    template <class T>
+    static void append(std::vector<Link>& level, std::string_view key, T slot) {
+        constexpr size_t kFill = TableKeys::kMax * 3 / 4;
+        if (level.empty() || level.back()->keys.size() == kFill) {
+            level.emplace_back(new NodeOf<T>);
+            if (level.size() > 1) level.back()->keys.reserve(kFill * key.size());  // many tables stay tiny
+        }
+        insert(*level.back(), level.back()->keys.size(), key, std::move(slot));
+    }
+
+    std::vector<Link> leaves_;
     size_t size_ = 0;
 };
 

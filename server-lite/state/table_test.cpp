@@ -14,10 +14,10 @@ namespace {
 std::map<std::string, int> contents(const Table<int>& table) {
     std::map<std::string, int> out;
     std::string last;
-    table.each([&](const std::string& key, int value) {
+    table.each([&](std::string_view key, int value) {
         EXPECT_TRUE(out.empty() || last < key) << "keys come in order";
         last = key;
-        out[key] = value;
+        out.emplace(key, value);
     });
     return out;
 }
@@ -52,10 +52,9 @@ TEST(Table, IsMadeOfManyAtOnceAsOneByOne) {
     for (const size_t size : {0u, 1u, 2u, 3000u}) {
         std::map<std::string, int> model;
         for (size_t i = 0; i < size; ++i) model["k" + std::to_string(random() % 2000)] = static_cast<int>(i);
-        std::vector<std::pair<TableKey, int>> items;
-        for (const auto& [key, value] : model)
-            items.emplace_back(std::make_shared<const std::string>(key), value);
-        Table<int> table(items);
+        Table<int>::Builder builder;
+        for (const auto& [key, value] : model) builder.add(key, value);
+        auto table = std::move(builder).take();
         EXPECT_EQ(contents(table), model);
         EXPECT_EQ(table.size(), model.size());
         for (int i = 0; i < 500; ++i) {  // and goes on as one
@@ -87,7 +86,7 @@ TEST(Table, GrowsAndEmptiesAndScansFromAnyKey) {
             const auto from = any_key();
             const auto next = model.lower_bound(from);
             std::string first;
-            table.scan(from, [&](const std::string& key, int) { return first = key, false; });
+            table.scan(from, [&](std::string_view key, int) { return first = key, false; });
             ASSERT_EQ(first, next == model.end() ? "" : next->first) << "from " << from;
             const auto gone = next == model.end() ? model.begin() : next;
             ASSERT_TRUE(table.erase(gone->first));
@@ -99,15 +98,30 @@ TEST(Table, GrowsAndEmptiesAndScansFromAnyKey) {
     }
 }
 
+TEST(Table, ShowsEachItemOnceWhileItIsChanged) {
+    Table<int> table;
+    std::vector<std::string> keys, seen;
+    for (int i = 0; i < 1000; ++i) keys.push_back(std::to_string(i * 7919 % 1000));
+    for (int round = 0; round < 2; ++round)  // from nothing to three levels, and back
+        table.each_near(keys, std::identity(), [&](const std::string& key) {
+            seen.push_back(key);
+            if (!table.erase(key)) table.set(key, round);
+        });
+    EXPECT_TRUE(table.empty());
+    keys.resize(2000);
+    std::copy_n(keys.begin(), 1000, keys.begin() + 1000);
+    EXPECT_EQ(seen, keys);
+}
+
 TEST(Table, ScansAPrefixAndStopsWhenToldTo) {
     Table<int> table;
     for (const char* key : {"a", "a/1", "a/2", "a/3", "b", "b/1"}) table.set(key, 1);
     std::vector<std::string> seen;
-    table.scan_prefix("a/", [&](const std::string& key, int) { seen.push_back(key); });
+    table.scan_prefix("a/", [&](std::string_view key, int) { seen.emplace_back(key); });
     EXPECT_EQ(seen, (std::vector<std::string>{"a/1", "a/2", "a/3"}));
     seen.clear();
-    table.scan_prefix("a", [&](const std::string& key, int) {
-        seen.push_back(key);
+    table.scan_prefix("a", [&](std::string_view key, int) {
+        seen.emplace_back(key);
         return seen.size() < 2;
     });
     EXPECT_EQ(seen, (std::vector<std::string>{"a", "a/1"}));

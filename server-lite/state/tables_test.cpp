@@ -29,10 +29,10 @@ bool same(const AllocRecord& a, const AllocRecord& b) {
 template <class T>
 void check_groups(const Rows<T>& rows, std::set<std::pair<size_t, std::string>>& seen) {
     std::map<std::pair<size_t, std::string>, std::vector<std::string>> expected;
-    rows.each([&](const std::string& key, const RowPtr<T>& row) {
+    rows.each([&](std::string_view key, const RowPtr<T>& row) {
         EXPECT_EQ(T::key(*row), key);
         const auto groups = T::groups(*row);
-        for (size_t i = 0; i < groups.size(); ++i) expected[{i, groups[i]}].push_back(key);
+        for (size_t i = 0; i < groups.size(); ++i) expected[{i, groups[i]}].emplace_back(key);
     });
     for (const auto& [group, keys] : expected) seen.insert(group);
     for (const auto& group : seen) {
@@ -47,8 +47,8 @@ class TablesTest : public ::testing::Test {
  protected:
     TablesTest() {  // what there is from the beginning
         each_table([&]<class T>(T) {
-            state_.of<T>().each([&](const std::string& key, const RowPtr<T>& row) {
-                copies_[static_cast<size_t>(T::kId)][key] = row;
+            state_.of<T>().each([&](std::string_view key, const RowPtr<T>& row) {
+                copies_[static_cast<size_t>(T::kId)][std::string(key)] = row;
             });
         });
     }
@@ -241,7 +241,7 @@ class TablesTest : public ::testing::Test {
     }
     std::vector<AllocPtr> some_allocs() {
         std::vector<AllocPtr> out;
-        state_.allocs.each([&](const std::string&, const AllocPtr& record) {
+        state_.allocs.each([&](std::string_view, const AllocPtr& record) {
             if (pick(4) == 0) out.push_back(record);
         });
         return out;
@@ -295,8 +295,7 @@ class TablesTest : public ::testing::Test {
         if (const auto key = state_.active_root_key()) set.set_replaces(key->key_id());
         apply(std::move(command));
         size_t active = 0;
-        state_.root_keys.each(
-            [&](const std::string&, const auto& key) { active += key->state() == "active"; });
+        state_.root_keys.each([&](std::string_view, const auto& key) { active += key->state() == "active"; });
         EXPECT_LE(active, 1u);
     }
     void signing_key() {
@@ -305,7 +304,7 @@ class TablesTest : public ::testing::Test {
         change.mutable_key()->set_key_id(name("key", 4));
         if (pick(4) == 0) change.add_removed(name("key", 4));
         apply(std::move(command));
-        state_.signing_keys.each([&](const std::string& id, const auto& key) {
+        state_.signing_keys.each([&](std::string_view id, const auto& key) {
             const auto active = state_.active_root_key();
             EXPECT_FALSE(active && active->key_id() == id && key->ended_index() != 0);
         });
@@ -367,7 +366,7 @@ class TablesTest : public ::testing::Test {
     // What is kept for each namespace is the sum of what would be found by looking at all allocations.
     static void check_quota_use(const State& state) {
         std::map<std::string, QuotaUse> found;
-        state.allocs.each([&](const std::string&, const AllocPtr& record) {
+        state.allocs.each([&](std::string_view, const AllocPtr& record) {
             if (takes_quota(*record))
                 found[record->alloc->namespace_()].add(QuotaUse(record->alloc->allocated_resources()));
         });
@@ -381,7 +380,7 @@ class TablesTest : public ::testing::Test {
 
     // The same of the runs of each job.
     static void check_children(const State& state) {
-        state.summaries.each([&](const std::string& key, const SummaryPtr& summary) {
+        state.summaries.each([&](std::string_view key, const SummaryPtr& summary) {
             std::map<std::string, int64_t> found;
             for (const auto& child : state.job_children(summary->namespace_(), summary->job_id()))
                 ++found[child->status()];
@@ -448,12 +447,12 @@ TEST_F(TablesTest, IndexesChangesAndSnapshotsAgree) {
         check_quota_use(*restored);
         EXPECT_EQ(restored->table_index, state_.table_index);
         each_table([&]<class T>(T) {
-            state_.of<T>().each([&](const std::string& key, const RowPtr<T>& row) {
+            state_.of<T>().each([&](std::string_view key, const RowPtr<T>& row) {
                 const auto again = restored->of<T>().get(key);
                 EXPECT_TRUE(again && same(*row, *again)) << static_cast<int>(T::kId) << " " << key;
             });
         });
-        state_.usage.each([&](const std::string& node, const UsagePtr& usage) {
+        state_.usage.each([&](std::string_view node, const UsagePtr& usage) {
             EXPECT_EQ(restored->usage_of(node).ports, usage->ports) << node;
             EXPECT_EQ(restored->usage_of(node).allocs, usage->allocs) << node;
         });

@@ -22,14 +22,14 @@ void Checks::look(const std::vector<raft::Standing>& servers) {
 
 void Checks::look(const State& state, int64_t now) {
     since_before_ = std::exchange(since_, {});
-    state.nodes.each([&](const std::string&, const NodePtr& node) { look_at_node(state, *node); });
-    state.evals.each([&](const std::string& id, const EvalPtr& eval) {
+    state.nodes.each([&](std::string_view, const NodePtr& node) { look_at_node(state, *node); });
+    state.evals.each([&](std::string_view id, const EvalPtr& eval) {
         if (eval->status() == model::kEvalStatusPending && eval->wait_until() <= now)
             lasts(fmt::format("evaluation {} of {} is pending", id, eval->job_id()), now);
     });
     // A canary stands beside the allocation of its name, and so does the replacement of one that is unknown.
     std::set<std::string> names;
-    state.allocs.each([&](const std::string&, const AllocPtr& record) {
+    state.allocs.each([&](std::string_view, const AllocPtr& record) {
         const auto& alloc = *record->alloc;
         if (model::terminal(alloc) || alloc.client_status() == model::kAllocClientUnknown ||
             alloc.deployment_status().canary())

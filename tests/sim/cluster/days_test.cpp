@@ -108,7 +108,7 @@ class Days {
         std::multiset<std::string> running, wanted;
         for (const auto& machine : machines_)
             for (const auto& [id, task] : machine.tasks())
-                if (task.finished_at == 0) running.insert(task.name);
+                if (task->finished_at == 0) running.insert(task->name);
         for (const auto& job : jobs_) {
             const bool everywhere = job.type() == model::kJobTypeSystem;
             for (int64_t i = 0; i < (everywhere ? std::ssize(machines_) : job.task_groups(0).count()); ++i)
@@ -200,8 +200,8 @@ class Days {
     void fail_task() {
         auto& machine = machine_that("has a task that fails");
         for (const auto& [id, task] : machine.tasks())
-            if (task.finished_at == 0 && !task.is_batch && !task.name.starts_with("logs"))
-                return machine.fail(id);
+            if (task->finished_at == 0 && !task->is_batch && !task->name.starts_with("logs"))
+                return machine.fail(task->id);
     }
     void update() {
         auto& job = jobs_[pick(jobs_.size())];

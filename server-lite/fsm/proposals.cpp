@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/fsm/proposals.h"
+
+namespace drover::server {
+
+uint64_t Proposals::keep(std::string bytes, Command command) {
+    const std::lock_guard lock(mutex_);
+    waiting_.emplace(++tickets_, Kept{std::move(bytes), std::move(command)});
+    return tickets_;
+}
+
+Proposals::Command Proposals::forget(uint64_t ticket) {
+    const std::lock_guard lock(mutex_);
+    const auto kept = (taken_.contains(ticket) ? taken_ : waiting_).extract(ticket);
+    return kept ? kept.mapped().command : nullptr;
+}
+
+// Entries come in the order of their tickets, unless one proposing thread has overtaken another.
+Proposals::Command Proposals::take(std::string_view bytes) {
+    constexpr int kOvertakenMax = 32;
+    const std::lock_guard lock(mutex_);
+    auto one = waiting_.begin();
+    for (int i = 0; i < kOvertakenMax && one != waiting_.end(); ++i, ++one)
+        if (one->second.bytes == bytes) return taken_.insert(waiting_.extract(one)).position->second.command;
+    return nullptr;
+}
+
+}  // namespace drover::server
