@@ -225,8 +225,9 @@ Status NodeService::restart_alloc(const std::string& alloc_id, const std::string
     if (!task.empty() && all_tasks) {
         return make_error(Code::InvalidArgument, "Can't restart all tasks when a task name is set");
     }
-    return ask_runner<void>(found, [task, all_tasks](AllocRunner& alloc, auto answer) {
-        answer(alloc.restart(task, all_tasks));
+    return when_connected([&] {
+        return ask_runner<void>(
+            found, [task, all_tasks](AllocRunner& alloc, auto answer) { answer(alloc.restart(task, all_tasks)); });
     });
 }
 

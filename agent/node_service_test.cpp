@@ -2,6 +2,8 @@
 // What the API is told of allocations, by the runners of a played agent.
 #include "agent/node_service.h"
 
+#include <future>
+
 #include "agent/alloc/test_agent.h"
 
 namespace drover::agent {
@@ -14,12 +16,15 @@ class NodeServiceTest : public AgentTest {
         give();
         ASSERT_TRUE(agent_->wait_status(alloc_.id(), "running"));
     }
+    NodeService::Sources sources() const {
+        NodeService::Sources out;
+        out.registry = agent_->registry.get();
+        out.alloc_root = dir_ + "/alloc";
+        return out;
+    }
     // All of the task's stdout, or why there is none.
     std::string logs() {
-        NodeService::Sources sources;
-        sources.registry = agent_->registry.get();
-        sources.alloc_root = dir_ + "/alloc";
-        NodeService service(std::move(sources));
+        NodeService service(sources());
         ports::LogRequest request;
         request.alloc_id = alloc_.id();
         request.task = "server";
@@ -53,6 +58,24 @@ TEST_F(NodeServiceTest, NoLogWhereTheDriverKeepsTheOutputButWhatIsThereIsShown) 
     ASSERT_TRUE(write_file(path + ".0", "of before\n"));
     ASSERT_EQ(::symlink("server.stdout.0", path.c_str()), 0);
     EXPECT_EQ(logs(), "of before\n");
+}
+
+TEST_F(NodeServiceTest, ARestartWaitsWhileANewAgentTakesTheAllocationOver) {
+    // Because one task is still to start, a new agent first builds the directories again, on its pool.
+    add_task(alloc_, "last").mutable_lifecycle()->set_hook("poststop");
+    run();
+    std::promise<void> go;
+    before_load_ = [this, held = go.get_future().share()] {
+        for (int thread = 0; thread < 2; ++thread) boost::asio::post(agent_->context().pool, [held] { held.wait(); });
+    };
+    boot();
+    NodeService service(sources());
+    auto answer = std::async(std::launch::async, [&] { return service.restart_alloc(alloc_.id(), "server", false); });
+    EXPECT_EQ(answer.wait_for(std::chrono::milliseconds(100)), std::future_status::timeout);
+    go.set_value();
+    const Status status = answer.get();
+    ASSERT_TRUE(status) << status.error().message();
+    EXPECT_TRUE(driver_->wait_until([&] { return driver_->started.size() == 2; }));
 }
 
 }  // namespace

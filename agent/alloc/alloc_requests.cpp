@@ -14,7 +14,8 @@ const TaskRunner* AllocRunner::find(const std::string& task) const {
 
 Status AllocRunner::restart(const std::string& task, bool all_tasks) {
     using Phase = AllocMachine::Phase;
-    if (machine_.phase() < Phase::Live || machine_.wanted() != Wanted::Run) {
+    DROVER_CHECK(begun());
+    if (machine_.wanted() != Wanted::Run) {
         return make_error(Code::FailedPrecondition, "allocation {:?} is not running", id_);
     }
     if (!task.empty() && !tasks_.contains(task)) {

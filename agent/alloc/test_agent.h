@@ -69,8 +69,8 @@ class TestAgent {
             changed_.notify_all();
         });
         for (int i = 0; i < 2; ++i) threads_.emplace_back([this] { io_.run(); });
-        registry->load(store_->take_contents().allocs);
     }
+    void load() { registry->load(store_->take_contents().allocs); }
     ~TestAgent() {
         registry->detach_all();
         work_.reset();
@@ -168,6 +168,8 @@ class AgentTest : public testing::Test {
     void boot(LogdClient* logd = nullptr, AllocNetworks* networks = nullptr, const std::string& boot_id = "b1") {
         agent_.reset();
         agent_ = std::make_unique<TestAgent>(dir_, driver_, rules_, logd, networks, boot_id, services_);
+        if (before_load_) before_load_();
+        agent_->load();
     }
     void give() { agent_->registry->apply({{alloc_.id(), alloc_.alloc_modify_index()}}, {alloc_}); }
     // Waits for an event of the task "server" that says this.
@@ -187,6 +189,7 @@ class AgentTest : public testing::Test {
     model::Allocation alloc_ = make_alloc();
     std::shared_ptr<FakeDriver> driver_ = std::make_shared<FakeDriver>();
     Services* services_ = nullptr;
+    std::function<void()> before_load_;  // the new agent is there, and has no allocations yet
     std::unique_ptr<TestAgent> agent_;
 };
 

@@ -41,6 +41,7 @@ class Docker(unittest.TestCase):
         cls.daemon.start()
 
     def setUp(self):
+        self.addCleanup(self.daemon.remove_containers)  # of a test that failed: the next ones would count them
         self.begin()
 
     def begin(self):

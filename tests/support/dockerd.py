@@ -205,12 +205,13 @@ grep -o 'NVIDIA_VISIBLE_DEVICES=[^"]*' $bundle/config.json | tail -1 >>{self.too
                     found.update(int(line) for line in f)
         return sorted(found)
 
-    def destroy(self):
-        try:
+    def remove_containers(self):
+        with contextlib.suppress(OSError, RuntimeError, http.client.HTTPException):
             for container in self.containers():
                 self.api("DELETE", f"/containers/{container['Id']}?force=1&v=1")
-        except (OSError, RuntimeError, http.client.HTTPException):
-            pass
+
+    def destroy(self):
+        self.remove_containers()
         self.stop()
         end = time.monotonic() + 10
         while self.processes() and time.monotonic() < end:
