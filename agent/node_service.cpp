@@ -226,8 +226,26 @@ Status NodeService::restart_alloc(const std::string& alloc_id, const std::string
         return make_error(Code::InvalidArgument, "Can't restart all tasks when a task name is set");
     }
     return when_connected([&] {
+        return ask_runner<void>(found, [task, all_tasks](AllocRunner& alloc, auto answer) {
+            answer(alloc.restart(task, all_tasks));
+        });
+    });
+}
+
+Status NodeService::pause_task(const std::string& alloc_id, const std::string& task,
+                               std::optional<bool> paused) {
+    DROVER_TRY(const auto found, runner(alloc_id));
+    return when_connected([&] {
         return ask_runner<void>(
-            found, [task, all_tasks](AllocRunner& alloc, auto answer) { answer(alloc.restart(task, all_tasks)); });
+            found, [task, paused](AllocRunner& alloc, auto answer) { answer(alloc.pause(task, paused)); });
+    });
+}
+
+Result<std::string> NodeService::pause_state(const std::string& alloc_id, const std::string& task) {
+    DROVER_TRY(const auto found, runner(alloc_id));
+    return when_connected([&] {
+        return ask_runner<std::string>(
+            found, [task](AllocRunner& alloc, auto answer) { answer(alloc.pause_state(task)); });
     });
 }
 

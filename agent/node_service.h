@@ -53,6 +53,9 @@ class NodeService : public ports::NodePort {
     Result<model::AllocChecks> alloc_checks(const std::string& alloc_id) override;
     Result<model::HostStats> host_stats() override;
     void add_metrics(const ports::MetricsSight& sight, cluster::MetricsResponse& out) override;
+    Status pause_task(const std::string& alloc_id, const std::string& task,
+                      std::optional<bool> paused) override;
+    Result<std::string> pause_state(const std::string& alloc_id, const std::string& task) override;
     Status restart_alloc(const std::string& alloc_id, const std::string& task, bool all_tasks) override;
     Status signal_alloc(const std::string& alloc_id, const std::string& task,
                         const std::string& signal) override;

@@ -66,11 +66,13 @@ TEST_F(NodeServiceTest, ARestartWaitsWhileANewAgentTakesTheAllocationOver) {
     run();
     std::promise<void> go;
     before_load_ = [this, held = go.get_future().share()] {
-        for (int thread = 0; thread < 2; ++thread) boost::asio::post(agent_->context().pool, [held] { held.wait(); });
+        for (int thread = 0; thread < 2; ++thread)
+            boost::asio::post(agent_->context().pool, [held] { held.wait(); });
     };
     boot();
     NodeService service(sources());
-    auto answer = std::async(std::launch::async, [&] { return service.restart_alloc(alloc_.id(), "server", false); });
+    auto answer =
+        std::async(std::launch::async, [&] { return service.restart_alloc(alloc_.id(), "server", false); });
     EXPECT_EQ(answer.wait_for(std::chrono::milliseconds(100)), std::future_status::timeout);
     go.set_value();
     const Status status = answer.get();

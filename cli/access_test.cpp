@@ -121,7 +121,7 @@ class Routes {
             status = reply.status;
             return true;
         };
-        static_cast<void>(client->raw({method, path, {}, method == "PUT" ? std::string(kBody) : ""}, head,
+        static_cast<void>(client->raw({method, path, {}, method != "GET" ? std::string(kBody) : ""}, head,
                                       [](std::string_view) { return false; }));
         return status;
     }

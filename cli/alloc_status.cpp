@@ -188,7 +188,8 @@ void AllocView::show_checks() {
 void AllocView::show_task(const std::string& name, const model::TaskState& state) {
     auto lifecycle = lifecycle_of(name);
     auto suffix = lifecycle == "main" ? "" : fmt::format(" ({})", lifecycle);
-    title(fmt::format("Task {}{} is {}", quoted(name), suffix, quoted(state.state())));
+    title(fmt::format("Task {}{} is {}{}", quoted(name), suffix, quoted(state.state()),
+                      model::is_pause(state.paused()) ? " (paused)" : ""));
     show_resources(name);
     show_volumes(name);
     in_.io.line("\nTask Events:");

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// alloc checks, stop, restart, signal.
+// alloc checks, stop, restart, pause, signal.
 #include "base/clock.h"
 #include "base/strings.h"
 #include "cli/alloc_pick.h"
@@ -68,6 +68,33 @@ int alloc_restart(Invocation& in) {
     auto sent = client->put(fmt::format("/v1/client/allocation/{}/restart", alloc->id()),
                             model::json::encode(request));
     if (!sent) return fail(in, "Failed to restart allocation:\n\n{}", sent.error().message());
+    return kExitOk;
+}
+
+int alloc_pause(Invocation& in) {
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    const auto state = in.text("state");
+    if (state != "pause" && state != "run" && state != "scheduled")
+        return fail(in, "-state is {}: pause, run or scheduled is expected", quoted(state));
+    const auto alloc = pick_alloc(in, *client, in.args[0]);
+    if (!alloc) return kExitError;
+    const auto named = in.args.size() == 2 && !in.given("task") ? in.args[1] : in.text("task");
+    const auto task = named.empty() ? only_task(in, *alloc) : named;
+    if (!task || !check_task(in, *alloc, *task)) return kExitError;
+    const auto path = fmt::format("/v1/client/allocation/{}/pause", alloc->id());
+    if (in.on("status")) {
+        model::AllocPauseResponse response;
+        if (auto got = client->get_message(path, response, {{"task", *task}}); !got)
+            return fail(in, "Error getting task pause state: {}", got.error().message());
+        in.io.line("Pause state: " + quoted(response.schedule_state()));
+        return kExitOk;
+    }
+    model::AllocPauseRequest request;
+    request.set_task(*task);
+    request.set_schedule_state(state);
+    if (auto sent = client->put(path, model::json::encode(request)); !sent)
+        return fail(in, "Error setting pause state: {}", sent.error().message());
     return kExitOk;
 }
 

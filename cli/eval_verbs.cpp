@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// eval list, eval status.
+// eval list, status, delete.
 #include "base/clock.h"
 #include "cli/monitor.h"
 #include "cli/show.h"
@@ -138,6 +138,37 @@ int eval_status(Invocation& in) {
     }
     show_failures(in, eval);
     ui_hint(in, *client, "View evaluation details", "/ui/evaluations?currentEval=" + eval.id());
+    return kExitOk;
+}
+
+int eval_delete(Invocation& in) {
+    if (in.args.empty() == in.text("filter").empty())
+        return usage_error(in, "Name either an evaluation or a -filter");
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    cluster::EvalDeleteRequest request;
+    request.set_filter(in.text("filter"));
+    if (!in.args.empty()) {
+        const auto id = resolve_eval(in, *client, in.args[0]);
+        if (!id) return kExitError;
+        request.add_eval_ids(*id);
+    } else if (!in.on("yes")) {
+        cluster::EvalCountResponse found;
+        const api::QueryParams query = {{"filter", request.filter()}, {"namespace", "*"}};
+        if (auto got = client->get_message("/v1/evaluations/count", found, query); !got)
+            return fail(in, "Error querying evaluations: {}", got.error().message());
+        const auto question =
+            fmt::format("The filter finds {}. Delete those of them that have no allocations?", found.count());
+        if (const auto exit = refusal(in, question, "Nothing was deleted")) return *exit;
+    }
+    const auto reply = client->erase("/v1/evaluations", {}, model::json::encode(request));
+    cluster::EvalDeleteResponse response;
+    const auto done = reply ? model::json::decode(reply->body, response) : Status(reply.error());
+    if (!done) return fail(in, "Error deleting evaluations: {}", done.error().message());
+    const auto count = response.count();
+    in.io.line(count == 0
+                   ? "No evaluations were deleted"
+                   : fmt::format("Successfully deleted {} evaluation{}", count, count == 1 ? "" : "s"));
     return kExitOk;
 }
 

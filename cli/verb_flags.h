@@ -43,6 +43,7 @@ inline std::vector<Flag> with(std::vector<Flag> flags, std::initializer_list<Fla
 }
 
 void add_acl_verbs(std::vector<Command>& all);
+void add_alloc_verbs(std::vector<Command>& all);
 void add_login_verbs(std::vector<Command>& all);
 void add_job_file_verbs(std::vector<Command>& all);
 void add_job_verbs(std::vector<Command>& all);

@@ -3,7 +3,7 @@
 drover_room(NAME agent_coordinator ROOM agent PCH STD SRCS coordinator.cpp diff.cpp health.cpp DEPS base)
 drover_test(NAME agent_coordinator SRCS coordinator_test.cpp diff_test.cpp health_test.cpp DEPS agent_coordinator)
 drover_room(NAME agent_alloc_machine ROOM agent PCH FULL
-  SRCS alloc_machine.cpp alloc_machine_restart.cpp alloc_spec.cpp DEPS base model SUBS agent_coordinator agent_task_machine)
+  SRCS alloc_machine.cpp alloc_machine_pause.cpp alloc_machine_restart.cpp alloc_spec.cpp DEPS base model SUBS agent_coordinator agent_task_machine)
 drover_test(NAME agent_alloc_machine PCH FULL SRCS alloc_machine_crash_test.cpp alloc_machine_test.cpp DEPS agent_alloc_machine)
 
 drover_room(NAME agent_alloc ROOM agent PCH FULL

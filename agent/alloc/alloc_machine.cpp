@@ -105,6 +105,7 @@ void AllocMachine::go_live() {
         tell(task.name, task_event::Restarted{});
         if (contacted_) tell(task.name, task_event::ServerContact{});
     }
+    show_unusable_schedules();
     look();
 }
 
@@ -148,6 +149,8 @@ void AllocMachine::look_at_tasks() {
         for (const auto& task : tasks_)
             if (!task.begun) tell(task.name, task_event::Abort{events::setup_failure(now_ns_, why)});
     }
+    if (told_) return;
+    follow_schedules();
     if (told_) return;
     end_in_time();
     tell_turns();

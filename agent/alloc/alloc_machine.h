@@ -20,6 +20,7 @@
 // STUCK is the exception: they hear all the same, for the end may be long in coming.
 #pragma once
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <variant>
@@ -28,6 +29,7 @@
 #include "agent/alloc/coordinator.h"
 #include "agent/alloc/health.h"
 #include "agent/task/task_machine.h"
+#include "model/task_hours.h"
 #include "proto/client/state.pb.h"
 
 namespace drover::agent {
@@ -43,6 +45,9 @@ struct AllocSpec {
     std::string deployment_id;
     model::AllocDeploymentStatus deployment_status;  // as the servers have it
     std::optional<HealthRules> health;               // none: nobody asks
+    // Of the tasks that have a schedule. An error: this node lacks its time zone, or the job is of a version
+    // that did not check schedules.
+    std::map<std::string, Result<model::TaskHours>> hours;
 };
 
 // ---- events
@@ -82,17 +87,22 @@ struct Restart {  // of several tasks: they end as when the allocation is stoppe
     bool dead_too = false;
     bool counts = false;  // as a failure, for the restart policy
 };
+struct Pause {  // by an operator
+    std::string task;
+    std::optional<bool> paused;  // none: its schedule decides again
+};
 struct Destroy {};  // nobody wants it any more: end it and remove everything
 struct Removed {
     std::string error;
 };
 }  // namespace alloc_event
 
-using AllocInput = std::variant<alloc_event::Begin, alloc_event::Restarted, alloc_event::Stored,
-                                alloc_event::DirsBuilt, alloc_event::HooksReady, alloc_event::HooksLost,
-                                alloc_event::HooksStopped, alloc_event::TasksChanged, alloc_event::TimerFired,
-                                alloc_event::Updated, alloc_event::ServerContact, alloc_event::Acknowledged,
-                                alloc_event::Restart, alloc_event::Destroy, alloc_event::Removed>;
+using AllocInput =
+    std::variant<alloc_event::Begin, alloc_event::Restarted, alloc_event::Stored, alloc_event::DirsBuilt,
+                 alloc_event::HooksReady, alloc_event::HooksLost, alloc_event::HooksStopped,
+                 alloc_event::TasksChanged, alloc_event::TimerFired, alloc_event::Updated,
+                 alloc_event::ServerContact, alloc_event::Acknowledged, alloc_event::Restart,
+                 alloc_event::Pause, alloc_event::Destroy, alloc_event::Removed>;
 
 // ---- actions, to be performed in order
 
@@ -166,6 +176,7 @@ class AllocMachine {
     void on(const alloc_event::ServerContact&);
     void on(const alloc_event::Acknowledged&);
     void on(const alloc_event::Restart&);
+    void on(const alloc_event::Pause&);
     void on(const alloc_event::Destroy&);
     void on(const alloc_event::Removed&);
 
@@ -186,6 +197,10 @@ class AllocMachine {
     void renew_hooks();
     void tell_turns();
     void tell_hooks(Turn turn);
+    // alloc_machine_pause.cpp
+    void show_unusable_schedules();
+    void follow_schedules();
+    task_event::Pause by_schedule(const std::string& task);
 
     void tell(const std::string& task, TaskInput input);
     void report();

@@ -91,16 +91,20 @@ void AllocMachine::renew_hooks() {
     actions_.emplace_back(alloc_action::PrepareHooks{});
 }
 
-// They hear when all main tasks run, and when none does any more.
+// They hear when all main tasks run that are not paused, and when none runs any more.
 void AllocMachine::tell_turns() {
     bool up = false;
+    bool stays = false;  // one runs that is not being paused
     bool all = !spec_.stop && wanted() == Wanted::Run;
     for (const auto& task : tasks_) {
         if (task.role != TaskRole::Main) continue;
         up = up || task.running;
+        if (task.paused) continue;
+        stays = stays || task.running;
         all = all && task.steady && task.attached && !task.killing && !restarting(task);
     }
-    if (up && all) tell_hooks(Turn::Running);
+    if (stays && all) tell_hooks(Turn::Running);
+    if (up && !stays) tell_hooks(Turn::BeforeKill);
     if (!up) tell_hooks(Turn::Exited);
 }
 

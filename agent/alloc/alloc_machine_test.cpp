@@ -21,6 +21,7 @@ std::string text_of(const TaskInput& input) {
     if (std::holds_alternative<task_event::Restart>(input)) return "restart";
     if (const auto* kill = std::get_if<task_event::Kill>(&input))
         return kill->no_shutdown_delay ? "kill now" : "kill";
+    if (const auto* pause = std::get_if<task_event::Pause>(&input)) return pause->message;
     if (const auto* note = std::get_if<task_event::Note>(&input)) return note->event.display_message();
     if (const auto* abort = std::get_if<task_event::Abort>(&input)) return abort->event.display_message();
     return "?";
@@ -349,6 +350,61 @@ TEST(AllocMachine, ASystemJobDoesNotWaitForTheServersAfterAReboot) {
     life.run();
     life.restart();
     EXPECT_EQ(life.step(HooksReady{}), "web: go on, web: contact");
+}
+
+// The clock of a Life begins at 00:01:40.
+void schedule_web(Life& life, const std::string& start, const std::string& end) {
+    model::Task task;
+    auto& cron = *task.mutable_schedule()->mutable_cron();
+    cron.set_start(start);
+    cron.set_end(end);
+    cron.set_timezone("UTC");
+    life.spec.hours.insert_or_assign("web", model::TaskHours::of(task));
+}
+
+TEST(AllocMachine, ATaskRunsInItsHoursAndItsServicesEndBeforeIt) {
+    Life life;
+    schedule_web(life, "3 0 * * *", "4 0");
+    life.restart();
+    life.step(DirsBuilt{});
+    life.step(HooksReady{});
+    EXPECT_EQ(life.look(), "web: Paused by its schedule until 1970-01-01T00:03:00Z");
+    life.task("web").paused = true;
+    EXPECT_EQ(life.look(), "report, timer 20s");
+    EXPECT_EQ(life.after(20 * kSecond), "report, timer 1m0s");
+    EXPECT_EQ(life.after(kMinute), "web: Its schedule lets it run until 1970-01-01T00:04:00Z");
+    life.task("web").paused = false;
+    EXPECT_EQ(life.look(), "web: start");
+    life.runs("web");
+    EXPECT_EQ(life.look(), "hooks running, report, timer 1m0s");
+    EXPECT_EQ(life.after(kMinute), "web: Paused by its schedule until 1970-01-02T00:03:00Z");
+    life.task("web").paused = true;
+    EXPECT_EQ(life.look(), "hooks before-kill, report, timer 1m0s");
+    life.spec.hours.clear();
+    EXPECT_EQ(life.update(), "persist, hooks updated, web: Not paused") << "the job has no schedule any more";
+}
+
+TEST(AllocMachine, AnOperatorOverrulesTheScheduleUntilThatIsTakenBack) {
+    Life life;
+    life.run();
+    EXPECT_EQ(life.step(Pause{"web", false}), "web: An operator lets it run at all hours");
+    life.task("web").by_operator = true;
+    schedule_web(life, "3 0 * * *", "4 0");
+    EXPECT_EQ(life.update(), "persist, hooks updated, report");
+    EXPECT_EQ(life.step(Pause{"web", std::nullopt}),
+              "web: Paused by its schedule until 1970-01-01T00:03:00Z");
+}
+
+TEST(AllocMachine, ATaskWhoseScheduleCannotBeReadRunsAndSaysSo) {
+    Life life;
+    schedule_web(life, "3 0 * * *", "4");
+    life.restart();
+    life.step(DirsBuilt{});
+    EXPECT_EQ(
+        life.step(HooksReady{}),
+        R"(web: go on, web: The task runs at all hours; schedule: end "4": expected a minute and an hour, )"
+        R"(such as "0 16")");
+    EXPECT_EQ(life.look(), "web: start");
 }
 
 }  // namespace

@@ -40,6 +40,25 @@ Status AllocRunner::restart(const std::string& task, bool all_tasks) {
     return {};
 }
 
+Status AllocRunner::pause(const std::string& task, std::optional<bool> paused) {
+    DROVER_CHECK(pause_state(task));
+    const auto& runner = *tasks_.at(task);
+    if (runner.task().lifecycle().hook() == "poststop")
+        return make_error(Code::InvalidArgument, "task {:?} is a poststop task, which cannot be paused",
+                          task);
+    if (runner.machine().dead() || runner.machine().record().kill())
+        return make_error(Code::InvalidArgument, "task {:?} has ended, or is about to", task);
+    input(alloc_event::Pause{task, paused});
+    return {};
+}
+
+Result<std::string> AllocRunner::pause_state(const std::string& task) const {
+    DROVER_CHECK(begun());
+    const auto* runner = find(task);
+    if (runner == nullptr) return make_error(Code::NotFound, "allocation {:?} has no task {:?}", id_, task);
+    return runner->machine().record().state().paused();
+}
+
 void AllocRunner::restart_failed(const std::string& why) {
     std::vector<std::string> names;
     for (const auto& [name, runner] : tasks_)

@@ -62,6 +62,8 @@ AllocSpec make_alloc_spec(const model::Allocation& alloc) {
     spec.shutdown_delay_ns = group->shutdown_delay();
     spec.max_run_duration_ns = group->max_run_duration();
     spec.health = health_rules(alloc, *group);
+    for (const auto& task : group->tasks())
+        if (task.has_schedule()) spec.hours.emplace(task.name(), model::TaskHours::of(task));
     return spec;
 }
 
@@ -77,6 +79,9 @@ TaskView view_of(const model::Task& task, const TaskMachine& machine) {
     view.dead = machine.dead();
     view.failed = machine.failed();
     view.killing = record.kill();
+    view.paused = machine.paused();
+    view.by_operator = record.state().paused() == model::kPauseByOperator ||
+                       record.state().paused() == model::kPauseOverruled;
     view.steady = record.phase() == client::RUNNING && !record.restart_requested();
     view.attached = machine.attached();
     view.held = machine.holds_instance();

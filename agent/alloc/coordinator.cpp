@@ -103,7 +103,7 @@ Coordination coordinate(const std::vector<TaskView>& tasks, Wanted wanted) {
     if (std::any_of(tasks.begin(), tasks.end(), [](const TaskView& task) { return task.restarting; }))
         return out;
     for (const auto& task : tasks) {
-        if (task.begun || task.dead || task.killing) continue;
+        if (task.begun || task.dead || task.killing || task.paused) continue;
         const bool poststop = task.role == TaskRole::Poststop;
         if (winding_down && (!poststop || wanted == Wanted::Abandon)) continue;
         if (gate_open(task, tasks)) out.start.push_back(task.name);

@@ -21,7 +21,9 @@ struct TaskView {
     bool dead = false;
     bool failed = false;
     bool killing = false;  // already asked to end
+    bool paused = false;   // by its schedule or an operator: its gate stays closed
     // The machine's own:
+    bool by_operator = false;   // paused or not, its schedule has no say
     bool steady = false;        // runs, and is not to begin again
     bool attached = false;      // its driver has it in hand
     bool held = false;          // a driver may have an instance of it

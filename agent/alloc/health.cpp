@@ -20,19 +20,23 @@ HealthVerdict assess_health(const HealthRules& rules, const std::vector<TaskView
                             const ChecksView& checks, int64_t watched_since_ns, int64_t now_ns) {
     int64_t latest_start = watched_since_ns;
     std::string missing;
+    // A paused task is as it should be. So are those that wait for it, and its checks cannot pass.
+    const bool pause = std::ranges::any_of(tasks, &TaskView::paused);
+    const int checks_wanted = pause ? 0 : rules.checks;
     for (const auto& task : tasks) {
         if (task.role == TaskRole::Poststop) continue;
         if (task.dead && (task.failed || task.role == TaskRole::Main)) {
             return {false, 0, fmt::format("Unhealthy because of failed task: {}", task.name)};
         }
+        if (task.paused || (pause && !task.begun)) continue;
         if (lasting(task) && !task.running) missing = task.name;
         if (!lasting(task) && !task.dead) missing = task.name;
         if (task.running) latest_start = std::max(latest_start, task.started_at_ns);
     }
     const int64_t deadline = watched_since_ns + rules.deadline_ns;
-    if (rules.checks > 0) latest_start = std::max(latest_start, checks.since_ns);
+    if (checks_wanted > 0) latest_start = std::max(latest_start, checks.since_ns);
     const int64_t healthy_at = latest_start + rules.min_healthy_ns;
-    const bool well = missing.empty() && checks.healthy >= rules.checks;
+    const bool well = missing.empty() && checks.healthy >= checks_wanted;
     if (well && now_ns >= healthy_at) return {true, 0, ""};
     if (now_ns < deadline) return {std::nullopt, well ? std::min(healthy_at, deadline) : deadline, ""};
     if (!missing.empty()) return {false, 0, fmt::format("Task not running by deadline: {}", missing)};

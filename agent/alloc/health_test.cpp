@@ -35,6 +35,19 @@ TEST(Health, ADeadMainTaskIsUnhealthyAtOnce) {
     EXPECT_EQ(assess_health(kRules, {dead}, {}, 0, kSecond).healthy, std::optional<bool>(false));
 }
 
+TEST(Health, APausedTaskDoesNotFailItButTheOthersMustRun) {
+    auto paused = view(false, 0);
+    paused.paused = true;
+    HealthRules rules = kRules;
+    rules.checks = 1;
+    const auto after_it = view(false, 0, TaskRole::Poststart);
+    EXPECT_EQ(assess_health(rules, {paused, after_it}, {}, 0, 10 * kSecond), (HealthVerdict{true, 0, ""}));
+    auto crashing = view(false, 0);
+    crashing.begun = true;
+    EXPECT_EQ(assess_health(rules, {paused, crashing}, {}, 0, 5 * kMinute).healthy,
+              std::optional<bool>(false));
+}
+
 TEST(Health, PrestartMustEndAndPoststopDoesNotMatter) {
     const auto prestart_running = view(true, 0, TaskRole::Prestart);
     EXPECT_EQ(assess_health(kRules, {view(true, 0), prestart_running}, {}, 0, 20 * kSecond).healthy,

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 # The pure machine apart from what performs it.
 drover_room(NAME agent_task_machine ROOM agent PCH FULL SRCS events.cpp restart_policy.cpp task_machine.cpp task_machine_stop.cpp
-  DEPS base LIBS drover_proto_client)
-drover_test(NAME agent_task_machine PCH FULL SRCS restart_policy_test.cpp task_machine_restart_test.cpp task_machine_test.cpp
+  DEPS base model LIBS drover_proto_client)
+drover_test(NAME agent_task_machine PCH FULL SRCS restart_policy_test.cpp task_machine_pause_test.cpp task_machine_restart_test.cpp task_machine_test.cpp
   DEPS agent_task_machine)
 
 

@@ -127,6 +127,14 @@ model::TaskEvent restart_signaled(int64_t now_ns, std::string_view reason) {
     return event;
 }
 
+model::TaskEvent pausing(int64_t now_ns, std::string_view message) {
+    return make(now_ns, "Pausing", message);
+}
+
+model::TaskEvent resuming(int64_t now_ns, std::string_view message) {
+    return make(now_ns, "Running", message);
+}
+
 model::TaskEvent signaling(int64_t now_ns, std::string_view signal, std::string_view reason) {
     std::string text =
         signal.empty() ? "Task being sent a signal" : fmt::format("Task being sent signal {}", signal);

@@ -3,6 +3,7 @@
 
 #include "agent/task/events.h"
 #include "base/clock.h"
+#include "model/status.h"
 
 namespace drover::agent {
 namespace {
@@ -35,6 +36,10 @@ TaskActions TaskMachine::step(const TaskInput& input, Tick tick) {
     return std::move(actions_);
 }
 
+bool TaskMachine::paused() const {
+    return model::is_pause(record_.state().paused());
+}
+
 bool TaskMachine::holds_instance() const {
     switch (record_.phase()) {
         case client::STARTING:
@@ -56,6 +61,7 @@ void TaskMachine::on(const task_event::GateOpened&) {
 }
 
 void TaskMachine::begin_setup() {
+    if (paused()) return enter(client::WAITING);
     enter(client::SETUP);
     record_.clear_exit();
     record_.clear_handle();
@@ -74,6 +80,10 @@ void TaskMachine::on(const task_event::SetupDone& done) {
     if (record_.phase() != client::SETUP) return;
     setup_running_ = false;
     if (record_.kill()) return die();
+    if (paused()) {
+        enter(client::WAITING);
+        return persist();
+    }
     record_.set_task_id(
         fmt::format("{}/{}/{:08x}", spec_.alloc_id, spec_.name, static_cast<uint32_t>(tick_.random)));
     if (!done.devices.env().empty() || done.devices.mounts_size() > 0 || done.devices.nodes_size() > 0)
@@ -312,7 +322,7 @@ void TaskMachine::decide() {
     if (record_.restart_requested() && !failure) {
         const bool retry_start = record_.start_failed();
         record_.set_restart_requested(false);
-        if (!retry_start) show(events::restarting(tick_.now_ns, 0, ""));
+        if (!retry_start && !paused()) show(events::restarting(tick_.now_ns, 0, ""));
         show_state(kPending);
         if (await_turn)
             enter(client::WAITING);
@@ -358,6 +368,7 @@ void TaskMachine::die() {
     enter(client::DEAD);
     link_ = Link::None;
     show_state(kDead);
+    record_.mutable_state()->clear_paused();
     persist();
     actions_.emplace_back(task_action::Report{});
 }

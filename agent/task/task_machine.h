@@ -10,6 +10,8 @@
 //      DEAD) |                                     ^         \ nobody knows it any more
 //      +- operator's restart of all          +-server- LOST
 //
+// A paused task ends as for a restart, and goes back to WAITING wherever it would begin again.
+//
 // Intent before act: entering STARTING stores the task id before StartTask is sent, and RUNNING stores the
 // handle. A restart in STARTING asks the driver by that id; what it does not know is destroyed by force
 // before a new start. A plugin whose executable was replaced may refuse a task that runs: it is left alone,
@@ -88,6 +90,10 @@ struct Restart {  // asked for by an operator or a hook
     bool all = false;  // with the whole allocation: also what is dead, each when its turn in the lifecycle comes
     bool counts = false;  // as a failure, for the restart policy
 };
+struct Pause {          // or its end; the allocation opens the gate then
+    std::string state;  // as TaskState.paused
+    std::string message;
+};
 struct Signal {
     std::string signal;
     std::string reason;
@@ -111,8 +117,8 @@ using TaskInput =
                  task_event::StartUnknown, task_event::Recovered, task_event::RecoverFailed,
                  task_event::RecoverRefused, task_event::DriverLost, task_event::DriverReady,
                  task_event::Exited, task_event::Destroyed, task_event::TimerFired, task_event::StopFailed,
-                 task_event::Kill, task_event::Restart, task_event::Signal, task_event::ServerContact,
-                 task_event::Note, task_event::Remember, task_event::Abort>;
+                 task_event::Kill, task_event::Restart, task_event::Pause, task_event::Signal,
+                 task_event::ServerContact, task_event::Note, task_event::Remember, task_event::Abort>;
 
 // ---- actions, to be performed in order
 
@@ -184,7 +190,8 @@ class TaskMachine {
     bool dead() const { return record_.phase() == client::DEAD; }
     bool waiting() const { return record_.phase() == client::WAITING; }
     bool failed() const { return record_.state().failed(); }
-    // It began once: its gate does not close again.
+    bool paused() const;
+    // It is not waiting for its gate. Only a pause or a restart of all closes that again.
     bool begun() const { return record_.phase() != client::WAITING; }
     // A task of this id may be alive in the driver.
     bool holds_instance() const;
@@ -215,6 +222,7 @@ class TaskMachine {
     void on(const task_event::StopFailed&);
     void on(const task_event::Kill&);
     void on(const task_event::Restart&);
+    void on(const task_event::Pause&);
     void on(const task_event::Signal&);
     void on(const task_event::ServerContact&);
     void on(const task_event::Note&);
@@ -228,6 +236,7 @@ class TaskMachine {
     void begin_setup();
     void wait_out_delay();
     void skip_shutdown_delay();
+    void stop_when_possible();
     void begin_stop();
     void send_stop();
     void stop_start();

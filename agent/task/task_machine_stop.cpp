@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// TaskMachine's ends that somebody asked for: kills and restarts, from the word to the driver that carries it out.
+// TaskMachine's ends that somebody asked for: kills, restarts and pauses, from the word to the driver that
+// carries it out.
 #include <algorithm>
 
 #include "agent/task/events.h"
@@ -75,8 +76,27 @@ void TaskMachine::on(const task_event::Restart& restart) {
         record_.set_start_failed(false);
         return decide();
     }
-    if (link_ == Link::Attached) return begin_stop();
-    if (link_ == Link::Refused) return end_instance();
+    stop_when_possible();
+}
+
+void TaskMachine::on(const task_event::Pause& pause) {
+    if (dead() || record_.kill()) return;
+    record_.mutable_state()->set_paused(pause.state);
+    show(paused() ? events::pausing(tick_.now_ns, pause.message)
+                  : events::resuming(tick_.now_ns, pause.message));
+    const auto phase = record_.phase();
+    if (paused() && (phase == client::STARTING || phase == client::RUNNING))
+        record_.set_restart_requested(true);
+    stop_when_possible();
+}
+
+// A task that is to begin again is stopped at once if it can be. Else the record says so, until it has
+// started or its driver is back.
+void TaskMachine::stop_when_possible() {
+    if (record_.phase() == client::RUNNING && record_.restart_requested()) {
+        if (link_ == Link::Attached) return begin_stop();
+        if (link_ == Link::Refused) return end_instance();
+    }
     persist();
     actions_.emplace_back(task_action::Report{});
 }

@@ -79,7 +79,7 @@ void TaskRunner::begin_fresh(const std::string& boot_id) {
 
 void TaskRunner::begin_loaded(client::TaskRecord record) {
     machine_ = std::make_unique<TaskMachine>(TaskMachine::loaded(spec(), std::move(record)));
-    hooks_left_ = machine_->begun();
+    hooks_left_ = machine_->begun() || started();
     if (const uint32_t id = machine_->record().dynamic_user(); id != 0) user_.emplace(context_.users, id);
     for (const auto& event : machine_->record().state().events())
         logged_until_ns_ = std::max(logged_until_ns_, event.time());

@@ -233,8 +233,8 @@ Result<HttpReply> Client::put_file(std::string_view path, const std::string& fil
                                file}));
 }
 
-Result<HttpReply> Client::erase(std::string_view path, const QueryParams& query) {
-    return expect_success(raw({"DELETE", target_of(path, query, options()), {}, ""}));
+Result<HttpReply> Client::erase(std::string_view path, const QueryParams& query, std::string body) {
+    return expect_success(raw({"DELETE", target_of(path, query, options()), {}, std::move(body)}));
 }
 
 Result<HttpReply> Client::ask(std::string method, std::string_view path, const QueryParams& query,

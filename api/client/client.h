@@ -72,7 +72,7 @@ class Client {
     Result<HttpReply> get(std::string_view path, const QueryParams& query = {});
     Result<HttpReply> put(std::string_view path, std::string_view body, const QueryParams& query = {});
     Result<HttpReply> put_file(std::string_view path, const std::string& file, const QueryParams& query = {});
-    Result<HttpReply> erase(std::string_view path, const QueryParams& query = {});
+    Result<HttpReply> erase(std::string_view path, const QueryParams& query = {}, std::string body = {});
     // Without a body, with headers of the caller's (names in lower case).
     Result<HttpReply> ask(std::string method, std::string_view path, const QueryParams& query,
                           std::map<std::string, std::string> headers);

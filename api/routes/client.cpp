@@ -217,6 +217,29 @@ void signal(const ExchangePtr& exchange) {
     });
 }
 
+void pause_task(const ExchangePtr& exchange) {
+    model::AllocPauseRequest body;
+    if (!read_body(exchange, body)) return;
+    const auto& state = body.schedule_state();
+    if (state != "pause" && state != "run" && state != "scheduled")
+        return exchange->fail(
+            400, fmt::format("ScheduleState is {:?}: pause, run or scheduled is expected", state));
+    const auto paused = state == "scheduled" ? std::nullopt : std::optional(state == "pause");
+    at_alloc(exchange, [task = body.task(), paused](const ExchangePtr& on, ports::NodePort& node) {
+        answer_status(on, node.pause_task(on->args[0], task, paused));
+    });
+}
+
+void pause_state(const ExchangePtr& exchange) {
+    at_alloc(exchange, [](const ExchangePtr& on, ports::NodePort& node) {
+        auto state = node.pause_state(on->args[0], on->request.param_or("task", ""));
+        if (!state) return fail_client(on, state.error());
+        model::AllocPauseResponse response;
+        response.set_schedule_state(*state);
+        on->reply_json(model::json::encode(response));
+    });
+}
+
 // For the node of the allocation's successor, which shows a token that the servers gave it.
 void send_disk(const ExchangePtr& exchange) {
     auto* node = exchange->services.options.node;
@@ -303,6 +326,8 @@ constexpr Route kClientRoutes[] = {
     {"GET", "/v1/client/allocation/*/snapshot", send_disk},
     {"PUT", "/v1/client/allocation/*/restart", restart, "alloc-lifecycle"},
     {"PUT", "/v1/client/allocation/*/signal", signal, "alloc-lifecycle"},
+    {"GET", "/v1/client/allocation/*/pause", pause_state, "read-job"},
+    {"PUT", "/v1/client/allocation/*/pause", pause_task, "submit-job|pause-allocation"},
     {"GET", "/v1/client/allocation/*/gc", collect_alloc, "submit-job|gc-allocation"},
     {"PUT", "/v1/client/allocation/*/gc", collect_alloc, "submit-job|gc-allocation"},
     {"GET", "/v1/client/stats", host_stats, "node:read"},

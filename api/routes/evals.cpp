@@ -36,6 +36,14 @@ void count_evals(const ExchangePtr& exchange) {
                                     answer_read<cluster::EvalCountResponse>);
 }
 
+void delete_evals(const ExchangePtr& exchange) {
+    cluster::EvalDeleteRequest request;
+    if (!read_body(exchange, request)) return;
+    read_write(exchange, *request.mutable_write());
+    ask<cluster::EvalDeleteResponse>(exchange, "Eval.Delete", std::move(request),
+                                     answer_written<cluster::EvalDeleteResponse>);
+}
+
 void get_eval(const ExchangePtr& exchange) {
     cluster::EvalGetRequest request;
     if (!eval_query(exchange, request)) return;
@@ -123,6 +131,7 @@ void unblock_deployment(const ExchangePtr& exchange) {
 constexpr Route kEvalRoutes[] = {
     {"PUT", "/v1/deployment/allocation-health/*", set_alloc_health},
     {"GET", "/v1/evaluations", list_evals},
+    {"DELETE", "/v1/evaluations", delete_evals},
     {"GET", "/v1/evaluations/count", count_evals},
     {"GET", "/v1/evaluation/*", get_eval},
     {"GET", "/v1/evaluation/*/allocations", eval_allocs},

@@ -215,6 +215,11 @@ class FakeNode final : public ports::NodePort {
         last_call = fmt::format("restart {} {}", task, all);
         return {};
     }
+    Status pause_task(const std::string&, const std::string& task, std::optional<bool> paused) override {
+        last_call = fmt::format("pause {} {}", task, paused ? fmt::to_string(*paused) : "scheduled");
+        return {};
+    }
+    Result<std::string> pause_state(const std::string&, const std::string&) override { return std::string(); }
     Status signal_alloc(const std::string&, const std::string& task, const std::string& signal) override {
         last_call = fmt::format("signal {} {}", task, signal);
         return {};

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Cron: one expression of a periodic job, in the dialect that Nomad's are written in: 5 to 7 fields (a year
-// behind the usual five, seconds before them), names of months and days, L, W and #. For next_launch.h and
-// validate.cpp. Pure.
+// behind the usual five, seconds before them), names of months and days, L, W and #. For next_launch.h,
+// task_hours.h and validate.cpp. Pure.
 #pragma once
 #include <absl/time/time.h>
 

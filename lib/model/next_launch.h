@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // When a periodic job is due. The servers launch by it, and the command line tells it. Callers say what time
-// it is; the rules of time zones are files of this machine, each read once.
+// it is.
 #pragma once
 #include <cstdint>
 #include <string>

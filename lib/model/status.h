@@ -58,6 +58,14 @@ inline constexpr std::string_view kTaskStatePending = "pending";
 inline constexpr std::string_view kTaskStateRunning = "running";
 inline constexpr std::string_view kTaskStateDead = "dead";
 
+// TaskState.paused. Empty: the task may run, and no operator has said otherwise.
+inline constexpr std::string_view kPauseBySchedule = "scheduled_pause";
+inline constexpr std::string_view kPauseByOperator = "force_pause";
+inline constexpr std::string_view kPauseOverruled = "force_run";
+constexpr bool is_pause(std::string_view state) {
+    return state == kPauseBySchedule || state == kPauseByOperator;
+}
+
 inline constexpr std::string_view kEvalStatusBlocked = "blocked";
 inline constexpr std::string_view kEvalStatusPending = "pending";
 inline constexpr std::string_view kEvalStatusComplete = "complete";

@@ -285,10 +285,6 @@ void warn_group(const TaskGroup& group, std::vector<std::string>& out) {
             if (identity.audience().empty() && !one_of(identity.name(), {"", "default"}))
                 add("Task \"{}\": identity \"{}\" has no audience (aud), so its token is good for any service",
                     task.name(), identity.name());
-        if (task.has_schedule())
-            add("task \"{}\": schedule has no effect, the task runs at all hours; a periodic job starts at "
-                "set times",
-                task.name());
         if (task.log_config().has_enabled())
             add("Task \"{}\": logs.enabled has no effect, use logs.disabled", task.name());
     }

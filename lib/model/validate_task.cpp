@@ -11,6 +11,7 @@
 #include "model/csi.h"
 #include "model/devices.h"
 #include "model/status.h"
+#include "model/task_hours.h"
 #include "model/validate_parts.h"
 #include "proto/model/model.pb.h"
 #include "template/template.h"
@@ -323,6 +324,9 @@ Findings check_task(const Job& job, const TaskGroup& group, const Task& task) {
             findings.add("lifecycle hook \"{}\" is unknown: write prestart, poststart or poststop",
                          task.lifecycle().hook());
     }
+    if (task.has_schedule())
+        if (const auto hours = TaskHours::of(task); !hours)
+            findings.add("schedule: {}", hours.error().message());
     check_names_inside(task, findings);
     if (task.has_csi_plugin_config() &&
         !one_of(task.csi_plugin_config().type(), {"node", "controller", "monolith"}))

@@ -8,6 +8,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -91,6 +92,10 @@ class NodePort {
     virtual Status restart_alloc(const std::string& alloc_id, const std::string& task, bool all_tasks) = 0;
     virtual Status signal_alloc(const std::string& alloc_id, const std::string& task,
                                 const std::string& signal) = 0;
+    // Overrules the task's schedule, if it has one; without `paused` that decides again.
+    virtual Status pause_task(const std::string& alloc_id, const std::string& task,
+                              std::optional<bool> paused) = 0;
+    virtual Result<std::string> pause_state(const std::string& alloc_id, const std::string& task) = 0;
     // InvalidArgument for an unknown task, FailedPrecondition for one that does not run. What the driver refuses
     // later (a missing program) ends the session.
     virtual Result<std::unique_ptr<ExecSession>> exec(const ExecRequest& request) = 0;

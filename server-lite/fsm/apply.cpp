@@ -150,7 +150,7 @@ Status reap(StateWriter& w, const cmd::Reap& command) {
     for (const auto& id : command.allocs())
         if (const auto found = w.state().alloc(id); found && !kept(*found->alloc)) w.remove_alloc(id);
     for (const auto& id : command.evals())
-        if (const auto found = w.state().eval(id); found && !kept(*found)) w.remove<Evals>(id);
+        if (const auto found = w.state().eval(id); found && !kept(*found)) w.remove_eval(*found);
     for (const auto& id : command.deployments()) w.remove<Deployments>(id);
     for (const auto& ref : command.jobs())
         if (!alive.contains(job_key(ref.namespace_(), ref.id()))) w.remove_job(ref.namespace_(), ref.id());

@@ -232,6 +232,12 @@ void StateWriter::count_child(const model::Job& child, std::string_view before, 
 
 // ---- evaluations
 
+void StateWriter::remove_eval(const model::Evaluation& eval) {
+    // A job may be pending only because of it. One that has ended leaves the status as it is.
+    if (!model::eval_terminal(eval.status())) stale_.insert({eval.namespace_(), eval.job_id()});
+    remove<Evals>(eval.id());
+}
+
 void StateWriter::put_eval(model::Evaluation eval) {
     auto before = s_.eval(eval.id());
     eval.set_create_index(before ? before->create_index() : index_);

@@ -43,6 +43,7 @@ class StateWriter {
 
     // Stamps indexes and times; a completed evaluation without failures cancels the job's blocked ones.
     void put_eval(model::Evaluation eval);
+    void remove_eval(const model::Evaluation& eval);
 
     // Indexes are the caller's business. `rest`: the fields that `alloc` does not have, serialized.
     void put_alloc(const model::Allocation& alloc, JobPtr job, bool handed_over = false,

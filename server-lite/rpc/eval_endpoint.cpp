@@ -78,6 +78,57 @@ Status eval_count(const cluster::EvalListRequest& r, const State& s, const Sight
     return {};
 }
 
+constexpr int kEvalsDeletedAtOnce = 10'000;
+
+// Allocations are collected through their evaluation, so it has to stay as long as they do.
+Result<std::vector<std::string>> evals_to_delete(const cluster::EvalDeleteRequest& r, const State& s) {
+    if (r.eval_ids().empty() == r.filter().empty())
+        return make_error(Code::InvalidArgument, "either EvalIDs or a Filter is expected");
+    if (r.eval_ids_size() > kEvalsDeletedAtOnce)
+        return make_error(Code::InvalidArgument, "{} evaluations are named, {} at most may be: use a filter",
+                          r.eval_ids_size(), kEvalsDeletedAtOnce);
+    if (!s.config().pause_eval_broker())
+        return make_error(
+            Code::FailedPrecondition,
+            "the eval broker must be paused first: operator scheduler set-config -pause-eval-broker=true");
+    std::vector<std::string> ids;
+    for (const auto& id : std::set(r.eval_ids().begin(), r.eval_ids().end())) {
+        if (!s.eval(id)) return make_error(Code::NotFound, "eval not found: {:?}", id);
+        if (const size_t allocs = s.eval_allocs(id).size(); allocs > 0)
+            return make_error(Code::FailedPrecondition,
+                              "evaluation {} stays as long as its allocations do: it has {}", id, allocs);
+        ids.push_back(id);
+    }
+    if (r.filter().empty()) return ids;
+    static const Filter::View kViews[] = {{model::Evaluation::descriptor(), ""}};
+    DROVER_TRY(const auto filter, Filter::parse(r.filter(), kViews));
+    s.evals.each([&](std::string_view id, const EvalPtr& eval) {
+        if (filter.matches([&](size_t) { return eval; }) && s.eval_allocs(eval->id()).empty())
+            ids.emplace_back(id);
+    });
+    return ids;
+}
+
+// Some thousands in each entry of the log, one entry after the other. The last has the request's id.
+void delete_evals(Core& core, const std::string& request_id,
+                  const std::shared_ptr<const std::vector<std::string>>& ids, size_t from,
+                  std::function<void(Result<cluster::EvalDeleteResponse>)> done) {
+    const size_t to = std::min(ids->size(), from + kEvalsDeletedAtOnce);
+    cmd::Command command;
+    if (to == ids->size()) command.set_request_id(request_id);
+    auto& evals = *command.mutable_reap()->mutable_evals();
+    for (size_t i = from; i < to; ++i) evals.Add(std::string((*ids)[i]));
+    core.propose(std::move(command),
+                 [&core, request_id, ids, to, done = std::move(done)](Result<uint64_t> index) {
+                     if (!index) return done(std::move(index).error());
+                     if (to < ids->size()) return delete_evals(core, request_id, ids, to, done);
+                     cluster::EvalDeleteResponse response;
+                     response.mutable_meta()->set_index(*index);
+                     response.set_count(std::ssize(*ids));
+                     done(std::move(response));
+                 });
+}
+
 Status deployment_list(const cluster::ListRequest& r, const State& s, const Sight& sight,
                        cluster::DeploymentListResponse& out) {
     DROVER_CHECK(check_id_prefix(r.query(), "deployment"));
@@ -121,6 +172,20 @@ void register_eval_endpoints(Endpoints& e) {
         });
     e.list<EvalListRequest, EvalListResponse>("Eval.List", {TableId::Evals}, eval_list);
     e.list<EvalListRequest, EvalCountResponse>("Eval.Count", {TableId::Evals}, eval_count);
+    e.write<EvalDeleteRequest, EvalDeleteResponse>(
+        "Eval.Delete",
+        [&core](const auto& r, auto done) {
+            auto ids = evals_to_delete(*r, *core.store.snapshot());
+            if (!ids) return done(std::move(ids).error());
+            delete_evals(core, r->write().request_id(),
+                         std::make_shared<const std::vector<std::string>>(std::move(*ids)), 0,
+                         std::move(done));
+        },
+        [](const EvalDeleteRequest& r, const State& s, uint64_t index) {
+            auto response = only_index<EvalDeleteResponse>(r, s, index);
+            response.set_count(r.eval_ids_size());  // what a filter has found is not known any more
+            return response;
+        });
     // Of what the caller may not read there are no allocations, as of what is nowhere.
     e.read<EvalGetRequest, AllocListResponse>(
         "Eval.Allocations",

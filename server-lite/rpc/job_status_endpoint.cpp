@@ -18,6 +18,8 @@ void show_in_row(const AllocRecord& record, JobStatusRow::Alloc& out) {
     out.set_node_id(alloc.node_id());
     out.set_job_version(record.job->version());
     out.set_followup_eval_id(alloc.followup_eval_id());
+    out.set_has_paused_task(std::ranges::any_of(
+        alloc.task_states(), [](const auto& task) { return model::is_pause(task.second.paused()); }));
     const auto& health = alloc.deployment_status();
     out.mutable_deployment_status()->set_canary(health.canary());
     if (health.has_healthy()) out.mutable_deployment_status()->set_healthy(health.healthy());

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What people do to a job after `job run`: stop and start it, restart it, run its actions, tag its versions. And
-what jobs do to one another where room is short: preemption, the batch queue, gangs."""
+"""What people do to a job after `job run`: stop and start it, restart it, pause it, run its actions, tag its
+versions. And what jobs do to one another where room is short: preemption, the batch queue, gangs."""
 import json
 import os
 import sys
@@ -67,6 +67,67 @@ class OnOneAgent(unittest.TestCase):
         return {one["ID"] for one in self.agent.allocs(name) if one["ClientStatus"] == "running"}
 
 
+class Pauses(unittest.TestCase):
+    SLEEPER = r"^/bin/sleep 3611"
+
+    def setUp(self) -> None:
+        self.agent = Agent()
+        self.addCleanup(self.agent.destroy)
+        self.agent.start()
+
+    def submit(self, start: str) -> None:
+        """From `start` until twelve hours from now, so that no end comes during a test."""
+        hours = {"Start": start, "End": f"0 {(time.gmtime().tm_hour + 12) % 24}", "Timezone": "UTC"}
+        self.agent.run_job(job("shop", [task(args=["3611"], Schedule={"Cron": hours})],
+                               Update={"MaxParallel": 1, "MinHealthyTime": 10**8}))
+
+    def reach(self, state: str, paused: str) -> dict[str, Any]:
+        def reached() -> Any:
+            allocs = self.agent.allocs("shop")
+            tasks = list((allocs[0]["TaskStates"] or {}).values()) if allocs else []
+            return tasks and (tasks[0]["State"], tasks[0]["Paused"]) == (state, paused) and tasks[0]
+        found: dict[str, Any] = wait_for(f"{state}, {paused!r}", reached)
+        wait_for("its process", lambda: len(self.agent.find_processes(self.SLEEPER)) == int(state == "running"))
+        return found
+
+    def test_a_schedule_and_an_operator_who_overrules_it(self) -> None:
+        agent = self.agent
+        self.submit("0 9 1 1 * 2099")
+        self.assertEqual(self.reach("pending", "scheduled_pause")["Events"][-1]["DisplayMessage"],
+                         "Paused by its schedule until 2099-01-01T09:00:00Z")
+        wait_for("its deployment", lambda: agent.get("/v1/job/shop/deployment")["Status"] == "successful")
+        self.assertTrue(agent.get("/v1/jobs/statuses")[0]["Allocs"][0]["HasPausedTask"])
+        alloc = agent.allocs("shop")[0]["ID"]
+        self.assertIn('is "pending" (paused)', agent.cli("alloc", "status", alloc).stdout)
+
+        agent.cli("alloc", "pause", "-state", "run", alloc)
+        self.reach("running", "force_run")
+        agent.cli("alloc", "pause", "-state", "scheduled", alloc)
+        self.reach("pending", "scheduled_pause")
+        self.submit("* * * * * * *")  # each second
+        self.reach("running", "")
+
+        agent.cli("alloc", "pause", alloc)
+        self.reach("pending", "force_pause")
+        agent.kill9()
+        agent.start()
+        self.assertEqual(agent.cli("alloc", "pause", "-status", alloc).stdout, 'Pause state: "force_pause"\n')
+        agent.cli("alloc", "pause", "-state", "scheduled", alloc)
+        self.assertEqual(self.reach("running", "")["Restarts"], 0)
+        self.assertEqual([one["ID"] for one in agent.allocs("shop")], [alloc])
+
+        agent.cli("alloc", "pause", alloc)
+        agent.cli("job", "stop", "-detach", "shop")
+        self.reach("dead", "")
+        self.assertIn("has ended", agent.cli("alloc", "pause", alloc, ok=False).stderr)
+
+    def test_the_clock_starts_a_task(self) -> None:
+        soon = int(time.time()) + 3
+        self.submit(time.strftime("%S %M %H * * * *", time.gmtime(soon)))
+        started = self.reach("running", "")["StartedAt"]
+        self.assertGreaterEqual(started[:19], time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(soon)))
+
+
 class Life(OnOneAgent):
     def test_restart_action_stop_and_start(self) -> None:
         agent = self.agent
@@ -89,6 +150,27 @@ class Life(OnOneAgent):
         agent.cli("job", "start", "-detach", "web")
         agent.wait_running("web", 2)
         self.assertIn('action "greet"', agent.get("/v1/job/web/submission?version=2")["Source"])
+
+    def test_evaluations_are_deleted_while_the_scheduler_is_paused(self) -> None:
+        agent = self.agent
+        self.run_web()
+        placed = agent.wait_running("web", 2)[0]["EvalID"]
+        self.assertIn("must be paused first", agent.cli("eval", "delete", placed, ok=False).stderr)
+        agent.cli("operator", "scheduler", "set-config", "-pause-eval-broker=true")
+        for name in ("a", "b", "c"):
+            agent.run_job(job(name, [task()]))
+        self.assertIn("it has 2", agent.cli("eval", "delete", placed, ok=False).stderr)
+        one = agent.get("/v1/job/a/evaluations")[0]["ID"]
+        self.assertEqual(agent.cli("eval", "delete", one[:8]).stdout, "Successfully deleted 1 evaluation\n")
+        which = f'JobID == "b" or ID == "{placed}"'
+        self.assertIn("The filter finds 2.", agent.cli("eval", "delete", "-filter", which, stdin="n\n").stdout)
+        self.assertIn("deleted 1 evaluation\n", agent.cli("eval", "delete", "-filter", which, stdin="y\n").stdout)
+        self.assertIn("Nothing", agent.cli("eval", "delete", "-yes", "-filter", "Nothing == 1", ok=False).stderr)
+        agent.cli("operator", "scheduler", "set-config", "-pause-eval-broker=false")
+        agent.wait_running("c", 1)
+        self.assertEqual([agent.get(f"/v1/job/{name}/evaluations") for name in "ab"], [[], []])
+        agent.cli("job", "eval", "-detach", "a")
+        agent.wait_running("a", 1)
 
     def test_a_version_with_a_tag_is_kept(self) -> None:
         agent = self.agent

@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: Apache-2.0
+// AllocMachine's tasks that rest: outside the hours of their schedule, or because an operator says so. The
+// pause is stored in the task's record, so a new agent goes on with it.
+#include <algorithm>
+
+#include "agent/alloc/alloc_machine.h"
+#include "agent/task/events.h"
+#include "base/clock.h"
+#include "model/status.h"
+
+namespace drover::agent {
+
+void AllocMachine::on(const alloc_event::Pause& asked) {
+    if (phase_ != Phase::Live) return;
+    if (!asked.paused)
+        tell(asked.task, by_schedule(asked.task));
+    else if (*asked.paused)
+        tell(asked.task, task_event::Pause{std::string(model::kPauseByOperator), "Paused by an operator"});
+    else
+        tell(asked.task,
+             task_event::Pause{std::string(model::kPauseOverruled), "An operator lets it run at all hours"});
+}
+
+void AllocMachine::show_unusable_schedules() {
+    for (const auto& [task, hours] : spec_.hours)
+        if (!hours)
+            tell(task, task_event::Note{events::hook_failed(
+                           now_ns_, "The task runs at all hours; schedule: " + hours.error().message())});
+}
+
+void AllocMachine::follow_schedules() {
+    if (spec_.stop || wanted() != Wanted::Run) return;
+    for (const auto& task : tasks_) {
+        if (task.dead || task.killing || task.by_operator) continue;
+        if (auto now = by_schedule(task.name); model::is_pause(now.state) != task.paused)
+            tell(task.name, std::move(now));
+    }
+}
+
+task_event::Pause AllocMachine::by_schedule(const std::string& task) {
+    const auto found = spec_.hours.find(task);
+    if (found == spec_.hours.end() || !found->second) return {"", "Not paused"};
+    const auto& hours = *found->second;
+    const auto span = hours.at(now_ns_);
+    // Timers do not notice when the clock is set or the machine sleeps, so it looks at each full minute.
+    const int64_t minute = (now_ns_ / kMinute + 1) * kMinute;
+    due(span.until == 0 ? minute : std::min(span.until, minute));
+    const auto until = span.until == 0 ? "for good" : "until " + hours.text(span.until);
+    if (span.open) return {"", "Its schedule lets it run " + until};
+    return {std::string(model::kPauseBySchedule), "Paused by its schedule " + until};
+}
+
+}  // namespace drover::agent

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "model/task_hours.h"
+
+#include <algorithm>
+
+#include "base/clock.h"
+#include "base/strings.h"
+#include "proto/model/job.pb.h"
+
+namespace drover::model {
+
+Result<TaskHours> TaskHours::of(const Task& task) {
+    if (task.lifecycle().hook() == "poststop")
+        return make_error(Code::InvalidArgument,
+                          "a poststop task cannot have one, as the end of its allocation would wait for it");
+    const auto& cron = task.schedule().cron();
+    if (cron.start().empty() || cron.end().empty())
+        return make_error(
+            Code::InvalidArgument,
+            R"(expected a cron block with start and end, such as "30 9 * * MON-FRI" and "0 16")");
+    auto start = Cron::parse(cron.start());
+    if (!start) return std::move(start).error().context(fmt::format("start {:?}", cron.start()));
+    const auto words = split(replace_all(cron.end(), "\t", " "), ' ');
+    if (std::ranges::count_if(words, [](const auto& word) { return !word.empty(); }) != 2)
+        return make_error(Code::InvalidArgument, R"(end {:?}: expected a minute and an hour, such as "0 16")",
+                          cron.end());
+    auto end = Cron::parse(cron.end() + " * * *");
+    if (!end) return std::move(end).error().context(fmt::format("end {:?}", cron.end()));
+    DROVER_TRY(const auto zone, find_time_zone(cron.timezone().empty() ? "Local" : cron.timezone()));
+    return TaskHours(*start, *end, zone);
+}
+
+// Open when a start has come since the last end, or together with it.
+TaskHours::Span TaskHours::at(int64_t now) const {
+    constexpr int64_t kLongestDay = int64_t{26} * 3600;  // there is an end on each day, however clocks change
+    const int64_t second = now / kSecond;
+    int64_t last_end = second - kLongestDay;
+    auto next_end = end_.next(last_end, zone_);
+    for (; next_end && *next_end <= second; next_end = end_.next(last_end, zone_)) last_end = *next_end;
+    const auto start = start_.next(last_end - 1, zone_);
+    const bool open = start && *start <= second;
+    return {open, (open ? next_end : start).value_or(0) * kSecond};
+}
+
+}  // namespace drover::model
