@@ -2,7 +2,7 @@
 // Rows<T>: one table of the state, with the secondary indexes that its description names (tables.h). A copy
 // is O(1) and never sees later changes.
 #pragma once
-#include <unordered_map>
+#include <boost/unordered/unordered_flat_map.hpp>
 
 #include "server-lite/runtime/parallel.h"
 #include "server-lite/state/table.h"
@@ -72,7 +72,8 @@ class Rows : public Table<RowPtr<T>> {
     struct Nothing {};
     using Keys = Table<Nothing>;
 
-    using Members = std::unordered_map<std::string, typename Keys::Builder>;  // by group
+    using Members =
+        boost::unordered_flat_map<std::string, std::vector<uint32_t>>;  // by group: places of rows
 
     // Makes the empty table of these rows. False, and nothing is done: they are not in the order of their
     // keys. Takes some thousands at a time, because fresh memory for all would cost more than the work.
@@ -96,16 +97,31 @@ class Rows : public Table<RowPtr<T>> {
             parallel(kGroups + 1, [&](size_t part) {
                 for (size_t i = 0; i < count; ++i)
                     if (part < kGroups)
-                        members[part][of[i][part]].add(keys[i], {});
+                        members[part][of[i][part]].push_back(static_cast<uint32_t>(first + i));
                     else
                         all.add(keys[i], rows[first + i]);
             });
         }
         static_cast<Base&>(*this) = std::move(all).take();
+        std::vector<std::string_view> placed;
+        placed.reserve(rows.size());
+        this->each([&](std::string_view key, const RowPtr<T>&) { placed.push_back(key); });
         parallel(kGroups, [&](size_t group) {
-            for (auto& [name, member] : members[group]) groups_[group].set(name, std::move(member).take());
+            for (const auto& [name, places] : members[group])
+                groups_[group].set(name, keys_at(places, placed));
         });
         return true;
+    }
+    // One group at a time: filling thousands side by side would wait for memory at each key.
+    static Keys keys_at(const std::vector<uint32_t>& places, const std::vector<std::string_view>& keys) {
+        constexpr size_t kAhead = 8;
+        typename Keys::Builder builder;
+        for (size_t i = 0; i < places.size(); ++i) {
+            if (i + 2 * kAhead < places.size()) __builtin_prefetch(&keys[places[i + 2 * kAhead]]);
+            if (i + kAhead < places.size()) __builtin_prefetch(keys[places[i + kAhead]].data());
+            builder.add(keys[places[i]], {});
+        }
+        return std::move(builder).take();
     }
     void leave(size_t group, const std::string& of, std::string_view key) {
         auto& keys = groups_[group].edit(of);
