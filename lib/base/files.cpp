@@ -168,7 +168,8 @@ Status make_dirs(const std::string& path, mode_t mode) {
         if (exact || ::chmod(path.c_str(), mode) == 0) return {};
         return Error::from_errno(fmt::format("chmod {}", path));
     }
-    for (size_t at = 1; at <= path.size(); ++at) {
+    const bool exists = errno == EEXIST;
+    for (size_t at = 1; !exists && at <= path.size(); ++at) {
         if (at != path.size() && path[at] != '/') continue;
         std::string part = path.substr(0, at);
         if (::mkdir(part.c_str(), mode) == 0) {
