@@ -29,10 +29,12 @@ constexpr auto kPluginRestart =
 constexpr auto kDriverComes = std::chrono::seconds(5);
 constexpr auto kDriverAgain = std::chrono::milliseconds(20);
 
-// Runs `ask` on the runner's strand, where it calls its argument with the answer, now or later.
+// Runs on the runner's strand, and calls its second argument with the answer, now or later.
 template <class T>
-Result<T> ask_runner(const std::shared_ptr<AllocRunner>& runner,
-                     std::function<void(AllocRunner&, std::function<void(Result<T>)>)> ask) {
+using Ask = std::function<void(AllocRunner&, std::function<void(Result<T>)>)>;
+
+template <class T>
+Result<T> ask_runner(const std::shared_ptr<AllocRunner>& runner, Ask<T> ask) {
     auto promise = std::make_shared<std::promise<Result<T>>>();
     auto future = promise->get_future();
     run_on(runner->strand(), [runner, promise, ask = std::move(ask)] {
@@ -46,11 +48,11 @@ Result<T> ask_runner(const std::shared_ptr<AllocRunner>& runner,
 
 // A plugin that was killed or replaced, and each one after a restart of the agent, is back in a moment: who wants
 // something of its tasks waits for it. Unavailable is the answer to what was not passed on.
-template <class Call>
-auto when_connected(Call&& call) {
+template <class T>
+Result<T> ask_when_connected(const std::shared_ptr<AllocRunner>& runner, const Ask<T>& ask) {
     const auto deadline = std::chrono::steady_clock::now() + kDriverComes;
     for (;;) {
-        auto answer = call();
+        auto answer = ask_runner<T>(runner, ask);
         if (answer || answer.error().code() != Code::Unavailable || std::chrono::steady_clock::now() > deadline)
             return answer;
         std::this_thread::sleep_for(kDriverAgain);
@@ -225,37 +227,29 @@ Status NodeService::restart_alloc(const std::string& alloc_id, const std::string
     if (!task.empty() && all_tasks) {
         return make_error(Code::InvalidArgument, "Can't restart all tasks when a task name is set");
     }
-    return when_connected([&] {
-        return ask_runner<void>(found, [task, all_tasks](AllocRunner& alloc, auto answer) {
-            answer(alloc.restart(task, all_tasks));
-        });
+    return ask_when_connected<void>(found, [task, all_tasks](AllocRunner& alloc, auto answer) {
+        answer(alloc.restart(task, all_tasks));
     });
 }
 
 Status NodeService::pause_task(const std::string& alloc_id, const std::string& task,
                                std::optional<bool> paused) {
     DROVER_TRY(const auto found, runner(alloc_id));
-    return when_connected([&] {
-        return ask_runner<void>(
-            found, [task, paused](AllocRunner& alloc, auto answer) { answer(alloc.pause(task, paused)); });
-    });
+    return ask_when_connected<void>(
+        found, [task, paused](AllocRunner& alloc, auto answer) { answer(alloc.pause(task, paused)); });
 }
 
 Result<std::string> NodeService::pause_state(const std::string& alloc_id, const std::string& task) {
     DROVER_TRY(const auto found, runner(alloc_id));
-    return when_connected([&] {
-        return ask_runner<std::string>(
-            found, [task](AllocRunner& alloc, auto answer) { answer(alloc.pause_state(task)); });
-    });
+    return ask_when_connected<std::string>(
+        found, [task](AllocRunner& alloc, auto answer) { answer(alloc.pause_state(task)); });
 }
 
 Status NodeService::signal_alloc(const std::string& alloc_id, const std::string& task,
                                  const std::string& signal) {
     DROVER_TRY(const auto found, runner(alloc_id));
-    return when_connected([&] {
-        return ask_runner<void>(found, [task, signal](AllocRunner& alloc, auto answer) {
-            alloc.signal(task, signal.empty() ? "SIGKILL" : signal, std::move(answer));
-        });
+    return ask_when_connected<void>(found, [task, signal](AllocRunner& alloc, auto answer) {
+        alloc.signal(task, signal.empty() ? "SIGKILL" : signal, std::move(answer));
     });
 }
 
@@ -264,10 +258,9 @@ Result<std::unique_ptr<ports::ExecSession>> NodeService::exec(const ports::ExecR
         return make_error(Code::PermissionDenied, "exec is disabled on this node (disable_remote_exec)");
     DROVER_TRY(const auto found, runner(request.alloc_id));
     sdk::ExecRequest exec{request.command, request.tty};
-    return when_connected([&] {
-        return ask_runner<std::unique_ptr<ports::ExecSession>>(
-            found, [task = request.task, exec](AllocRunner& alloc, auto answer) { answer(alloc.exec(task, exec)); });
-    });
+    return ask_when_connected<std::unique_ptr<ports::ExecSession>>(
+        found,
+        [task = request.task, exec](AllocRunner& alloc, auto answer) { answer(alloc.exec(task, exec)); });
 }
 
 Result<NodeService::Reached> NodeService::reach(const std::string& alloc_id) const {
