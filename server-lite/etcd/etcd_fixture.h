@@ -2,19 +2,17 @@
 // For tests: an etcd of their own on free ports of this machine, and EtcdLog as one of the engines of
 // raft_io/conformance_test.cpp.
 #pragma once
-#include <arpa/inet.h>
 #include <signal.h>
-#include <sys/socket.h>
 #include <sys/wait.h>
 
 #include <thread>
 
-#include "base/fd.h"
 #include "base/files.h"
 #include "base/launch.h"
 #include "base/subprocess.h"
 #include "server-lite/etcd/etcd_log.h"
 #include "server-lite/raft_io/log_fixture.h"
+#include "tests/support/ports.h"
 
 namespace drover::server::etcd {
 
@@ -82,17 +80,6 @@ class EtcdProcess {
     const raft::LogDir dir;
 
  private:
-    static int free_port() {
-        const UniqueFd fd(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
-        sockaddr_in address{};
-        address.sin_family = AF_INET;
-        address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-        socklen_t size = sizeof address;
-        EXPECT_EQ(::bind(fd.get(), reinterpret_cast<sockaddr*>(&address), size), 0);
-        EXPECT_EQ(::getsockname(fd.get(), reinterpret_cast<sockaddr*>(&address), &size), 0);
-        return ntohs(address.sin_port);
-    }
-
     const std::vector<std::string> arguments_;
     const std::string scheme_;
     const int port_, peers_;

@@ -9,6 +9,7 @@
 #include <cstdio>
 
 #include "tests/conformance/driver_fixture.h"
+#include "tests/support/ports.h"
 
 namespace drover::conformance {
 namespace {
@@ -39,18 +40,6 @@ const Guest& guest() {
         return Guest{lines[0], lines[1], ""};
     }();
     return made;
-}
-
-// A free port, as an allocation would have got it.
-int32_t free_port() {
-    UniqueFd fd(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
-    sockaddr_in address{};
-    address.sin_family = AF_INET;
-    address.sin_addr.s_addr = ::htonl(INADDR_LOOPBACK);
-    socklen_t size = sizeof address;
-    EXPECT_EQ(::bind(fd.get(), reinterpret_cast<sockaddr*>(&address), sizeof address), 0);
-    EXPECT_EQ(::getsockname(fd.get(), reinterpret_cast<sockaddr*>(&address), &size), 0);
-    return ::ntohs(address.sin_port);
 }
 
 // One line to a shell in the guest that listens behind `port`; false when nobody takes it.

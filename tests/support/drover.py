@@ -10,12 +10,13 @@ import os
 import re
 import shutil
 import signal
-import socket
 import subprocess
 import tempfile
 import time
 import urllib.error
 import urllib.request
+
+from ports import free_ports
 
 BUILD = os.environ.get("DROVER_BUILD_DIR") or os.path.join(
     os.path.dirname(os.path.abspath(__file__)), "..", "..", "build", "dev")
@@ -42,16 +43,6 @@ def wait_for(what, condition, seconds=60.0, every=0.02):
         if time.monotonic() > end:
             raise Failure(f"{what}: not within {seconds} s; last answer: {last!r}")
         time.sleep(every)
-
-
-def free_ports(count):
-    sockets = [socket.socket() for _ in range(count)]
-    for s in sockets:
-        s.bind(("127.0.0.1", 0))
-    ports = [s.getsockname()[1] for s in sockets]
-    for s in sockets:
-        s.close()
-    return ports
 
 
 class ApiError(Exception):

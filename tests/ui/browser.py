@@ -8,13 +8,16 @@ import json
 import os
 import shutil
 import signal
-import socket
 import subprocess
+import sys
 import tempfile
 import time
 import urllib.error
 import urllib.request
 from typing import Any, Callable
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
+from ports import free_ports  # noqa: E402
 
 TAB, ENTER, CONTROL, ESCAPE, END, DOWN, RIGHT = "\ue004", "\ue007", "\ue009", "\ue00c", "\ue010", "\ue015", "\ue014"
 BACKSPACE = "\ue003"
@@ -39,9 +42,7 @@ class Browser:
     def __init__(self, width: int = 1280, height: int = 800) -> None:
         self.dir = tempfile.mkdtemp(prefix="drover-ui-")
         self.session = ""
-        with socket.socket() as free:
-            free.bind(("127.0.0.1", 0))
-            self.port = free.getsockname()[1]
+        self.port, = free_ports(1)
         self.driver = subprocess.Popen(["chromedriver", f"--port={self.port}", "--silent"], start_new_session=True,
                                        env=dict(os.environ, HOME=self.dir, TMPDIR=self.dir))
         try:

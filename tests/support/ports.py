@@ -1,0 +1,46 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Ports for programs that a test starts later, or starts again.
+
+bind(0) will not do: once that socket is closed, the kernel gives its number to the next who asks or connects. These
+come from a range that neither the kernel (from 32768) nor the scheduler (from 20000) hands out. A test process
+leases a block of it by binding an abstract socket, so the lease ends with the process. ports.h does the same.
+"""
+import itertools
+import os
+import socket
+import threading
+from typing import Iterator
+
+FIRST, BLOCK, BLOCKS = 10000, 50, 160
+
+
+def _unused(port: int) -> bool:
+    try:
+        for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
+            with socket.socket(type=kind) as probe:
+                probe.bind(("", port))
+    except OSError:
+        return False
+    return True
+
+
+def _own_ports() -> Iterator[int]:
+    for turn in range(BLOCKS):
+        first = FIRST + (os.getpid() + turn) % BLOCKS * BLOCK
+        with socket.socket(socket.AF_UNIX) as lease:
+            try:
+                lease.bind(f"\0drover-test-ports-{first}")
+            except OSError:
+                continue
+            lease.detach()  # stays open
+        yield from filter(_unused, range(first, first + BLOCK))
+    raise OSError(f"all ports from {FIRST} to {FIRST + BLOCKS * BLOCK - 1} are leased or in use")
+
+
+_ports, _lock = _own_ports(), threading.Lock()
+
+
+def free_ports(count: int) -> list[int]:
+    """Free for TCP and UDP. No other call gets them, in any process, while this process lives."""
+    with _lock:
+        return list(itertools.islice(_ports, count))
