@@ -24,7 +24,10 @@ SecretKeep::SecretKeep(std::string root, std::string inside)
     : root_(std::move(root)), inside_(std::move(inside)) {
     const auto folder = join_path(root_, inside_);
     for (const auto& name : list_dir(folder).value_or(std::vector<std::string>())) {
-        if (ends_with(name, kUnfinished)) continue;
+        if (ends_with(name, kUnfinished)) {
+            ::unlink(join_path(folder, name).c_str());
+            continue;
+        }
         client::TaskSecrets secrets;
         const auto text = read_file(join_path(folder, name), kFileBytesMax);
         if (text && secrets.ParseFromString(*text) && !secrets.alloc_id().empty())
@@ -33,6 +36,8 @@ SecretKeep::SecretKeep(std::string root, std::string inside)
             log::warn("client", "cannot read what a task had from Vault or Consul", {{"file", name}});
     }
     mounted_ = !all_.empty();
+    // The agent before may have been killed ahead of its first file, or just after it removed the last.
+    if (!mounted_) static_cast<void>(unmount_memory(root_, inside_));
 }
 
 client::TaskSecrets SecretKeep::of(const Owner& owner) const {

@@ -143,5 +143,23 @@ TEST_F(TokenLifeTest, WhatATaskHadIsGivenBackByWhicheverAgent) {
     EXPECT_TRUE(mounts_below(dir_)->empty());
 }
 
+TEST_F(TokenLifeTest, TheNextAgentRemovesWhatAKilledOneLeftHalfDone) {
+    ASSERT_TRUE(heard({"t-1"}));
+    const auto folder = join_path(dir_, "tokens");
+    const auto names = list_dir(folder).value();
+    ASSERT_EQ(names.size(), 1U);
+    const auto file = join_path(folder, names[0]);
+
+    // Killed while it wrote a newer token: the one before stays.
+    ASSERT_TRUE(write_file(file + ".new", "half a secret", 0600));
+    EXPECT_EQ(SecretKeep(dir_, "tokens").all().size(), 1U);
+    EXPECT_EQ(list_dir(folder).value(), names);
+
+    // Killed after it had removed the last one, before the unmount.
+    ASSERT_TRUE(remove_tree(file));
+    EXPECT_TRUE(SecretKeep(dir_, "tokens").all().empty());
+    EXPECT_TRUE(mounts_below(dir_)->empty());
+}
+
 }  // namespace
 }  // namespace drover::agent
