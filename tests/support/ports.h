@@ -2,6 +2,7 @@
 // A port for a program that a test starts later. ports.py has the same range and leases, and says why.
 #pragma once
 #include <fmt/format.h>
+#include <gtest/gtest.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -13,8 +14,7 @@
 
 namespace drover {
 
-// No other call gets it, in any process, while this process lives. 0: none is left. For the test's own
-// thread.
+// No other call gets it, in any process, while this process lives. For the test's own thread.
 inline int free_port() {
     constexpr int kFirst = 10'000, kBlock = 50, kBlocks = 160;
     static int turn = 0, next = 0, end = 0;
@@ -39,6 +39,7 @@ inline int free_port() {
         const UniqueFd probe(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
         if (::bind(probe.get(), reinterpret_cast<sockaddr*>(&address), sizeof address) == 0) return port;
     }
+    ADD_FAILURE() << "all ports from " << kFirst << " on are leased or in use";
     return 0;
 }
 
