@@ -5,6 +5,7 @@ project(drover VERSION 0.1.0 LANGUAGES C CXX)
 list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/cmake)
 include(DroverToolchain)
 include(DroverRooms)
+include(DroverUnity)
 
 add_subdirectory(lib/base)
 add_subdirectory(proto)
@@ -12,6 +13,7 @@ add_subdirectory(lib/cgroup)
 if(NOT PROJECT_IS_TOP_LEVEL)  # fetched by a plugin's project
   add_subdirectory(shim)
   add_subdirectory(plugin-sdk)
+  drover_assign_unity_groups(${PROJECT_SOURCE_DIR})
   return()
 endif()
 add_subdirectory(lib/template)
@@ -39,6 +41,7 @@ add_subdirectory(ui)
 add_subdirectory(cli)
 add_subdirectory(tests)
 add_subdirectory(bench)
+drover_assign_unity_groups(${PROJECT_SOURCE_DIR})
 
 # All tests and what they need, also where a plain build leaves them out (preset release).
 get_property(tests GLOBAL PROPERTY DROVER_TESTS)

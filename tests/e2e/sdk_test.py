@@ -185,7 +185,7 @@ target_link_libraries(drover-device-slots PRIVATE Drover::PluginSDK)
         out = os.path.join(self.dir, "fetching-out")
         # As drover itself is built here, so that most of it comes from the compiler's cache.
         self.run_ok("cmake", "-G", "Ninja", "-S", project, "-B", out, f"-DDROVER={SOURCE}", "-DCMAKE_BUILD_TYPE=Dev",
-                    "-DCMAKE_UNITY_BUILD=ON", "-DCMAKE_UNITY_BUILD_BATCH_SIZE=10",
+                    "-DCMAKE_UNITY_BUILD=ON",
                     *(f"-D{name}={cache(name)}" for name in ("CMAKE_CXX_COMPILER", "CMAKE_C_COMPILER")))
         steps = self.run_ok("ninja", "-C", out, "-n")
         self.assertIn("drover_plugin-sdk", steps)
