@@ -6,7 +6,7 @@
 set(DROVER_UNITY_GROUPS
   "hooks=agent/task/hooks/"
   "routes=api/routes/"
-  "workloads=cli/(alloc|deployment|eval|job|node)_"
+  "workloads=cli/(alloc|deployment|eval|job)_"
   "commands=cli/(verbs|[a-z_]+_verbs)"
   "endpoints=server-lite/rpc/[a-z_]+_endpoint"
   "leader=server-lite/(broker|leader)/"
