@@ -1,0 +1,52 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Finds the lines added since the first release. Linters report only those, so no change has to clean up older code."""
+import os
+import re
+import subprocess
+import sys
+from typing import Iterator
+
+ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+BASE = "b75859211e778bdfab5ca675bba9b58eaa41b713"  # the first release
+FINDING = re.compile(r"^(?P<path>[^:\s][^:]*):(?P<line>\d+):(?P<rest>.*)$")
+Lines = dict[str, set[int]]
+
+
+def run(*command: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, errors="replace", check=False)
+
+
+def git(*args: str) -> str:
+    done = run("git", "-c", "core.quotePath=false", *args)
+    if done.returncode != 0:
+        sys.exit(f"lint: git {' '.join(args[:2])}: {done.stderr.strip()}\n"
+                 f"lint: needs the history since {BASE[:7]} (in a shallow clone: git fetch --unshallow)")
+    return done.stdout
+
+
+def new_lines(since: str) -> Lines:
+    """Returns the lines added or changed since a commit, by file. Moved and copied files do not count."""
+    lines: Lines = {}
+    path = ""
+    for line in git("diff", "--unified=0", "--find-copies-harder", "--no-color", "--no-ext-diff", since).splitlines():
+        if line.startswith("+++ "):
+            path = line[6:] if line.startswith("+++ b/") else ""
+        elif path and (hunk := re.match(r"@@ -\S+ \+(\d+)(?:,(\d+))? @@", line)):
+            first, count = int(hunk[1]), int(hunk[2] or 1)
+            lines.setdefault(path, set()).update(range(first, first + count))
+    for path in git("ls-files", "--others", "--exclude-standard", "-z").split("\0"):
+        if path:
+            with open(os.path.join(ROOT, path), "rb") as file:
+                lines[path] = set(range(1, file.read().count(b"\n") + 2))
+    return {path: numbers for path, numbers in lines.items() if numbers and os.path.isfile(os.path.join(ROOT, path))}
+
+
+def in_new_lines(output: str, new: Lines) -> Iterator[str]:
+    """Yields a tool's findings in new lines, with paths relative to the checkout."""
+    for line in output.splitlines():
+        found = FINDING.match(line)
+        if not found:
+            continue
+        path = os.path.relpath(os.path.join(ROOT, found["path"]), ROOT)
+        if int(found["line"]) in new.get(path, set()):
+            yield f"{path}:{found['line']}:{found['rest']}"
