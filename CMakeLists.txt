@@ -5,6 +5,7 @@ project(drover VERSION 0.1.0 LANGUAGES C CXX)
 list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/cmake)
 include(DroverToolchain)
 include(DroverRooms)
+include(DroverTests)
 include(DroverUnity)
 
 add_subdirectory(lib/base)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# drover_room(), drover_plugin(), drover_test(), drover_fuzz(): how a room becomes targets, and the one table that says
+# drover_room(), drover_plugin(), drover_fuzz(): how a room becomes targets, and the one table that says
 # which room may use which. A DEPS entry outside the table is refused at configure time; tools/tidy.py checks #includes.
 if(PROJECT_IS_TOP_LEVEL)
   enable_testing()
@@ -96,62 +96,6 @@ function(drover_use_pch target kind)
     target_precompile_headers(${target} REUSE_FROM drover_pch_full)
   elseif(kind STREQUAL "STD")
     target_precompile_headers(${target} REUSE_FROM drover_pch_std)
-  endif()
-endfunction()
-
-# drover_test(NAME hcl_lexer LABEL unit SRCS lexer_test.cpp DEPS hcl PCH STD LIBS ...): a gtest binary and its ctest entry.
-# LABEL: unit golden sim restart e2e slow. TIMEOUT in seconds (300: far more than any takes, also on a slow disk and with sanitizers). SERIAL: never beside another test.
-function(drover_test)
-  if(NOT PROJECT_IS_TOP_LEVEL)
-    return()
-  endif()
-  cmake_parse_arguments(A "SERIAL" "NAME;LABEL;PCH;TIMEOUT" "SRCS;DEPS;LIBS" ${ARGN})
-  if(NOT A_PCH)
-    set(A_PCH STD)
-  endif()
-  if(NOT A_LABEL)
-    set(A_LABEL unit)
-  endif()
-  if(NOT A_TIMEOUT)
-    set(A_TIMEOUT 300)
-  endif()
-  add_executable(${A_NAME}_test ${A_SRCS})
-  drover_for_tests(${A_NAME}_test)
-  target_link_libraries(${A_NAME}_test PRIVATE drover_flags GTest::gtest GTest::gtest_main ${A_LIBS})
-  foreach(dep ${A_DEPS})
-    target_link_libraries(${A_NAME}_test PRIVATE drover_${dep})
-  endforeach()
-  drover_use_pch(${A_NAME}_test ${A_PCH} PRIVATE)
-  add_test(NAME ${A_NAME} COMMAND ${A_NAME}_test WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
-  set_tests_properties(${A_NAME} PROPERTIES LABELS ${A_LABEL} TIMEOUT ${A_TIMEOUT} SKIP_RETURN_CODE 77
-    ENVIRONMENT "DROVER_BUILD_DIR=${PROJECT_BINARY_DIR};DROVER_SOURCE_DIR=${PROJECT_SOURCE_DIR};${DROVER_SANITIZER_ENVIRONMENT}")
-  if(A_SERIAL)
-    set_tests_properties(${A_NAME} PROPERTIES RUN_SERIAL ON)
-  endif()
-  if(A_LABEL MATCHES "^(unit|golden)$")
-    set_property(GLOBAL APPEND PROPERTY DROVER_SANITIZED_TESTS ${A_NAME}_test)
-  endif()
-endfunction()
-
-# Agents of tests that run in a cloud must not ask its metadata service.
-set(DROVER_NO_CLOUD AWS GCE AZURE DO)
-list(TRANSFORM DROVER_NO_CLOUD APPEND "_ENV_URL=http://127.0.0.1:1")
-
-# drover_python_test(NAME survival LABEL restart SCRIPT survival_test.py TIMEOUT 300 [SERIAL]): drives the built
-# binaries from outside. Not under sanitizers: what they cover there, the unit tests do.
-function(drover_python_test)
-  if(NOT PROJECT_IS_TOP_LEVEL)
-    return()
-  endif()
-  cmake_parse_arguments(A "SERIAL" "NAME;LABEL;SCRIPT;TIMEOUT" "" ${ARGN})
-  if(DROVER_SANITIZE)
-    return()
-  endif()
-  add_test(NAME ${A_NAME} COMMAND python3 ${CMAKE_CURRENT_SOURCE_DIR}/${A_SCRIPT})
-  set_tests_properties(${A_NAME} PROPERTIES LABELS ${A_LABEL} TIMEOUT ${A_TIMEOUT} SKIP_RETURN_CODE 77
-    ENVIRONMENT "DROVER_BUILD_DIR=${PROJECT_BINARY_DIR};DROVER_SOURCE_DIR=${PROJECT_SOURCE_DIR};PYTHONDONTWRITEBYTECODE=1;PYTHONUNBUFFERED=1;${DROVER_NO_CLOUD}")
-  if(A_SERIAL)
-    set_tests_properties(${A_NAME} PROPERTIES RUN_SERIAL ON)
   endif()
 endfunction()
 

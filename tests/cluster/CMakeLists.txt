@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 # Servers and clients on a network of their own, and what may happen to them.
-drover_python_test(NAME cluster_faults LABEL e2e SCRIPT faults_test.py TIMEOUT 900 SERIAL)
+drover_python_test(NAME cluster_faults LABEL e2e SCRIPT faults_test.py TIMEOUT 900)
 drover_python_test(NAME cluster_histories LABEL e2e SCRIPT history_test.py TIMEOUT 300)
-drover_python_test(NAME cluster_disks LABEL e2e SCRIPT disks_test.py TIMEOUT 300 SERIAL)
+drover_python_test(NAME cluster_disks LABEL e2e SCRIPT disks_test.py TIMEOUT 300)

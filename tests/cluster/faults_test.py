@@ -21,13 +21,11 @@ import unittest
 from typing import Any, Callable, Iterator, Optional
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-for folder in ("support", "interop"):
-    sys.path.insert(0, os.path.join(HERE, "..", folder))
-import build  # noqa: E402
+sys.path.insert(0, os.path.join(HERE, "..", "support"))
 from clients import Client, History, Load  # noqa: E402
 from drover import DROVER, Agent, job, process_start, task, wait_for  # noqa: E402
-from history_test import build_checker  # noqa: E402
 from network import Host, Network, parted, run  # noqa: E402
+from require import require, require_prepared  # noqa: E402
 from servers import Server, agree, wait_voters  # noqa: E402
 
 SERVERS = 5
@@ -82,7 +80,7 @@ class Faults(unittest.TestCase):
     def setUpClass(cls) -> None:
         with contextlib.ExitStack() as life:
             cls.folder = life.enter_context(tempfile.TemporaryDirectory(prefix="drover-faults-"))
-            cls.checker = build_checker(cls.folder)
+            cls.checker = require_prepared("go/check-history")
             *hosts, last = Network(SERVERS + 1).hosts
             cls.hosts = set(hosts)
             cls.servers = [Server(f"s{number}", host, LOG) for number, host in enumerate(hosts, 1)]
@@ -260,9 +258,7 @@ def main() -> int:
     parser.add_argument("--node", default=DROVER)
     parser.add_argument("tests", nargs="*", help="some of them; each as often as it is named")
     asked = parser.parse_args()
-    if os.geteuid() != 0 or not build.go():
-        print("needs root and Go")
-        return 77
+    require(os.geteuid() == 0, "needs root")
     Faults.first_program, Faults.node_program = asked.servers, asked.node
     Faults.chance.seed(asked.seed)
     tests = asked.tests or list(unittest.defaultTestLoader.getTestCaseNames(Faults))

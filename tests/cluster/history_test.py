@@ -10,14 +10,8 @@ import unittest
 from typing import Any
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "interop"))
-import build  # noqa: E402
-
-
-def build_checker(folder: str) -> str:
-    program = os.path.join(folder, "check")
-    build.run(build.go(), "build", "-mod=readonly", "-buildvcs=false", "-o", program, ".", cwd=f"{HERE}/history")
-    return program
+sys.path.insert(0, os.path.join(HERE, "..", "support"))
+from require import require_prepared  # noqa: E402
 
 
 def put(value: str, begin: int, end: int = 0) -> dict[str, Any]:
@@ -57,7 +51,7 @@ CANNOT_BE = {
 class Histories(unittest.TestCase):
     def test_what_can_be_and_what_cannot(self) -> None:
         with tempfile.TemporaryDirectory(prefix="drover-history-") as folder:
-            checker = build_checker(folder)
+            checker = require_prepared("go/check-history")
             for stories, code in ((CAN_BE, 0), (CANNOT_BE, 1)):
                 for name, history in stories.items():
                     with self.subTest(name), open(f"{folder}/history", "w", encoding="utf-8") as file:
@@ -68,7 +62,4 @@ class Histories(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    if not build.go():
-        print("skipped: there is no Go on this machine (package golang-go)")
-        sys.exit(77)
     unittest.main(verbosity=2)

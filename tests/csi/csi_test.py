@@ -6,7 +6,6 @@ import json
 import os
 import signal
 import subprocess
-import sys
 import tarfile
 import unittest
 from io import BytesIO
@@ -14,9 +13,9 @@ from typing import Any, Callable
 from urllib.request import urlopen
 
 from storage import Storage, program, user, volume_file  # first: it says where the others are
-import build
 from dockerd import Dockerd, busybox_root, missing
 from drover import Agent, ApiError, Failure, wait_for
+from require import require
 
 ONCE: dict[str, Any] = {"RestartPolicy": {"Attempts": 0, "Mode": "fail"},
                         "ReschedulePolicy": {"Attempts": 0, "Unlimited": False}}
@@ -336,8 +335,8 @@ class Others(WithStorage):
             self.assertTrue(refused(rights[:1], "read", *args, stdin=stdin), rights)
             self.assertEqual(refused(rights, "list", *args, stdin=stdin), needs_plugin, rights)
 
-    @unittest.skipIf(missing(), missing())
     def test_a_plugin_in_a_container(self) -> None:
+        require(not missing(), missing())
         daemon = Dockerd().start()
         self.addCleanup(daemon.destroy)
         archive = BytesIO(busybox_root())
@@ -375,7 +374,5 @@ class Others(WithStorage):
 
 
 if __name__ == "__main__":
-    if os.geteuid() != 0 or not build.go():
-        print("skipped: needs root and Go (package golang-go)")
-        sys.exit(77)
+    require(os.geteuid() == 0, "needs root")
     unittest.main()

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The storage system of plugin/ and what tests do with it: jobs that run the plugin, files of volumes, jobs that use
 them."""
-import functools
 import os
 import shutil
 import sys
@@ -9,9 +8,9 @@ import tempfile
 from typing import Any
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, "..", "support"), os.path.join(HERE, "..", "interop")]
-import build  # noqa: E402
-from drover import BUILD, job, task, wait_for  # noqa: E402
+sys.path.insert(0, os.path.join(HERE, "..", "support"))
+from drover import job, task, wait_for  # noqa: E402
+from require import require_prepared  # noqa: E402
 
 ALONE = "single-node-writer"
 VOLUME = """
@@ -32,14 +31,8 @@ secrets { key = "sesame" }
 """
 
 
-@functools.cache
 def program() -> str:
-    module = os.path.join(BUILD, "csi", "plugin")
-    shutil.rmtree(module, ignore_errors=True)
-    shutil.copytree(os.path.join(HERE, "plugin"), module)
-    env = dict(os.environ, GOFLAGS="-mod=readonly -buildvcs=false", HOME="/root", CGO_ENABLED="0")
-    build.run(build.go(), "build", "-o", "csi-dirs", ".", cwd=module, env=env)
-    return os.path.join(module, "csi-dirs")
+    return require_prepared("go/csi-dirs")
 
 
 def volume_file(name: str, more: str = "", mode: str = ALONE) -> str:

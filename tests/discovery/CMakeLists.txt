@@ -1,2 +1,2 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_python_test(NAME discovery_clients LABEL e2e SCRIPT clients_test.py TIMEOUT 600 SERIAL)
+drover_python_test(NAME discovery_clients LABEL e2e SCRIPT clients_test.py TIMEOUT 600)

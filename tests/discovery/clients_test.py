@@ -15,9 +15,8 @@ from typing import Any, Dict, List, Set
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "support"))
-sys.path.insert(0, os.path.join(HERE, "..", "interop"))
-import build  # noqa: E402
-from drover import BUILD, Agent, free_ports, wait_for  # noqa: E402
+from drover import Agent, free_ports, wait_for  # noqa: E402
+from require import require_prepared, require_program  # noqa: E402
 
 # Name servers are asked at port 53; this address of the loopback is nobody else's.
 NAME_SERVER = "127.53.77.1"
@@ -141,17 +140,10 @@ discovery {{
         return {port for group in groups for port in self.instances(group)}
 
     def test_consuls_go_client(self) -> None:
-        tool = build.go()
-        if not tool:
-            self.skipTest("there is no Go on this machine (package golang-go)")
-        module = os.path.join(BUILD, "discovery", "client")
-        shutil.rmtree(module, ignore_errors=True)
-        shutil.copytree(os.path.join(HERE, "client"), module)
-        env = dict(os.environ, GOFLAGS="-mod=readonly -buildvcs=false", HOME="/root")
-        build.run(tool, "build", "-o", "client", ".", cwd=module, env=env)
+        program = require_prepared("go/consul-client")
         self.fall_ill("new")
         wait_for("the change", lambda: len(self.ask_consul("/v1/health/state/critical")) == 1)
-        client = self.start([os.path.join(module, "client"), f"127.0.0.1:{self.consul}"],
+        client = self.start([program, f"127.0.0.1:{self.consul}"],
                             stdout=subprocess.PIPE, text=True)
         assert client.stdout
         said: Dict[str, Any] = {}
@@ -174,9 +166,7 @@ discovery {{
             return json.load(answer)
 
     def test_haproxy_balances_over_what_is_healthy(self) -> None:
-        program = shutil.which("haproxy", path="/usr/sbin:/usr/bin")
-        if not program:
-            self.skipTest("there is no haproxy on this machine")
+        program = require_program("haproxy")
         port, = free_ports(1)
         config = self.write("haproxy.cfg", f"""
 defaults
@@ -216,9 +206,7 @@ backend web
         wait_for("the one that is left", lambda: reached() == self.healthy("blue"))
 
     def test_prometheus_scrapes_them(self) -> None:
-        program = shutil.which("prometheus")
-        if not program:
-            self.skipTest("there is no prometheus on this machine")
+        program = require_program("prometheus")
         port, = free_ports(1)
         config = self.write("prometheus.yml", """
 global: {scrape_interval: 1s, scrape_timeout: 1s}

@@ -221,9 +221,12 @@ client {{
     def test_of_an_ordinary_user(self):
         """What needs root says so, the rest works without control groups."""
         nobody = 65534
-        if subprocess.run(["setpriv", "--reuid", str(nobody), "--clear-groups", "test", "-x", DROVER]).returncode != 0:
-            self.skipTest(f"{DROVER} is where only root may go")
+        build = tempfile.mkdtemp(prefix="drover-build-")  # the checkout may be in a directory that only root can enter
+        self.addCleanup(os.rmdir, build)
+        subprocess.run(["mount", "--bind", os.path.dirname(os.path.dirname(DROVER)), build], check=True)
+        self.addCleanup(subprocess.run, ["umount", "--lazy", build], check=True)
         agent = Agent(dev=True, user=nobody)
+        agent.program = os.path.join(build, "bin", "drover")
         try:
             agent.start(ready=False)
             drivers = wait_for("raw_exec", lambda: (nodes := agent.get("/v1/nodes")) and nodes[0]["Status"] == "ready"

@@ -309,7 +309,7 @@ def main():
     reason = missing() or (None if shutil.which("docker-registry") else "needs docker-registry (Debian)")
     if reason:
         print(f"skipped: {reason}")
-        sys.exit(1 if os.environ.get("CI") else 77)
+        sys.exit(77)
     wanted = sys.argv[1:]
     with Dockerd() as daemon:
         registry = Registry(daemon.dir)

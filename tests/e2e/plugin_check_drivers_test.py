@@ -16,8 +16,7 @@ import driver_guest  # noqa: E402
 import guest  # noqa: E402
 from dockerd import Dockerd, missing  # noqa: E402
 from drover import BUILD, DROVER  # noqa: E402
-
-ON_CI = os.environ.get("CI") == "true"
+from require import require  # noqa: E402
 
 
 class FiveDrivers(unittest.TestCase):
@@ -44,10 +43,7 @@ class FiveDrivers(unittest.TestCase):
         return file.name
 
     def needs(self, reason):
-        if reason and ON_CI:
-            self.fail(reason)
-        if reason:
-            self.skipTest(reason)
+        require(not reason, reason)
 
     def test_raw_exec(self):
         self.passes("raw_exec")

@@ -13,9 +13,8 @@ import tempfile
 import unittest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "interop"))
-import build as interop_build  # noqa: E402
 from drover import BUILD, Agent, job, task, wait_for  # noqa: E402
+from require import require_prepared  # noqa: E402
 
 SOURCE = os.path.normpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", ".."))
 BUILD_DIR = os.path.abspath(BUILD)
@@ -220,12 +219,7 @@ target_link_libraries(drover-device-slots PRIVATE Drover::PluginSDK)
 
     def test_6_under_go_plugin(self):
         """A host in Go that plays Nomad: tests/interop/host."""
-        try:
-            go_host = os.path.join(interop_build.build(), "host.test")
-        except SystemExit as skipped:
-            if skipped.code != 77:
-                raise
-            self.skipTest("there is no Go on this machine")
+        go_host = require_prepared("interop/bin/host.test")
         device = json.dumps({"kind": [{"type": "null", "paths": ["/dev/null"], "attributes": {"depth": "endless"}}]})
         done = self.run_ok(go_host, "-test.v", "-test.timeout=120s", env={
             "DROVER_INTEROP_DRIVER": os.path.join(self.out, "drover-driver-script"), "DROVER_INTEROP_TASK": "script",

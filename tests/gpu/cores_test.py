@@ -7,11 +7,12 @@ import unittest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from drover import Agent, job, task, wait_for  # noqa: E402
+from require import require  # noqa: E402
 
 
-@unittest.skipIf(len(os.sched_getaffinity(0)) < 2, "needs two cores")
 class ReservedCores(unittest.TestCase):
     def test_they_are_nobody_elses(self) -> None:
+        require(len(os.sched_getaffinity(0)) >= 2, "needs two cores")
         with Agent() as agent:
             def start(name: str, driver: str, seconds: int, **resources: int) -> int:
                 agent.run_job(job(name, [task(driver=driver, args=(str(seconds),),

@@ -10,6 +10,7 @@ from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from drover import BUILD, Agent, job, task, wait_for  # noqa: E402
+from require import require  # noqa: E402
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 EXAMPLES = os.path.join(HERE, "..", "..", "examples", "gpu")
@@ -79,9 +80,12 @@ class AnyMachine(Machines):
             self.assertRegex(report.stdout, rf"(?m)^pass  device/{check} .*\d+ devices")
 
 
-@unittest.skipUnless(os.path.exists("/dev/nvidiactl"), "no NVIDIA card here")
 class ThisMachine(AnyMachine):
     real = True
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        require(os.path.exists("/dev/nvidiactl"), "needs an NVIDIA GPU")
 
 
 class EightH200(Machines):

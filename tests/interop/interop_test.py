@@ -13,9 +13,8 @@ import unittest
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "support"))
-sys.path.insert(0, HERE)
-import build  # noqa: E402
 from drover import BUILD, DROVER, Agent, job, process_start, task, wait_for  # noqa: E402
+from require import require_prepared  # noqa: E402
 
 PLUGINS = os.path.join(BUILD, "lib", "drover", "plugins")
 # Numbered lines; on USR1 the exit code 7, on TERM one of 9.
@@ -238,5 +237,5 @@ class DroverPluginsUnderGoPlugin(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    BIN = build.build()
+    BIN = require_prepared("interop/bin")
     unittest.main(verbosity=2)

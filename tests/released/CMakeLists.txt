@@ -1,3 +1,3 @@
 # SPDX-License-Identifier: Apache-2.0
 # What released versions stored and promised still holds.
-drover_python_test(NAME released LABEL e2e SCRIPT released_test.py TIMEOUT 600 SERIAL)
+drover_python_test(NAME released LABEL e2e SCRIPT released_test.py TIMEOUT 600)

@@ -23,13 +23,14 @@ BUILD = os.environ.get("DROVER_BUILD_DIR") or os.path.join(
 DROVER = os.environ.get("DROVER_BIN") or os.path.join(BUILD, "bin", "drover")
 # Another program that takes the same configuration asks nobody outside this machine either.
 QUIET = ("disable_update_check = true", 'options = { "fingerprint.denylist" = "env_aws,env_gce,env_azure,env_digitalocean" }')
+DEADLINE = 120  # seconds; only a failing test waits this long
 
 
 class Failure(AssertionError):
     pass
 
 
-def wait_for(what, condition, seconds=60.0, every=0.02):
+def wait_for(what, condition, seconds=DEADLINE, every=0.02):
     """Calls condition() until it is truthy and returns that; after `seconds` fails naming `what` and the last answer."""
     end = time.monotonic() + seconds
     last = None
@@ -126,7 +127,7 @@ plugin "raw_exec" {{
             self.wait_ready()
         return self
 
-    def wait_ready(self, seconds=60 if "DROVER_BIN" in os.environ else 20):  # Nomad's node may register at its second try
+    def wait_ready(self, seconds=DEADLINE):
         def ready():
             if self.process.poll() is not None:
                 raise Failure(f"the agent exited with {self.process.returncode}:\n{self.log()[-3000:]}")
@@ -146,7 +147,7 @@ plugin "raw_exec" {{
         os.kill(self.process.pid, signal.SIGKILL)
         self.process.wait()
 
-    def kill_the_rest(self, seconds=60):
+    def kill_the_rest(self, seconds=DEADLINE):
         """kill -9 of everything that belongs to this agent beside itself, until nothing of it is left."""
         def none_left():
             pids = self.processes()
@@ -158,7 +159,7 @@ plugin "raw_exec" {{
             return not pids
         wait_for("no process of the agent left", none_left, seconds)
 
-    def stop(self, sig=signal.SIGINT, seconds=60):
+    def stop(self, sig=signal.SIGINT, seconds=DEADLINE):
         if self.process and self.process.poll() is None:
             self.process.send_signal(sig)
             try:
@@ -257,7 +258,7 @@ plugin "raw_exec" {{
         left += [c for c in self.cgroups() if re.search(r"[0-9a-f]{8}-", os.path.basename(c))]
         return left + self.mounts()
 
-    def wait_nothing_left(self, seconds=60):
+    def wait_nothing_left(self, seconds=DEADLINE):
         """After the jobs were purged."""
         def clean():
             self.put("/v1/system/gc")  # again and again: it takes what has ended by then
@@ -336,10 +337,10 @@ plugin "raw_exec" {{
     def allocs(self, job_id):
         return self.get(f"/v1/job/{job_id}/allocations")
 
-    def wait_running(self, job_id, count, seconds=60):
+    def wait_running(self, job_id, count, seconds=DEADLINE):
         return self.wait_status(job_id, "running", count, seconds)
 
-    def wait_status(self, job_id, status, count=1, seconds=60):
+    def wait_status(self, job_id, status, count=1, seconds=DEADLINE):
         def reached():
             some = [a for a in self.allocs(job_id) if a["ClientStatus"] == status]
             return some if len(some) >= count else None

@@ -16,6 +16,7 @@ from typing import Any
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "support"))
 from drover import BUILD, Agent, free_ports, job, task, wait_for  # noqa: E402
+from require import require_program  # noqa: E402
 
 PACKAGING = os.path.join(HERE, "..", "..", "packaging")
 RULES = os.path.join(PACKAGING, "prometheus-rules.yml")
@@ -64,8 +65,7 @@ class Scraped(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls) -> None:
-        if not shutil.which("prometheus"):
-            raise unittest.SkipTest("there is no prometheus on this machine")
+        require_program("prometheus")
         cls.agent = agent = Agent(PUBLISH + DEVICE)
         cls.addClassCleanup(agent.destroy)
         os.makedirs(os.path.join(agent.data_dir, "plugins"))
@@ -151,8 +151,7 @@ scrape_configs:
         node = Agent(PUBLISH)
         self.addCleanup(node.destroy)
         os.makedirs(node.data_dir + "/alloc")
-        if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=128m", "tmpfs", node.data_dir + "/alloc"]).returncode:
-            self.skipTest("nothing can be mounted here")
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=128m", "tmpfs", node.data_dir + "/alloc"], check=True)
         node.start()
         node.run_job(job("loud", [shell("cat /dev/zero > local/all; yes")]))
         wait_for("a blocked stream", lambda: sum(figures(node, "client.logs.blocked_streams")) > 0)

@@ -11,17 +11,16 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
 import urllib.error
 import urllib.request
 from typing import Any, Callable
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
+from drover import wait_for  # noqa: E402
 from ports import free_ports  # noqa: E402
 
 TAB, ENTER, CONTROL, ESCAPE, END, DOWN, RIGHT = "\ue004", "\ue007", "\ue009", "\ue00c", "\ue010", "\ue015", "\ue014"
 BACKSPACE = "\ue003"
-PATIENCE = 60
 CONTROLS = "a, button"
 FLAGS = ["--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-proxy-server",
          "--disable-background-networking", "--disable-component-update",
@@ -34,7 +33,7 @@ const found = all.find((element) => element.innerText.trim() === text) ?? all[0]
 """
 
 
-class DriverError(Exception):
+class DriverError(OSError):
     pass
 
 
@@ -82,17 +81,11 @@ class Browser:
         return self.call("POST", "/execute/sync", {"script": text, "args": arguments})
 
     def until(self, what: str, condition: Callable[[], Any]) -> Any:
-        end = time.monotonic() + PATIENCE
-        while True:
-            try:
-                if last := condition():
-                    return last
-            except (DriverError, OSError) as error:
-                last = error
-            if time.monotonic() > end:
-                page = f"{self.text('body')[:3000]}\n{self.console()}" if self.session else ""
-                raise AssertionError(f"{what}: not within {PATIENCE} s; last: {last!r}\n{page}")
-            time.sleep(0.05)
+        try:
+            return wait_for(what, condition, every=0.05)
+        except AssertionError as failure:
+            page = f"{self.text('body')[:3000]}\n{self.console()}" if self.session else ""
+            raise AssertionError(f"{failure}\n{page}") from None
 
     # -- looking
 

@@ -12,10 +12,12 @@ from browser import Browser
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 import drover  # noqa: E402
+from require import require, require_program  # noqa: E402
 
 Agent: Any = drover.Agent
 job: Any = drover.job
 task: Any = drover.task
+wait_for: Any = drover.wait_for
 
 # Would show as a picture, and change the title, if it were ever taken for HTML.
 HTML = "<img src=x onerror=document.title=1><b>bold</b>"
@@ -51,10 +53,6 @@ def client_of(server: Any, stack: contextlib.ExitStack, extra: str, **more: Any)
     return start(stack, extra, server=False, servers=[f"127.0.0.1:{server.rpc}"], **more)
 
 
-def wait_for(what: str, condition: Any) -> Any:
-    return drover.wait_for(what, condition, 120, every=0.1)
-
-
 def wait_nodes(server: Any, count: int) -> None:
     def usable() -> int:
         return sum(each["Status"] == "ready" and bool(server.driver_healthy(each, "raw_exec"))
@@ -88,7 +86,7 @@ class PageTest(unittest.TestCase):
 
 
 def main() -> None:
-    if os.geteuid() != 0 or not shutil.which("chromedriver") or not shutil.which("npm"):
-        print("needs root, chromedriver, and npm for a build with the page")
-        sys.exit(77)
+    require(os.geteuid() == 0, "needs root")
+    require_program("chromedriver")
+    require_program("npm")  # without it, the build has no web UI
     unittest.main(verbosity=2)

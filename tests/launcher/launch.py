@@ -1,0 +1,159 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Runs one test in its own network, mount, PID and cgroup namespaces, and fails it if it leaks or times out.
+
+With CI=true, a skipped case fails the test. Without root, the test runs unisolated. The result is saved in the
+directory that DROVER_TEST_RESULTS names, if any.
+"""
+import argparse
+import contextlib
+import os
+import resource
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+import traceback
+from pathlib import Path
+from typing import IO, Iterable, NoReturn
+
+import leaks
+import linux
+import sandbox
+from cgroups import Cgroups
+from results import SKIP_EXIT_CODE, Result
+
+EXIT_GRACE_SECONDS = 10  # for processes that the test has signalled but not waited for
+STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+
+
+def report(problem: str, items: Iterable[str]) -> None:
+    print(f"launcher: {problem}", *sorted(items), sep="\n  ", flush=True)
+
+
+def supervise(command: list[str], timeout: int) -> int:
+    """Runs the test as the sandbox's init process, and returns its exit code."""
+    def expire(*_: object) -> NoReturn:
+        raise TimeoutError
+
+    before = leaks.inventory()
+    test = subprocess.Popen(command, stdin=subprocess.DEVNULL)
+    signal.signal(signal.SIGALRM, expire)
+    try:
+        signal.alarm(timeout)
+        while (child := os.wait())[0] != test.pid:
+            pass  # reaped an orphan
+        signal.alarm(0)
+    except TimeoutError:
+        report(f"timed out after {timeout} s; still running:", leaks.processes() - before)
+        return 1
+    code = os.waitstatus_to_exitcode(child[1])
+    if code < 0:
+        report(f"the test was killed by signal {-code} ({signal.strsignal(-code)})", [])
+        return 128 - code
+    if code not in (0, SKIP_EXIT_CODE):
+        return code
+    deadline = time.monotonic() + EXIT_GRACE_SECONDS
+    while leaks.processes() - before and time.monotonic() < deadline:
+        time.sleep(0.05)
+    if leaked := leaks.inventory() - before:
+        report("the test leaked:", leaked)
+        return 1
+    return code
+
+
+def run_init(command: list[str], timeout: int, scratch: Path, cgroups: Cgroups, output: int) -> NoReturn:
+    """Runs in the forked child. When it exits, the kernel kills every process in the sandbox."""
+    code = 1
+    try:
+        linux.die_with_parent()
+        os.dup2(output, 1)
+        os.dup2(output, 2)
+        sandbox.enter(scratch, cgroups)
+        code = supervise(command, timeout)
+        Cgroups(".").thaw()  # the same groups, by their paths inside the sandbox
+    except BaseException:  # must not unwind into the parent's cleanup
+        traceback.print_exc()
+    os._exit(code)
+
+
+def relay(output: IO[bytes], result: Result) -> None:
+    for line in output:
+        sys.stdout.buffer.write(line)
+        sys.stdout.buffer.flush()
+        result.read_line(line.decode(errors="replace"))
+
+
+def run_isolated(command: list[str], timeout: int, result: Result) -> int:
+    with contextlib.ExitStack() as cleanup:
+        scratch = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="drover-sandbox-", dir="/var/tmp")))
+        cgroups = Cgroups(scratch.name)
+        cleanup.callback(cgroups.remove)
+        cgroups.create()
+        reader, writer = os.pipe()
+        linux.unshare(linux.CLONE_NEWPID)
+        init = os.fork()
+        if init == 0:
+            run_init(command, timeout, scratch, cgroups, writer)
+        os.close(writer)
+
+        def stop(*_: object) -> None:
+            os.kill(init, signal.SIGKILL)
+            cgroups.thaw()
+
+        for number in STOP_SIGNALS:
+            signal.signal(number, stop)
+        try:
+            with open(reader, "rb") as output:
+                relay(output, result)
+        except BrokenPipeError:  # ctest was interrupted
+            stop()
+        for number in STOP_SIGNALS:
+            signal.signal(number, signal.SIG_IGN)
+        return os.waitstatus_to_exitcode(os.waitpid(init, 0)[1])
+
+
+def run_unisolated(command: list[str], result: Result) -> int:
+    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as test:
+        assert test.stdout
+        relay(test.stdout, result)
+    return test.returncode
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--timeout", type=int, default=0, metavar="SECONDS")
+    parser.add_argument("name", help="the test's name in reports")
+    parser.add_argument("command", nargs=argparse.REMAINDER)
+    args = parser.parse_args()
+    if not args.command:
+        parser.error("expected a command after the name")
+    directory = os.environ.pop("DROVER_TEST_RESULTS", None)
+    result = Result(args.name, exit_code=1)
+    if directory:
+        result.save(Path(directory))  # stands if the launcher is killed
+
+    start = time.monotonic()
+    try:
+        if os.geteuid() == 0:
+            result.exit_code = run_isolated(args.command, args.timeout, result)
+        else:
+            result.exit_code = run_unisolated(args.command, result)
+    except OSError as error:
+        report(f"{error}. Isolation needs namespaces and writable cgroups; a container must be privileged.", [])
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    result.seconds, result.cpu_seconds = time.monotonic() - start, usage.ru_utime + usage.ru_stime
+
+    if result.exit_code == SKIP_EXIT_CODE and not result.skipped:
+        result.skipped = ["all cases"]
+    if os.environ.get("CI") == "true" and (skips := result.unexpected_skips()):
+        report("CI does not accept these skips:", skips)
+        result.exit_code = 1
+    if directory:
+        result.save(Path(directory))
+    return result.exit_code
+
+
+if __name__ == "__main__":
+    sys.exit(main())

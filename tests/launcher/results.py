@@ -1,0 +1,52 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The result of one ctest entry, with the names of its failed and skipped cases."""
+import dataclasses
+import json
+import re
+from pathlib import Path
+
+SKIP_EXIT_CODE = 77
+
+# The only skips that CI accepts, as patterns for "ENTRY CASE".
+EXPECTED_SKIPS = (
+    r"gpus ThisMachine\b",  # needs a real GPU
+)
+
+# GoogleTest's format; tests/support/require.py writes it too.
+_SKIPPED = re.compile(r"\[  SKIPPED \] ([A-Za-z_][\w/.]*)(: .*)?")
+_FAILED = re.compile(r"\[  FAILED  \] ([A-Za-z_][\w/.]*)|(?:FAIL|ERROR): \w+ \(__main__\.([\w.]+)\)")
+_UNITTEST_SKIPS = re.compile(r"OK \(.*skipped=(\d+)")
+
+
+@dataclasses.dataclass
+class Result:
+    name: str
+    exit_code: int = 0
+    seconds: float = 0
+    cpu_seconds: float = 0
+    failed: list[str] = dataclasses.field(default_factory=list)
+    skipped: list[str] = dataclasses.field(default_factory=list)
+
+    @property
+    def ok(self) -> bool:
+        return self.exit_code in (0, SKIP_EXIT_CODE)
+
+    def read_line(self, line: str) -> None:
+        """Records the case that a line of the test's output reports as skipped or failed."""
+        if found := _SKIPPED.match(line):
+            self.skipped = sorted({*self.skipped, found[1] + (found[2] or "")})
+        elif found := _FAILED.match(line):
+            self.failed = sorted({*self.failed, found[1] or found[2]})
+        elif (found := _UNITTEST_SKIPS.match(line)) and int(found[1]) > len(self.skipped):
+            self.skipped.append(f"{int(found[1]) - len(self.skipped)} more, not through require()")
+
+    def unexpected_skips(self) -> list[str]:
+        return [case for case in self.skipped
+                if not any(re.match(pattern, f"{self.name} {case}") for pattern in EXPECTED_SKIPS)]
+
+    def save(self, directory: Path) -> None:
+        (directory / f"{self.name}.json").write_text(json.dumps(dataclasses.asdict(self)))
+
+
+def load(directory: Path) -> list[Result]:
+    return [Result(**json.loads(path.read_text())) for path in sorted(directory.glob("*.json"))]
