@@ -151,8 +151,8 @@ function(drover_fuzz)
   endif()
   # New inputs go to the build folder; the seeds in git are only read.
   file(MAKE_DIRECTORY ${PROJECT_BINARY_DIR}/fuzz-corpus/${A_NAME})
-  add_test(NAME fuzz_${A_NAME} COMMAND ${A_NAME}_fuzz -max_total_time=10 -rss_limit_mb=4096 -timeout=10
-           ${PROJECT_BINARY_DIR}/fuzz-corpus/${A_NAME} ${A_SEEDS})
-  set_tests_properties(fuzz_${A_NAME} PROPERTIES LABELS fuzz-smoke TIMEOUT 120)
+  drover_test_entry(NAME fuzz_${A_NAME} LABEL fuzz-smoke TIMEOUT 120 COMMAND $<TARGET_FILE:${A_NAME}_fuzz>
+    ARGS -max_total_time=10 -rss_limit_mb=4096 -timeout=10 -artifact_prefix=${PROJECT_BINARY_DIR}/${A_NAME}-
+         ${PROJECT_BINARY_DIR}/fuzz-corpus/${A_NAME} ${A_SEEDS})
   set_property(GLOBAL APPEND PROPERTY DROVER_FUZZ_TARGETS ${A_NAME}_fuzz)
 endfunction()

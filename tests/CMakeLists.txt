@@ -6,3 +6,4 @@ foreach(part support golden conformance sim fuzz restart cluster e2e csi gpu ui 
     add_subdirectory(${part})
   endif()
 endforeach()
+add_subdirectory(launcher)

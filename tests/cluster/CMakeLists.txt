@@ -3,3 +3,5 @@
 drover_python_test(NAME cluster_faults LABEL e2e SCRIPT faults_test.py TIMEOUT 900)
 drover_python_test(NAME cluster_histories LABEL e2e SCRIPT history_test.py TIMEOUT 300)
 drover_python_test(NAME cluster_disks LABEL e2e SCRIPT disks_test.py TIMEOUT 300)
+drover_python_test(NAME cluster_faults_long LABEL long SCRIPT faults_test.py ARGS --seed 2 --rounds 5 TIMEOUT 3600
+  PROCESSORS 2)

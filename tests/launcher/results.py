@@ -47,6 +47,6 @@ class Result:
     def save(self, directory: Path) -> None:
         (directory / f"{self.name}.json").write_text(json.dumps(dataclasses.asdict(self)))
 
-
-def load(directory: Path) -> list[Result]:
-    return [Result(**json.loads(path.read_text())) for path in sorted(directory.glob("*.json"))]
+    @staticmethod
+    def load(path: Path) -> "Result":
+        return Result(**json.loads(path.read_text()))

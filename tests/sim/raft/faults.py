@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Does the simulation find faults? It plays with a copy of the consensus core that has one of faults.txt in it, until
-a seed fails. By hand, after `cmake --build --preset dev --target raft_sim_test`:
+a seed fails. After `cmake --build --preset dev --target raft_sim_test`:
 
     tests/sim/raft/faults.py all          each of them (some minutes)
     tests/sim/raft/faults.py WORD...      those whose name has one of the words
@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(HERE)))
-BUILD = os.path.join(ROOT, "build", "dev")
+BUILD = os.environ.get("DROVER_BUILD_DIR") or os.path.join(ROOT, "build", "dev")
 FOLDER = os.path.join(BUILD, "tests", "sim", "raft", "faults")
 CORE = os.path.join(ROOT, "server-lite", "raft")
 SEEDS = 50_000
