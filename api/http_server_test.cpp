@@ -20,6 +20,7 @@
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "tests/support/eventually.h"
 
 namespace drover::api {
 namespace {
@@ -157,18 +158,25 @@ TEST_F(HttpServerTest, OversizeHeadsAndBodiesAreRefused) {
 }
 
 TEST_F(HttpServerTest, SlowClientsAreCutOff) {
+    // A client that stalls first, under the shortest default timeout, must outlast those below.
+    start();
+    const auto with_defaults = std::move(server_);
+    Wire control(with_defaults->port());
+    control.send("GET /v1/jobs HTT");
+
     HttpLimits limits;
     limits.header_timeout_ms = 1000;
     limits.body_timeout_ms = 1000;
     limits.idle_timeout_ms = 300;
     start(limits);
-    auto since = mono_now();
     EXPECT_EQ(ask("GET /v1/jobs HTT"), "");
     EXPECT_EQ(ask("PUT /v1/jobs HTTP/1.1\r\nContent-Length: 100\r\n\r\nabc"), "");
     EXPECT_EQ(ask("PUT /v1/jobs HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 100\r\n\r\nabc"),
               "HTTP/1.1 100 Continue\r\n\r\n");
     EXPECT_EQ(ask(""), "");
-    EXPECT_LT(mono_now() - since, 20 * kSecond);  // and not the defaults of a minute
+    control.send("P/1.0\r\n\r\n");
+    const auto response = control.receive();
+    EXPECT_HAS(response, "200 OK");
 }
 
 // The whole answer takes longer than a client may take over one piece of it.
@@ -299,9 +307,11 @@ TEST_F(HttpServerTest, StopEndsBlockingQueriesAndStreams) {
     stream.send(fmt::format("GET /v1/client/fs/logs/{}?task=server&type=stdout&follow=true HTTP/1.1\r\n\r\n",
                             node_.alloc));
     stream.receive("\r\n\r\n");
-    auto since = mono_now();
+    std::string errors;  // stop() logs one if a request outlasts its grace period
+    const int tap = log::add_tap(log::Level::Error, [&](std::string_view line) { errors += line; });
     server_->stop();
-    EXPECT_LT(mono_now() - since, 5 * kSecond);
+    log::remove_tap(tap);
+    EXPECT_EQ(errors.find("did not end"), std::string::npos) << errors;
     EXPECT_TRUE(cluster_.wait_for_cancels(1));
     EXPECT_TRUE(node_.stream_ended);
     const auto last_word = blocked.receive();
@@ -324,11 +334,9 @@ TEST_F(HttpServerTest, StopsWhileClientsArrive) {
                 ++arrived;
             }
         });
-        for (int64_t until = mono_now() + 60 * kSecond; arrived < 20 && mono_now() < until;)
-            std::this_thread::yield();
+        EXPECT_TRUE(test_support::eventually([&] { return arrived >= 20; }));
         server_.reset();
         clients.join();
-        EXPECT_GE(arrived, 20);
     }
 }
 

@@ -12,6 +12,7 @@
 #include "base/fd.h"
 #include "base/files.h"
 #include "base/log.h"
+#include "tests/support/eventually.h"
 
 namespace drover::api {
 namespace {
@@ -44,9 +45,7 @@ TEST_F(HttpServerTest, AFollowerThatLeavesEndsItsStream) {
                           node_.alloc));
     EXPECT_HAS(wire.receive("{}"), "200 OK");
     wire.close();
-    for (auto deadline = mono_now() + 60 * kSecond; mono_now() < deadline && !node_.stream_ended;)
-        std::this_thread::yield();
-    EXPECT_TRUE(node_.stream_ended);
+    EXPECT_TRUE(test_support::eventually([&] { return node_.stream_ended.load(); }));
 }
 
 // More than there are threads for anything.
@@ -196,9 +195,7 @@ TEST_F(HttpServerTest, AFollowerThatLeavesBeforeTheLastLineEndsItsStream) {
             "GET /v1/client/fs/logs/{}?task=server&type=stdout&follow=true&plain=true HTTP/1.1\r\n\r\n", node_.alloc));
         wire.stop_sending();
         EXPECT_HAS(wire.receive("line\n"), "200 OK");
-        for (auto deadline = mono_now() + 60 * kSecond; mono_now() < deadline && !node_.stream_ended;)
-            std::this_thread::yield();
-        EXPECT_TRUE(node_.stream_ended);
+        EXPECT_TRUE(test_support::eventually([&] { return node_.stream_ended.load(); }));
     }
 }
 

@@ -3,6 +3,7 @@
 #include "api/testing/http_fixture.h"
 #include "discovery/discovery.h"
 #include "server-lite/server_fixture.h"
+#include "tests/support/eventually.h"
 
 namespace drover::discovery {
 namespace {
@@ -21,7 +22,7 @@ TEST(Registered, InstancesAreFoundUntilTheyAreGone) {
     ASSERT_TRUE(discovery) << discovery.error().message();
     (*discovery)->serve(cluster->port(), "", {});
     auto eventually_says = [&](const std::string& path, const std::string& body) {
-        return fixture::eventually([&] {
+        return test_support::eventually([&] {
             api::testing::Wire wire((*discovery)->consul_port());
             wire.send(fmt::format("GET {} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n", path));
             return wire.receive().find(body) != std::string::npos;

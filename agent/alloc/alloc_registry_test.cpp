@@ -16,6 +16,7 @@
 #include "base/files.h"
 #include "base/log.h"
 #include "base/uuid.h"
+#include "tests/support/eventually.h"
 
 namespace drover::agent {
 namespace {
@@ -57,12 +58,8 @@ class AllocRegistryTest : public AgentTest {
         agent_->registry->apply(list_, {});
     }
     bool gone(const std::string& id) {
-        const int64_t until = mono_now() + 10 * kSecond;
-        while (mono_now() < until) {
-            if (!agent_->registry->find(id) && !path_exists(dir_ + "/alloc/" + id)) return true;
-            std::this_thread::yield();
-        }
-        return false;
+        return test_support::eventually(
+            [&] { return !agent_->registry->find(id) && !path_exists(dir_ + "/alloc/" + id); });
     }
     std::string only_instance() {
         std::lock_guard lock(driver_->mutex);
@@ -403,9 +400,7 @@ TEST_F(AllocRegistryTest, LogsAreWholeAtTheEndAndTheirFifosGo) {
         ASSERT_TRUE(agent_->wait(
             alloc.id(), [](const auto& u) { return u.task_states().at("server").state() == "dead"; }));
         EXPECT_EQ(*read_file(file), expected);
-        const int64_t until = mono_now() + 10 * kSecond;
-        while (path_exists(fifo) && mono_now() < until) std::this_thread::yield();
-        EXPECT_FALSE(path_exists(fifo));
+        EXPECT_TRUE(test_support::eventually([&] { return !path_exists(fifo); }));
         auto runner = agent_->registry->find(alloc.id());
         boost::asio::post(runner->strand(), [runner] { EXPECT_TRUE(runner->restart("", true)); });
     }

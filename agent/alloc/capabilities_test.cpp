@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "agent/alloc/test_agent.h"
+#include "tests/support/eventually.h"
 
 namespace drover::agent {
 namespace {
@@ -143,8 +144,7 @@ TEST_F(CapabilitiesTest, DriversOfOtherSdksFindTheOutputAmongTheAllocationsLogs)
     EXPECT_EQ(*read_file(precious), "mine");
 
     agent_->registry->apply({}, {});  // nobody wants it any more
-    const int64_t until = mono_now() + 10 * kSecond;
-    while (agent_->registry->find(alloc_.id()) && mono_now() < until) std::this_thread::yield();
+    EXPECT_TRUE(test_support::eventually([&] { return !agent_->registry->find(alloc_.id()); }));
     EXPECT_TRUE(list_dir(dir_ + "/fifos")->empty());
     agent_.reset();
     EXPECT_TRUE((*logd)->shutdown());

@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"
+#include "tests/support/eventually.h"
 
 namespace drover::agent {
 namespace {
@@ -229,9 +230,7 @@ TEST_F(NetworkHookTest, TheServersHearOfTheEndAlsoWhenTheDriverCannotDestroyIt) 
     const auto destroy = fmt::format("destroy {} by fake", alloc_.id());
     ASSERT_TRUE(driver_->wait_until(
         [&] { return std::count(driver_->networks.begin(), driver_->networks.end(), destroy) == 2; }));
-    for (const auto end = mono_now() + 10 * kSecond; mono_now() < end && !list_dir(dir_ + "/netns")->empty();)
-        ::usleep(10'000);
-    EXPECT_TRUE(list_dir(dir_ + "/netns")->empty());
+    EXPECT_TRUE(test_support::eventually([&] { return list_dir(dir_ + "/netns")->empty(); }));
 }
 
 TEST_F(NetworkHookTest, ADriversNetworkThatIsGoneIsMadeAnewByTheNextAgent) {

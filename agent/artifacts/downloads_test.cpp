@@ -11,6 +11,7 @@
 #include "base/files.h"
 #include "base/strings.h"
 #include "http/testing/server.h"
+#include "tests/support/eventually.h"
 
 namespace drover::agent {
 namespace {
@@ -212,7 +213,7 @@ TEST_F(DownloadsTest, EndsWhenNobodyWaitsAnyMoreAndNotBefore) {
     });
     Caller only;
     const uint64_t number = downloads_->get(of(silent.url()), nullptr, only.done());
-    while (silent.connections() == 0) std::this_thread::yield();
+    EXPECT_TRUE(test_support::eventually([&] { return silent.connections() != 0; }));
     downloads_->cancel(number);
     EXPECT_EQ(only.answer(), "given up");
     gone.get_future().wait();

@@ -20,19 +20,13 @@
 #include "base/strings.h"
 #include "cgroup/cgroup.h"
 #include "proto/model/model.pb.h"
+#include "tests/support/eventually.h"
 
 namespace drover::agent {
 
 constexpr auto kPatience = std::chrono::seconds(60);
 
-inline bool eventually(const std::function<bool()>& condition) {
-    const auto end = std::chrono::steady_clock::now() + kPatience;
-    while (!condition()) {
-        if (std::chrono::steady_clock::now() > end) return false;
-        std::this_thread::sleep_for(std::chrono::milliseconds(5));  // the poll of a condition, not a guess
-    }
-    return true;
-}
+using test_support::eventually;
 
 // An answer that comes by callback.
 template <class T>

@@ -14,6 +14,7 @@
 #include "agent/host/record.h"
 #include "base/files.h"
 #include "base/strings.h"
+#include "tests/support/eventually.h"
 
 namespace drover::agent {
 namespace {
@@ -131,7 +132,7 @@ TEST_F(Spawn, TheDeathOfTheAgentBeforeTheRecordIsWrittenEndsTheChild) {
     ASSERT_EQ(::read(ends[0], &child, sizeof child), static_cast<ssize_t>(sizeof child));
     ::waitpid(agent, nullptr, 0);
     ::close(ends[0]);
-    while (process_start_time(child)) ::usleep(1000);
+    EXPECT_TRUE(test_support::eventually([&] { return !process_start_time(child); }));
     EXPECT_FALSE(path_exists(dir_ + "/ran"));
 }
 
@@ -140,8 +141,10 @@ TEST_F(Spawn, WhoWaitsForItsRecordHoldsNothingOfOurs) {
     script("exit 0\n");
     size_t held = 0;
     auto process = spawn_plugin(spec_, [&](pid_t pid) -> Status {
-        for (int i = 0; i < 20'000 && held != 5; ++i, ::usleep(1000))
+        EXPECT_TRUE(test_support::eventually([&] {
             held = list_dir(fmt::format("/proc/{}/fd", pid)).value_or(std::vector<std::string>()).size();
+            return held == 5;
+        }));
         return {};
     });
     ASSERT_TRUE(process) << process.error().message();

@@ -12,6 +12,7 @@
 
 #include "base/files.h"
 #include "base/uuid.h"
+#include "tests/support/eventually.h"
 
 namespace drover::agent {
 namespace {
@@ -202,7 +203,8 @@ TEST_F(FollowTest, AThousandFollowWithOneThread) {
         streams.push_back(*follow_logs(*dir_, "web.stdout", "start", 0, &watches_));
     EXPECT_EQ(threads(), with_one);
     for (auto& stream : streams) wait(*stream);
-    for (int i = 0; i < 6000 && called < kFollowers; ++i) ::usleep(10'000);  // by its heartbeat at the latest
+    EXPECT_TRUE(
+        test_support::eventually([&] { return called >= kFollowers; }));  // by its heartbeat at the latest
     EXPECT_EQ(called, kFollowers);
     for (auto& stream : streams) wait(*stream);  // and leave
 }

@@ -23,14 +23,13 @@
 
 #include <fcntl.h>
 
+#include "tests/support/eventually.h"
+#include "tests/support/random_seed.h"
+
 namespace drover::agent {
 namespace {
 
-bool eventually(const std::function<bool()>& condition, int64_t timeout_ns = 30 * kSecond) {
-    for (int64_t deadline = mono_now() + timeout_ns; mono_now() < deadline; ::usleep(2000))
-        if (condition()) return true;
-    return condition();
-}
+using test_support::eventually;
 
 class LogSurvival : public ::testing::Test {
  protected:
@@ -149,7 +148,7 @@ TEST_F(LogSurvival, EachLineOnceAndInOrderWhoeverIsKilled) {
     start("fast", fmt::format("seq 1 {}; sleep 0.01; exit 17", kFast));  // blocks of lines at full speed
     start("lines", "exec awk 'BEGIN { for (i = 1;; i++) { print i; fflush() } }'");  // one write(2) a line
     start("slow", "i=1; while :; do echo $i; i=$((i+1)); sleep 0.01; done");         // one line per 10 ms
-    std::mt19937 random(std::random_device{}());
+    std::mt19937 random(test_support::random_seed());
     std::map<std::string, int> killed;
     const int64_t begin = mono_now();
     while (mono_now() < begin + 10 * kSecond) {

@@ -12,14 +12,11 @@
 #include "base/fd.h"
 #include "base/files.h"
 #include "base/strings.h"
+#include "tests/support/eventually.h"
 
 namespace drover::agent {
 
-inline bool eventually(const std::function<bool()>& condition, int64_t timeout_ns = 60 * kSecond) {
-    for (int64_t deadline = mono_now() + timeout_ns; mono_now() < deadline; ::usleep(2000))
-        if (condition()) return true;
-    return condition();
-}
+using test_support::eventually;
 
 class LogdTest : public ::testing::Test {
  protected:

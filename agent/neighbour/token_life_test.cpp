@@ -8,6 +8,7 @@
 #include "base/files.h"
 #include "base/log.h"
 #include "base/uuid.h"
+#include "tests/support/eventually.h"
 
 namespace drover::agent {
 namespace {
@@ -84,9 +85,11 @@ class TokenLifeTest : public testing::Test {
     }
     template <class Condition>
     bool until(Condition condition) {
-        const int64_t end = mono_now() + 20 * kSecond;
-        while (!condition() && mono_now() < end) io_.run_one_for(std::chrono::milliseconds(100));
-        return condition();
+        return test_support::eventually([&] {
+            while (!condition())
+                if (io_.poll_one() == 0) return false;
+            return true;
+        });
     }
     bool heard(const std::vector<std::string>& all) {
         return until([&] { return told_.size() >= all.size(); }) && told_ == all;

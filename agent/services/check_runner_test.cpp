@@ -12,6 +12,7 @@
 #include "base/strings.h"
 #include "http/testing/server.h"
 #include "proto/plugin/health.grpc.pb.h"
+#include "tests/support/eventually.h"
 
 namespace drover::agent {
 namespace {
@@ -45,13 +46,14 @@ class CheckRunnerTest : public ::testing::Test {
     }
     template <class Condition>
     bool run_until(Condition condition) {
-        for (const int64_t deadline = mono_now() + kMinute; mono_now() < deadline;) {
-            if (condition()) return true;
+        const auto reached = test_support::eventually([&] {
             io_.restart();
-            io_.run_one_for(std::chrono::milliseconds(50));
-        }
-        ADD_FAILURE() << "waited for in vain; told: " << join(told_, " | ");
-        return false;
+            while (!condition())
+                if (io_.poll_one() == 0) return false;
+            return true;
+        });
+        EXPECT_TRUE(reached) << "reported: " << join(told_, " | ");
+        return reached;
     }
     // "status code output", as each change is told.
     bool wait_for(const std::string& wanted) {

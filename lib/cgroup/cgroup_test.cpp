@@ -16,9 +16,12 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "base/uuid.h"
+#include "tests/support/eventually.h"
 
 namespace drover::cgroup {
 namespace {
+
+using test_support::eventually;
 
 constexpr char kHybrid[] =
     "28 24 0:25 / /sys/fs/cgroup rw,nosuid - tmpfs tmpfs ro,mode=755\n"
@@ -286,11 +289,6 @@ class RealCgroup : public ::testing::Test {
         }
         children_.push_back(pid);
         return pid;
-    }
-    bool eventually(const std::function<bool()>& condition) {
-        for (int64_t deadline = mono_now() + 10 * kSecond; mono_now() < deadline; ::usleep(2000))
-            if (condition()) return true;
-        return condition();
     }
     std::string path_;
     std::unique_ptr<Cgroup> group_;

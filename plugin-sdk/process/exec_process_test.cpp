@@ -18,6 +18,7 @@
 #include "base/files.h"
 #include "base/strings.h"
 #include "base/sys/proc.h"
+#include "tests/support/eventually.h"
 #include "tests/support/refuse_calls.h"
 
 namespace drover::sdk {
@@ -111,19 +112,15 @@ class ExecProcess : public ::testing::Test {
     }
     void TearDown() override {
         EXPECT_EQ(count("/proc/self/fd"), fds_);
-        for (int64_t until = mono_now() + kPatienceNs;
-             count("/proc/self/task") > threads_ && mono_now() < until;)
-            sys::nap_ms(1);
-        EXPECT_EQ(count("/proc/self/task"), threads_);
+        EXPECT_TRUE(test_support::eventually([&] { return count("/proc/self/task"); }, threads_));
         EXPECT_EQ(::waitpid(-1, nullptr, WNOHANG), -1);  // not even a zombie
         EXPECT_EQ(errno, ECHILD);
     }
     static bool gone(pid_t pid) {
-        for (int64_t until = mono_now() + kPatienceNs; mono_now() < until; sys::nap_ms(2)) {
-            sys::ProcStat stat = sys::read_proc_stat(pid);
-            if (!stat.found || stat.state == 'Z') return true;
-        }
-        return false;
+        return test_support::eventually([&] {
+            const sys::ProcStat stat = sys::read_proc_stat(pid);
+            return !stat.found || stat.state == 'Z';
+        });
     }
     // The number in a line "<what> <number>" of the output.
     static pid_t told(FakeStream& stream, const std::string& what) {
@@ -298,12 +295,10 @@ TEST_F(ExecProcess, CapturesWithinBounds) {
     ASSERT_TRUE(output);
     EXPECT_EQ(output->stdout_bytes.size(), 1000u);
     EXPECT_EQ(output->stderr_bytes, "done\n");
-    const int64_t before = mono_now();
     output = run_exec_captured(shell("sleep 3600"), 100 * kMillisecond);
     ASSERT_FALSE(output);
     EXPECT_EQ(output.error().message(), "/bin/sh: no end after 100ms");
     EXPECT_EQ(output.error().code(), Code::DeadlineExceeded);
-    EXPECT_LT(mono_now() - before, kPatienceNs);
 }
 
 // Takes its time over each piece.

@@ -20,15 +20,13 @@
 #include "base/uuid.h"
 #include "drover/process_task.h"
 #include "plugin-sdk/process/shim_client.h"
+#include "tests/support/eventually.h"
+#include "tests/support/random_seed.h"
 
 namespace drover::sdk {
 namespace {
 
-bool eventually(const std::function<bool()>& condition, int64_t timeout_ns = 20 * kSecond) {
-    for (int64_t deadline = mono_now() + timeout_ns; mono_now() < deadline; ::usleep(1000))
-        if (condition()) return true;
-    return condition();
-}
+using test_support::eventually;
 
 class ProcessCrash : public ::testing::Test {
  protected:
@@ -171,7 +169,7 @@ class ProcessCrash : public ::testing::Test {
 
     void rounds(bool launcher) {
         measure_a_start(launcher);
-        std::mt19937 random(std::random_device{}());
+        std::mt19937 random(test_support::random_seed());
         std::map<std::string, int> seen;
         const int64_t begin = mono_now();
         const auto enough = [&](int number) {

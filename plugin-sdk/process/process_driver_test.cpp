@@ -17,6 +17,7 @@
 #include "base/strings.h"
 #include "base/uuid.h"
 #include "cgroup/cgroup.h"
+#include "tests/support/eventually.h"
 
 namespace drover::sdk {
 namespace {
@@ -91,8 +92,7 @@ class ProcessDriverTest : public ::testing::Test {
     }
     std::string said() {
         const std::string path = dir_ + "/out";
-        for (const int64_t deadline = mono_now() + 10 * kSecond; mono_now() < deadline; ::usleep(2000))
-            if (auto text = read_file(path); text && ends_with(*text, "\n")) break;
+        EXPECT_TRUE(test_support::eventually([&] { return ends_with(read_file(path).value_or(""), "\n"); }));
         return std::string(trim(read_file(path).value_or("")));
     }
     std::string executed() {

@@ -19,14 +19,11 @@
 #include "drover/process_task.h"
 #include "plugin-sdk/process/shim_client.h"
 #include "plugin-sdk/process/spec_writer.h"
+#include "tests/support/eventually.h"
 
 namespace drover::sdk {
 
-inline bool eventually(const std::function<bool()>& condition, int64_t timeout_ns = 15 * kSecond) {
-    for (int64_t deadline = mono_now() + timeout_ns; mono_now() < deadline; ::usleep(2000))
-        if (condition()) return true;
-    return condition();
-}
+using test_support::eventually;
 
 inline bool process_alive(pid_t pid) {
     sys::ProcStat stat = sys::read_proc_stat(pid);

@@ -72,10 +72,14 @@ TEST_F(ProcessTaskTest, ArgumentsAndEnvironmentMayBeKeptElsewhere) {
 }
 
 TEST_F(ProcessTaskTest, ItsEndOutlivesTheMachine) {
+    // The kernel writes dirty pages back after 30 s, which would hide a missing sync.
+    constexpr std::chrono::seconds kBeforeWriteback{20};
     auto told = start(shell("exit 4"));
     ASSERT_TRUE(told);
     EXPECT_EQ(end_of(told).exit_code, 4);
-    EXPECT_TRUE(eventually([&] { return on_disk(told->dir() + "/task"); }, 20 * kSecond)) << "by the plugin";
+    EXPECT_TRUE(test_support::eventually_within(kBeforeWriteback, [&] {
+        return on_disk(told->dir() + "/task");
+    })) << "by the plugin";
 
     auto task = start(shell("while [ ! -e " + dir_ + "/go ]; do sleep 0.01; done; exit 5"));
     ASSERT_TRUE(task);
@@ -84,7 +88,8 @@ TEST_F(ProcessTaskTest, ItsEndOutlivesTheMachine) {
     told.reset();
     host_.reset();
     ASSERT_TRUE(write_file(dir_ + "/go", ""));
-    EXPECT_TRUE(eventually([&] { return on_disk(file); }, 20 * kSecond)) << "by the shim, with nobody there to tell";
+    EXPECT_TRUE(test_support::eventually_within(kBeforeWriteback, [&] { return on_disk(file); }))
+        << "by the shim, with nobody there to tell";
     reopen();
 }
 

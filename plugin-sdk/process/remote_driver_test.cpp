@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/files.h"
+#include "tests/support/eventually.h"
 
 namespace drover::sdk {
 namespace {
@@ -127,7 +128,7 @@ TEST_F(RemoteDriverTest, ATaskRunsUntilItsQueueTellsOfAnEnd) {
         std::lock_guard lock(queue_.mutex);
         return queue_.refused;
     };
-    while (refused() < 3) std::this_thread::yield();
+    EXPECT_TRUE(test_support::eventually([&] { return refused() >= 3; }));
     EXPECT_EQ(driver.inspect_task(config_.id)->state, TaskState::Running);
     {
         std::lock_guard lock(queue_.mutex);

@@ -10,6 +10,8 @@
 #include <thread>
 #include <vector>
 
+#include "tests/support/eventually.h"
+
 namespace drover::sdk {
 namespace {
 
@@ -92,9 +94,7 @@ TEST(WorkerPool, IdleThreadsGo) {
     std::promise<void> ran;
     pool.post([&] { ran.set_value(); });
     ran.get_future().wait();
-    auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(20);
-    while (pool.threads() > 0 && std::chrono::steady_clock::now() < deadline) std::this_thread::yield();
-    EXPECT_EQ(pool.threads(), 0u);
+    EXPECT_TRUE(test_support::eventually([&] { return pool.threads(); }, 0u));
     std::promise<void> again;
     pool.post([&] { again.set_value(); });
     EXPECT_EQ(again.get_future().wait_for(std::chrono::seconds(20)), std::future_status::ready);
@@ -105,11 +105,7 @@ TEST(WorkerPool, TellsWhenItHasBecomeIdle) {
     WorkerPool pool(4, 1'000'000, [&] { ++times; });
     for (int round = 1; round <= 2; ++round) {
         for (int i = 0; i < 4; ++i) pool.post([] {});
-        auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(20);
-        while ((pool.threads() > 0 || times < round) && std::chrono::steady_clock::now() < deadline)
-            std::this_thread::yield();
-        EXPECT_GE(times, round);
-        EXPECT_EQ(pool.threads(), 0u);
+        EXPECT_TRUE(test_support::eventually([&] { return pool.threads() == 0 && times >= round; }));
     }
 }
 

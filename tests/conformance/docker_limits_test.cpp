@@ -70,13 +70,11 @@ TEST_P(DockerLimitsTest, OutputMayBeOneLineOfAGigabyteOrNone) {
     ASSERT_OK(plugin_->start_task(config));
     std::vector<char> buffer(1 << 20);
     uint64_t bytes = 0;
-    EXPECT_TRUE(eventually(
-        [&] {
-            for (ssize_t n; (n = ::read(reader.get(), buffer.data(), buffer.size())) > 0;)
-                bytes += static_cast<uint64_t>(n);
-            return plugin_->inspect_task(config.id)->state == sdk::TaskState::Exited;
-        },
-        300 * kSecond));
+    EXPECT_TRUE(test_support::eventually_within(std::chrono::minutes(5), [&] {
+        for (ssize_t n; (n = ::read(reader.get(), buffer.data(), buffer.size())) > 0;)
+            bytes += static_cast<uint64_t>(n);
+        return plugin_->inspect_task(config.id)->state == sdk::TaskState::Exited;
+    }));
     EXPECT_EQ(plugin_->wait_task(config.id, kSecond)->exit_code, 5);
     EXPECT_GT(bytes, 64'000'000u);
     EXPECT_NE(read_file(err_path()).value().find("closed\n"), std::string::npos);

@@ -73,8 +73,8 @@ TEST_P(DockerTest, NoLineIsLostOrDoubledHoweverOftenThePluginIsKilled) {
     const pid_t pid = task_pid(config.id);
     for (size_t seen = 0; alive(pid) || kills < 5; ++kills) {
         // Killed while lines are moving, at another point each time.
-        eventually(
-            [&] { return out.text().size() > seen + 1000 * static_cast<size_t>(kills % 7) || !alive(pid); });
+        ASSERT_TRUE(eventually(
+            [&] { return out.text().size() > seen + 1000 * static_cast<size_t>(kills % 7) || !alive(pid); }));
         seen = out.text().size();
         relaunch_after_kill();
         ASSERT_OK(plugin_->recover_task(started->handle));

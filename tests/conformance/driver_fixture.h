@@ -20,11 +20,12 @@
 #include "base/strings.h"
 #include "base/uuid.h"
 #include "cgroup/cgroup.h"
-#include "drover/value.h"
 #include "drover/process_task.h"
+#include "drover/value.h"
 #include "plugin-sdk/testing/plugin_process.h"
 #include "plugin-sdk/wire/msgpack.h"
 #include "tests/conformance/dockerd.h"
+#include "tests/support/eventually.h"
 
 namespace drover::conformance {
 using sdk::Value;
@@ -44,11 +45,7 @@ inline std::string binary_path(const DriverCase& driver) {
     return std::string(build ? build : "build/dev") + "/lib/drover/" + driver.binary;
 }
 
-inline bool eventually(const std::function<bool()>& condition, int64_t timeout_ns = 20 * kSecond) {
-    for (int64_t deadline = mono_now() + timeout_ns; mono_now() < deadline; ::usleep(2000))
-        if (condition()) return true;
-    return condition();
-}
+using test_support::eventually;
 
 inline bool alive(pid_t pid) {
     auto stat = read_file(fmt::format("/proc/{}/stat", pid));

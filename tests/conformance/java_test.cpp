@@ -93,7 +93,7 @@ class JavaTest : public DriverTest {
         return exit ? *exit : sdk::ExitResult{};
     }
     void wait_for_text(const std::string& text) {
-        ASSERT_TRUE(eventually([&] { return out().find(text) != std::string::npos; }, kJvmNs))
+        ASSERT_TRUE(eventually([&] { return out().find(text) != std::string::npos; }))
             << out() << read_file(err_path()).value_or("");
     }
     std::string errors() const { return read_file(err_path()).value_or(""); }

@@ -158,14 +158,11 @@ TEST_P(LimitsTest, OutputMayBeOneLongLineOrNone) {
     ASSERT_OK(plugin_->start_task(config));
     std::vector<char> buffer(1 << 20);
     uint64_t bytes = 0;
-    EXPECT_TRUE(eventually(
-        [&] {
-            for (ssize_t n; (n = ::read(reader.get(), buffer.data(), buffer.size())) > 0;)
-                bytes += static_cast<uint64_t>(n);
-            return bytes >= kBytes;
-        },
-        300 * kSecond))
-        << bytes;
+    EXPECT_TRUE(test_support::eventually_within(std::chrono::minutes(5), [&] {
+        for (ssize_t n; (n = ::read(reader.get(), buffer.data(), buffer.size())) > 0;)
+            bytes += static_cast<uint64_t>(n);
+        return bytes >= kBytes;
+    })) << bytes;
     auto exit = plugin_->wait_task(config.id, 20 * kSecond);
     ASSERT_OK(exit);
     EXPECT_EQ(exit->exit_code, 5);

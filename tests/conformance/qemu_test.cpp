@@ -107,7 +107,7 @@ class QemuTest : public DriverTest {
         return machine("", std::move(more));
     }
     void wait_for_text(const std::string& text) {
-        ASSERT_TRUE(eventually([&] { return out().find(text) != std::string::npos; }, kBootNs))
+        ASSERT_TRUE(eventually([&] { return out().find(text) != std::string::npos; }))
             << "no \"" << text << "\" in: " << out() << read_file(err_path()).value_or("");
     }
     std::string attribute(const std::string& id, const std::string& key) {
@@ -153,7 +153,7 @@ TEST_P(QemuTest, AGuestOutlivesItsPluginAndTellsItsEnd) {
 
     plugin_->kill();
     ASSERT_TRUE(eventually([&] { return tell(port, "qemu-exit"); }));
-    ASSERT_TRUE(eventually([&] { return !alive(pid); }, kBootNs));
+    ASSERT_TRUE(eventually([&] { return !alive(pid); }));
     launch(plugin_config_);
     ASSERT_OK(plugin_->recover_task(started->handle));
     EXPECT_EQ(*plugin_->wait_task(config.id, 20 * kSecond),
@@ -262,7 +262,7 @@ TEST_P(QemuTest, RunsProgramsInTheGuestByItsAgent) {
         {{"guest_agent", true}});
     ASSERT_OK(plugin_->start_task(config));
     wait_for_text("ready");
-    ASSERT_TRUE(eventually([&] { return sh_exit(config.id, {"true"}) == "||0"; }, kBootNs));
+    ASSERT_TRUE(eventually([&] { return sh_exit(config.id, {"true"}) == "||0"; }));
     EXPECT_EQ(sh_exit(config.id, {"sh", "-c", "echo hello; echo oops >&2; exit 7"}), "hello\n|oops\n|7");
     relaunch_killed();
     sdk::TaskHandle bare;

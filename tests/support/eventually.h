@@ -14,26 +14,42 @@ namespace drover::test_support {
 // Only a failing test waits this long, so it is far above what a loaded machine needs.
 inline constexpr std::chrono::seconds kEventuallyDeadline{120};
 
-// Polls until `read()` equals `expected`.
+namespace detail {
+
 template <class Read, class Expected>
-[[nodiscard]] ::testing::AssertionResult eventually(Read&& read, const Expected& expected) {
-    const auto deadline = std::chrono::steady_clock::now() + kEventuallyDeadline;
+::testing::AssertionResult poll_until(Read&& read, const Expected& expected, std::chrono::seconds limit) {
+    const auto deadline = std::chrono::steady_clock::now() + limit;
     for (;;) {
         const bool expired = std::chrono::steady_clock::now() > deadline;
         const auto value = read();
         if (value == expected) return ::testing::AssertionSuccess();
         if (expired)
             return ::testing::AssertionFailure()
-                   << "expected " << ::testing::PrintToString(expected) << " within "
-                   << kEventuallyDeadline.count() << " s; last value: " << ::testing::PrintToString(value);
+                   << "expected " << ::testing::PrintToString(expected) << " within " << limit.count()
+                   << " s; last value: " << ::testing::PrintToString(value);
         std::this_thread::sleep_for(std::chrono::milliseconds(2));
     }
+}
+
+}  // namespace detail
+
+// Polls until `read()` equals `expected`.
+template <class Read, class Expected>
+[[nodiscard]] ::testing::AssertionResult eventually(Read&& read, const Expected& expected) {
+    return detail::poll_until(read, expected, kEventuallyDeadline);
 }
 
 // Polls until `condition()` is true.
 template <class Condition>
 [[nodiscard]] ::testing::AssertionResult eventually(Condition&& condition) {
     return eventually([&] { return static_cast<bool>(condition()); }, true);
+}
+
+// For work that can outlast the default deadline, or a condition that would become true by itself before it.
+template <class Condition>
+[[nodiscard]] ::testing::AssertionResult eventually_within(std::chrono::seconds limit,
+                                                           Condition&& condition) {
+    return detail::poll_until([&] { return static_cast<bool>(condition()); }, true, limit);
 }
 
 }  // namespace drover::test_support
