@@ -374,7 +374,7 @@ TEST_P(ConfinementTest, LimitsCpuAndCores) {
     sdk::TaskConfig config = limited("grep Cpus_allowed_list /proc/self/status; echo up; while :; do :; done",
                                      {{"cpu_hard_limit", true}});
     const auto cores = static_cast<double>(::sysconf(_SC_NPROCESSORS_ONLN));
-    const double fraction = 0.5 / cores;  // half a core: one busy program wants more
+    const double fraction = 0.25 / cores;  // a busy loop gets more than this, even beside other tests
     config.resources.linux_resources.compute_fraction = fraction;
     config.resources.linux_resources.cpuset_cpus = "0";
     ASSERT_OK(plugin_->start_task(config));

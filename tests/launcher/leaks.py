@@ -3,14 +3,18 @@
 import contextlib
 import glob
 import os
+import re
 from pathlib import Path
 
 import cgroups
 import linux
 
 TEMPORARY_FILES = ("/tmp/*", "/var/tmp/*", "/dev/shm/*", "/run/drover*/*")
-# The JVM keeps one such directory per user.
-SHARED_FILES = ("/tmp/hsperfdata_",)
+NOT_LEAKS = (
+    r"file /tmp/hsperfdata_",  # the JVM keeps one per user
+    # A driver that is killed during its self-test removes this group on its next start.
+    r"cgroup /sys/fs/cgroup/[^/]+/trial-",
+)
 
 
 def processes() -> set[str]:
@@ -24,8 +28,8 @@ def processes() -> set[str]:
 
 
 def inventory() -> set[str]:
-    files = (path for pattern in TEMPORARY_FILES for path in glob.glob(pattern, include_hidden=True))
-    return {*processes(),
-            *(f"mount {mount.point}" for mount in linux.mounts()),
-            *(f"cgroup {path}" for path, _, _ in os.walk(cgroups.ROOT)),
-            *(f"file {path}" for path in files if not path.startswith(SHARED_FILES))}
+    found = {*processes(),
+             *(f"mount {mount.point}" for mount in linux.mounts()),
+             *(f"cgroup {path}" for path, _, _ in os.walk(cgroups.ROOT)),
+             *(f"file {path}" for pattern in TEMPORARY_FILES for path in glob.glob(pattern, include_hidden=True))}
+    return {item for item in found if not any(re.match(pattern, item) for pattern in NOT_LEAKS)}

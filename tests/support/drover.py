@@ -43,7 +43,8 @@ def wait_for(what, condition, seconds=DEADLINE, every=0.02):
             last = error
         if time.monotonic() > end:
             raise Failure(f"{what}: not within {seconds} s; last answer: {last!r}")
-        time.sleep(every)
+        waited = time.monotonic() - (end - seconds)
+        time.sleep(max(every, min(waited / 10, 0.1)))  # backs off, to leave the CPU to other tests
 
 
 class ApiError(Exception):
