@@ -142,7 +142,12 @@ class ProcessCrash : public ::testing::Test {
                 EXPECT_FALSE(path_exists(marker)) << status.message;
             }
             if (status.phase == ProcessPhase::Running) {
-                EXPECT_TRUE(sys::read_proc_stat(status.pid).found);
+                // The process may still be dying with its shim. Then it never ran, and its end is reported.
+                EXPECT_TRUE(eventually(
+                    [&] { return path_exists(marker) || (*task)->status().phase != ProcessPhase::Running; }));
+                if (path_exists(marker)) {
+                    EXPECT_TRUE(sys::read_proc_stat(status.pid).found);
+                }
             }
             Status destroyed = (*task)->destroy(true);
             EXPECT_TRUE(destroyed) << destroyed.error().message();

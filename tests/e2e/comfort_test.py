@@ -166,7 +166,8 @@ class Cluster(InFolder):
                             'IFS="|"; echo "GOT<$*>"\n')
         stand_in.chmod(0o755)
         (self.dir / "my.nomad.hcl").touch()
-        env = dict(self.agent.env, NOMAD_ADDR=self.agent.address, PATH=f"{self.dir}:{os.environ['PATH']}")
+        env = dict(self.agent.env, NOMAD_ADDR=self.agent.address, PATH=f"{self.dir}:{os.environ['PATH']}",
+                   TMPDIR=str(self.dir))
         (self.dir / ".local/share/fish/generated_completions").mkdir(parents=True)  # else fish reads all man pages
         terminal = Terminal(self, argv, {k: v for k, v in env.items() if not k.startswith("XDG_")}, self.dir)
         os.write(terminal.fd, f"{setup}; drover ready\n".encode())

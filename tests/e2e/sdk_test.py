@@ -14,7 +14,7 @@ import unittest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from drover import BUILD, Agent, job, task, wait_for  # noqa: E402
-from require import require_prepared  # noqa: E402
+from go_host import run_go_host  # noqa: E402
 
 SOURCE = os.path.normpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", ".."))
 BUILD_DIR = os.path.abspath(BUILD)
@@ -219,9 +219,8 @@ target_link_libraries(drover-device-slots PRIVATE Drover::PluginSDK)
 
     def test_6_under_go_plugin(self):
         """A host in Go that plays Nomad: tests/interop/host."""
-        go_host = require_prepared("interop/bin/host.test")
         device = json.dumps({"kind": [{"type": "null", "paths": ["/dev/null"], "attributes": {"depth": "endless"}}]})
-        done = self.run_ok(go_host, "-test.v", "-test.timeout=120s", env={
+        done = run_go_host({
             "DROVER_INTEROP_DRIVER": os.path.join(self.out, "drover-driver-script"), "DROVER_INTEROP_TASK": "script",
             "DROVER_INTEROP_DEVICE": os.path.join(self.out, "drover-device-slots"),
             "DROVER_INTEROP_DEVICE_CONFIG": device})

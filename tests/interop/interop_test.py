@@ -14,6 +14,7 @@ import unittest
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "support"))
 from drover import BUILD, DROVER, Agent, job, process_start, task, wait_for  # noqa: E402
+from go_host import run_go_host  # noqa: E402
 from require import require_prepared  # noqa: E402
 
 PLUGINS = os.path.join(BUILD, "lib", "drover", "plugins")
@@ -224,10 +225,8 @@ class PluginCheckOfGoPlugins(unittest.TestCase):
 
 class DroverPluginsUnderGoPlugin(unittest.TestCase):
     def run_host(self, driver, **env):
-        done = subprocess.run([os.path.join(BIN, "host.test"), "-test.v", "-test.timeout=120s"], capture_output=True,
-                              text=True, env=dict(os.environ, DROVER_INTEROP_DRIVER=driver, **env))
-        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
-        self.assertIn("--- PASS: TestDriverFromStartToDestroy", done.stdout)
+        output = run_go_host(dict(env, DROVER_INTEROP_DRIVER=driver))
+        self.assertIn("--- PASS: TestDriverFromStartToDestroy", output)
 
     def test_raw_exec(self):
         self.run_host(os.path.join(PLUGINS, "drover-driver-raw_exec"), DROVER_INTEROP_ENABLE="1")
