@@ -1,0 +1,31 @@
+# SPDX-License-Identifier: Apache-2.0
+"""ACLs, namespaces and quotas."""
+from scenario import Scenario, differs, fields, jobspec
+
+
+class Acls(Scenario):
+    acl = True
+
+    def test_token_is_limited_to_its_namespace(self) -> None:
+        self.cli("acl", "bootstrap", code=1, error="ACL bootstrap already done")
+        self.cli("namespace", "apply", "team")
+        self.cli("acl", "policy", "apply", "writers", "-", stdin='namespace "team" { policy = "write" }')
+        created = fields(self.cli("acl", "token", "create", "-name=ci", "-policy=writers"))
+        token = created["Secret ID"]
+
+        spec = jobspec("web", count=0)
+        self.cli("job", "run", "-detach", "-namespace=team", "-", stdin=spec, token=token)
+        self.cli("job", "run", "-detach", "-", stdin=spec, token=token, code=1, error="Permission denied")
+        self.submit(spec)
+        for secret, visible in ((token, ["team"]), (self.agent.token, ["default", "team"])):
+            jobs = self.agent.get("/v1/jobs?namespace=*", token=secret)
+            self.assertEqual([job["Namespace"] for job in jobs], visible)
+        self.assertEqual(self.agent.status("GET", "/v1/nodes", token=token), 403)
+        self.assertEqual(self.agent.status("GET", "/v1/jobs?namespace=team", token=""), 403)
+
+        self.cli("acl", "token", "delete", created["Accessor ID"])
+        self.assertEqual(self.agent.status("GET", "/v1/jobs?namespace=team", token=token), 403)
+
+    def test_quotas_need_no_license(self) -> None:
+        # Nomad has quotas only in its Enterprise edition.
+        self.assertEqual(self.agent.status("GET", "/v1/quotas"), differs(nomad=501, drover=200))

@@ -1,0 +1,37 @@
+# SPDX-License-Identifier: Apache-2.0
+"""An Agent whose HTTP requests and CLI commands carry an ACL token."""
+import json
+import urllib.error
+import urllib.request
+from typing import Any, Optional
+
+from drover import DEADLINE, Agent, ApiError
+
+
+class TokenAgent(Agent):  # type: ignore[misc]
+    token = ""  # used by calls that pass none; empty is anonymous
+
+    def request(self, method: str, path: str, body: Any = None, timeout: float = DEADLINE,
+                token: Optional[str] = None) -> Any:
+        request = urllib.request.Request(self.address + path, method=method,
+                                         data=None if body is None else json.dumps(body).encode())
+        if secret := self.token if token is None else token:
+            request.add_header("X-Nomad-Token", secret)
+        try:
+            with urllib.request.urlopen(request, timeout=timeout) as response:
+                data = response.read()
+                return json.loads(data) if data and "json" in response.headers.get("Content-Type", "") else data
+        except urllib.error.HTTPError as error:
+            raise ApiError(error.code, error.read().decode(errors="replace")) from None
+
+    def status(self, method: str, path: str, body: Any = None, token: Optional[str] = None) -> int:
+        """Returns the HTTP status of a failed request, or 200."""
+        try:
+            self.request(method, path, body, token=token)
+        except ApiError as error:
+            return int(error.code)
+        return 200
+
+    def cli(self, *args: str, token: Optional[str] = None, **options: Any) -> Any:
+        env = {"NOMAD_TOKEN": self.token if token is None else token}
+        return super().cli(*args, env=env, timeout=DEADLINE, **options)
