@@ -1,24 +1,24 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What released versions stored and promised still holds: their data directory opens whole, what the API said of it is
-said again, their tasks go on, their verbs have their flags, and a plugin written against their SDK builds and runs."""
-import json
+"""Checks the fixtures and commands of every release, and the data directory and SDK plugins of b758592."""
+import hashlib
 import os
 import re
 import shutil
 import subprocess
 import sys
-import tarfile
 import tempfile
 import unittest
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from drover import BUILD, DROVER, Agent, job, task, wait_for  # noqa: E402
+from release import ABSENT, PLACE, ROOT, Difference, Release  # noqa: E402
 from servers import Server, agree, wait_voters  # noqa: E402
 
-HERE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "b758592")
-PLACE = "/tmp/drover-released"  # part of what was stored
+RELEASE = Release("b758592")
+ALL_RELEASES = [Release(path.parent.name) for path in ROOT.glob("*/cli.json")]
+HERE = RELEASE.directory
 ANSWERS = {
     "jobs": "/v1/jobs", "allocations": "/v1/allocations", "deployments": "/v1/deployments",
     "evaluations": "/v1/evaluations", "nodes": "/v1/nodes", "job_web": "/v1/job/web",
@@ -28,27 +28,10 @@ ANSWERS = {
 }
 
 
-def answer(name: str) -> Any:
-    with open(os.path.join(HERE, "answers", f"{name}.json"), encoding="utf-8") as file:
-        return json.load(file)
-
-
-def lost(said: Any, says: Any, where: str = "") -> list[str]:
-    """What the old answer had and the new one has not. What was null may have a value since; new fields are welcome."""
-    if isinstance(said, dict) and isinstance(says, dict):
-        return [line for key, value in said.items() for line in (
-            lost(value, says[key], f"{where}.{key}") if key in says else [f"{where}.{key} is gone"])]
-    if isinstance(said, list) and isinstance(says, list) and len(said) == len(says):
-        return [line for i, value in enumerate(said) for line in lost(value, says[i], f"{where}[{i}]")]
-    return [] if said is None or said == says else [f"{where}: {said!r} became {says!r}"]
-
-
-def by_id(objects: Any) -> Any:
-    return sorted(objects, key=lambda o: str(o.get("ID"))) if isinstance(objects, list) else objects
-
-
-def not_said_again(agent: Any) -> list[str]:
-    return [line for name, path in ANSWERS.items() for line in lost(by_id(answer(name)), by_id(agent.get(path)), name)]
+def differences(agent: Any) -> list[Difference]:
+    """Compares all responses. Fields that this release left null may have a value now."""
+    return [one for name, path in ANSWERS.items() for one in RELEASE.compare(name, agent.get(path))
+            if one.recorded is not None or one.current == ABSENT]
 
 
 class Released(unittest.TestCase):
@@ -57,8 +40,7 @@ class Released(unittest.TestCase):
     def setUp(self) -> None:
         shutil.rmtree(PLACE, ignore_errors=True)
         os.makedirs(os.path.join(PLACE, "volume"))
-        with tarfile.open(os.path.join(HERE, "state.tar.gz")) as packed:
-            packed.extractall(os.path.join(PLACE, "data"), numeric_owner=True)
+        RELEASE.extract(os.path.join(PLACE, "data"))
         agent = Agent(data_dir=os.path.join(PLACE, "data"))
         shutil.rmtree(agent.dir)
         agent.dir, agent.config, agent.log_path = PLACE, f"{PLACE}/agent.hcl", f"{PLACE}/agent.log"
@@ -80,19 +62,20 @@ class Released(unittest.TestCase):
 
     def test_the_server_says_what_it_said(self) -> None:
         self.start(client=False)
-        self.assertEqual(not_said_again(self.agent), [])
+        self.assertEqual(differences(self.agent), [])
 
     def test_the_client_goes_on(self) -> None:
         """All processes of the old version are gone, as after a reboot: its tasks are started again where they were."""
         self.start(client=True)
-        self.assertEqual([node["ID"] for node in self.agent.get("/v1/nodes")], [node["ID"] for node in answer("nodes")])
-        running = {a["ID"] for a in answer("allocations") if a["ClientStatus"] == "running"}
+        self.assertEqual([node["ID"] for node in self.agent.get("/v1/nodes")],
+                         [node["ID"] for node in RELEASE.response("nodes")])
+        running = {a["ID"] for a in RELEASE.response("allocations") if a["ClientStatus"] == "running"}
         for name in ("web", "everywhere"):
             self.agent.wait_running(name, 3 if name == "web" else 1)
         now = {a["ID"]: a for a in self.agent.get("/v1/allocations")}
-        self.assertLessEqual({a["ID"] for a in answer("allocations")}, set(now))
+        self.assertLessEqual({a["ID"] for a in RELEASE.response("allocations")}, set(now))
         self.assertEqual({key for key, a in now.items() if a["ClientStatus"] == "running"}, running)
-        ended = answer("job_once_allocations")[0]["ID"]
+        ended = RELEASE.response("job_once_allocations")[0]["ID"]
         with open(self.agent.log_files(ended, "t")[0], "rb") as file:
             self.assertEqual(self.agent.get(f"/v1/client/fs/logs/{ended}?task=t&type=stdout&plain=true"), file.read())
         # What it runs can be stopped and goes away whole.
@@ -107,24 +90,32 @@ class Cluster(unittest.TestCase):
         for server in servers:
             self.addCleanup(server.destroy)
             server.expect(3, servers)
-        with tarfile.open(os.path.join(HERE, "state.tar.gz")) as packed:
-            packed.extractall(old.data_dir, [one for one in packed if one.name.startswith("server")])
+        RELEASE.extract(old.data_dir, "server")
         for server in servers:
             server.start(ready=False)
         wait_voters(servers, 3)
         old.kill9()
-        self.assertEqual(not_said_again(agree(new, but=old.rpc_address)), [])
+        self.assertEqual(differences(agree(new, but=old.rpc_address)), [])
 
 
 class Promises(unittest.TestCase):
-    def test_verbs_keep_their_flags(self) -> None:
-        with open(os.path.join(HERE, "cli.json"), encoding="utf-8") as file:
-            verbs = json.load(file)
+    def test_fixtures_are_unchanged(self) -> None:
+        found = {f"{hashlib.sha256(path.read_bytes()).hexdigest()}  {path.relative_to(ROOT)}"
+                 for release in ALL_RELEASES for path in release.directory.rglob("*") if path.is_file()}
+        self.assertEqual(found, set((ROOT / "SHA256SUMS").read_text().splitlines()))
+
+    def test_commands_keep_their_flags(self) -> None:
+        commands: dict[str, set[str]] = {}
+        for release in ALL_RELEASES:
+            for command, flags in release.load("cli.json").items():
+                commands.setdefault(command, set()).update(flags)
         missing = []
-        for verb, flags in verbs.items():
-            done = subprocess.run([DROVER, *verb.split(), "-help"], capture_output=True, text=True, check=False)
-            shown = set(re.findall(r"(?<![\w-])-[A-Za-z][\w-]*", done.stdout + done.stderr))
-            missing += [f"{verb} {flag}" for flag in flags if flag not in shown]
+        for command, flags in commands.items():
+            done = subprocess.run([DROVER, *command.split(), "-help"], capture_output=True, text=True, check=False)
+            text = done.stdout + done.stderr
+            if not re.search(rf"Usage: drover (job )?{command}\b", text):  # `run` is an alias of `job run`
+                missing.append(command)
+            missing += [f"{command} {flag}" for flag in flags - set(re.findall(r"(?<![\w-])-[A-Za-z][\w-]*", text))]
         self.assertEqual(missing, [])
 
     def test_a_plugin_written_against_the_sdk(self) -> None:
