@@ -21,6 +21,11 @@ function(drover_test_entry)
   if(NOT A_LABEL IN_LIST DROVER_TEST_LABELS)  # no stage would run it
     message(FATAL_ERROR "test ${A_NAME}: found the label ${A_LABEL}, expected one of ${DROVER_TEST_LABELS}")
   endif()
+  get_property(names GLOBAL PROPERTY DROVER_TEST_NAMES)
+  if(A_NAME IN_LIST names)  # ctest would apply the properties of one to both
+    message(FATAL_ERROR "test ${A_NAME}: another test has this name")
+  endif()
+  set_property(GLOBAL APPEND PROPERTY DROVER_TEST_NAMES ${A_NAME})
   add_test(NAME ${A_NAME} WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}
     COMMAND ${PROJECT_SOURCE_DIR}/tests/launcher/launch.py --timeout ${A_TIMEOUT} ${A_NAME} -- ${A_COMMAND} ${A_ARGS})
   set(environment DROVER_BUILD_DIR=${PROJECT_BINARY_DIR} DROVER_SOURCE_DIR=${PROJECT_SOURCE_DIR}

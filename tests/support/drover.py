@@ -4,6 +4,7 @@
 Every Agent has its own ports, data directory and cgroup parent, so several may run beside one another.
 Waits are conditions with deadlines, never sleeps for luck.
 """
+import contextlib
 import glob
 import json
 import os
@@ -187,6 +188,9 @@ plugin "raw_exec" {{
 
     def destroy(self):
         """Whatever state things are in: no process of this agent, no cgroup, no mount, no directory remains."""
+        if self.dev:  # only an orderly stop removes its data directory
+            with contextlib.suppress(Failure):
+                self.stop()
         if self.process and self.process.poll() is None:
             self.kill9()
         self.kill_the_rest()
