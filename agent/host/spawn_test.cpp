@@ -58,22 +58,23 @@ class Spawn : public ::testing::Test {
 TEST_F(Spawn, HasASessionOfItsOwnAndNothingOfOurs) {
     UniqueFd leaked(::open("/dev/null", O_RDONLY));  // not close-on-exec, on purpose
     ::signal(SIGPIPE, SIG_IGN);
+    // No pipeline: the shell may still hold its pipe when ls runs.
     script(
-        "echo $A:$HOME:$1; cut -d' ' -f6 /proc/$$/stat; echo $$; ls /proc/$$/fd | tr '\\n' ' '; grep SigIgn "
+        "echo $A:$HOME:$1; cut -d' ' -f6 /proc/$$/stat; echo $$; ls -m /proc/$$/fd; grep SigIgn "
         "/proc/$$/status\n");
     spec_.args = {"x y"};
     auto process = run();
     ASSERT_TRUE(process) << process.error().message();
     EXPECT_EQ(exit_code(*process), 0);
     const auto lines = split(output(process->stdout_read), '\n');
-    ASSERT_GE(lines.size(), 4u);
+    ASSERT_GE(lines.size(), 5u);
     EXPECT_EQ(lines[0], "1::x y");
     EXPECT_EQ(lines[1], lines[2]);  // session id is the pid
     EXPECT_EQ(lines[2], std::to_string(process->pid));
     // 10 is the shell's own, for its script. Ours is another one.
     ASSERT_NE(leaked.get(), 10);
-    EXPECT_TRUE(starts_with(lines[3], "0 1 10 2 SigIgn")) << lines[3];
-    EXPECT_NE(lines[3].find("0000000000000000"), std::string::npos) << lines[3];
+    EXPECT_EQ(lines[3], "0, 1, 10, 2");
+    EXPECT_EQ(lines[4], "SigIgn:\t0000000000000000");
     ::signal(SIGPIPE, SIG_DFL);
 }
 
