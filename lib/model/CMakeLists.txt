@@ -8,7 +8,7 @@ drover_room(NAME model PCH FULL
 drover_test(NAME model_json PCH FULL LABEL golden
   SRCS json/json_test.cpp ${CMAKE_SOURCE_DIR}/tests/support/json_diff.cpp DEPS model)
 drover_test(NAME model PCH FULL LABEL golden
-  SRCS connect_test.cpp cron_test.cpp filter_test.cpp model_test.cpp readable_test.cpp task_hours_test.cpp
+  SRCS connect_test.cpp cron_test.cpp filter_test.cpp implied_test.cpp model_test.cpp readable_test.cpp task_hours_test.cpp
        ${CMAKE_SOURCE_DIR}/tests/support/json_diff.cpp DEPS model)
 drover_fuzz(NAME model_json PCH FULL SRCS json/json_fuzz.cpp DEPS model SEEDS ${CMAKE_SOURCE_DIR}/tests/golden/nomad/api)
 drover_fuzz(NAME model_filter PCH FULL SRCS filter_fuzz.cpp DEPS model)

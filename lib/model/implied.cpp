@@ -2,6 +2,7 @@
 // See implied.h.
 #include "model/implied.h"
 
+#include <algorithm>
 #include <set>
 
 #include "base/strings.h"
@@ -22,18 +23,38 @@ void imply(TaskGroup& group, const std::string& left, std::string_view operand, 
     constraint->set_r_target(right);
 }
 
+// Adds the constraint to the group unless `owner`, the group or one of its tasks, constrains that attribute.
+template <class Owner>
+void imply_default(TaskGroup& group, const Owner& owner, const std::string& left, std::string_view operand,
+                   const std::string& right) {
+    if (std::ranges::none_of(owner.constraints(), [&](const auto& own) { return own.l_target() == left; }))
+        imply(group, left, operand, right);
+}
+
 // "default" is the cluster whose attributes have no name in them.
 std::string attribute_of(std::string_view system, const std::string& cluster, std::string_view name) {
     if (cluster.empty() || cluster == "default") return fmt::format("${{attr.{}.{}}}", system, name);
     return fmt::format("${{attr.{}.{}.{}}}", system, cluster, name);
 }
 
-void imply_services(TaskGroup& group, const google::protobuf::RepeatedPtrField<Service>& services) {
-    for (const auto& service : services) {
+template <class Owner>
+void imply_consul(TaskGroup& group, const Owner& owner, const std::string& cluster) {
+    imply_default(group, owner, attribute_of("consul", cluster, "version"), "semver", ">= 1.8.0");
+}
+
+template <class Owner>
+void imply_consul_cluster(TaskGroup& group, const Owner& owner) {
+    const auto& cluster = owner.consul().cluster();
+    if (!cluster.empty() && cluster != "default") imply_consul(group, owner, cluster);
+}
+
+template <class Owner>
+void imply_services(TaskGroup& group, const Owner& owner) {
+    for (const auto& service : owner.services()) {
         if (service.provider() == "nomad")
             imply(group, "${attr.nomad.service_discovery}", "=", "true");
         else
-            imply(group, attribute_of("consul", service.cluster(), "version"), "semver", ">= 1.8.0");
+            imply_consul(group, owner, service.cluster());
         if (service.connect().native())
             imply(group, attribute_of("consul", service.cluster(), "connect"), "=", "true");
         else if (service.has_connect())
@@ -62,22 +83,25 @@ void imply_signals(TaskGroup& group) {
 void imply_secrets(TaskGroup& group, const Task& task) {
     for (const auto& secret : task.secrets())
         if (secret.provider() != "nomad" && secret.provider() != "vault" && !secret.provider().empty())
-            imply(group, fmt::format("${{attr.plugins.secrets.{}.version}}", secret.provider()), "is_set",
-                  "");
+            imply_default(group, group,
+                          fmt::format("${{attr.plugins.secrets.{}.version}}", secret.provider()), "is_set",
+                          "");
 }
 
 }  // namespace
 
 void add_implied_constraints(Job& job) {
     for (auto& group : *job.mutable_task_groups()) {
-        imply_services(group, group.services());
+        imply_services(group, group);
         for (const auto& task : group.tasks()) {
-            imply_services(group, task.services());
+            imply_services(group, task);
             if (task.has_vault())
-                imply(group, attribute_of("vault", task.vault().cluster(), "version"), "semver", ">= 0.6.1");
-            const auto& consul = task.has_consul() ? task.consul() : group.consul();
-            if (!consul.cluster().empty() && consul.cluster() != "default")
-                imply(group, attribute_of("consul", consul.cluster(), "version"), "semver", ">= 1.8.0");
+                imply_default(group, group, attribute_of("vault", task.vault().cluster(), "version"),
+                              "semver", ">= 0.6.1");
+            if (task.has_consul())
+                imply_consul_cluster(group, task);
+            else
+                imply_consul_cluster(group, group);
             imply_secrets(group, task);
             if (!task.identities().empty()) imply(group, "${attr.nomad.version}", "semver", ">= 1.7.0-a");
             const auto& numa = task.resources().numa().affinity();
@@ -89,7 +113,8 @@ void add_implied_constraints(Job& job) {
         for (const auto& network : group.networks()) {
             if (network.mode() != "bridge") continue;
             for (auto plugin : {"bridge", "firewall", "host-local", "loopback", "portmap"})
-                imply(group, fmt::format("${{attr.plugins.cni.version.{}}}", plugin), "semver", ">= 0.4.0");
+                imply_default(group, group, fmt::format("${{attr.plugins.cni.version.{}}}", plugin), "semver",
+                              ">= 0.4.0");
         }
         imply_signals(group);
     }
