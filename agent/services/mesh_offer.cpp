@@ -29,6 +29,23 @@ void add_stats_tags(Settings& config, const Workload& of) {
     }
 }
 
+consul::Upstream consul_upstream(const model::ConsulUpstream& upstream) {
+    consul::Upstream out;
+    out.set_destination_name(upstream.destination_name());
+    out.set_destination_namespace(upstream.destination_namespace());
+    out.set_destination_peer(upstream.destination_peer());
+    out.set_destination_partition(upstream.destination_partition());
+    out.set_destination_type(upstream.destination_type());
+    out.set_local_bind_port(upstream.local_bind_port());
+    out.set_datacenter(upstream.datacenter());
+    out.set_local_bind_address(upstream.local_bind_address());
+    out.set_local_bind_socket_path(upstream.local_bind_socket_path());
+    out.set_local_bind_socket_mode(upstream.local_bind_socket_mode());
+    if (!upstream.mesh_gateway().mode().empty()) *out.mutable_mesh_gateway() = upstream.mesh_gateway();
+    if (!upstream.config().fields().empty()) *out.mutable_config() = upstream.config();
+    return out;
+}
+
 Result<consul::Proxy> sidecar_proxy(const Offer& behind, const std::string& label, const Workload& of) {
     const auto& wanted = behind.spec.connect().sidecar_service().proxy();
     consul::Proxy proxy;
@@ -38,7 +55,7 @@ Result<consul::Proxy> sidecar_proxy(const Offer& behind, const std::string& labe
                                                                            : wanted.local_service_address());
     DROVER_TRY(const auto own_port, port_in_alloc(of, behind.spec.port_label()));
     proxy.set_local_service_port(wanted.local_service_port() > 0 ? wanted.local_service_port() : own_port);
-    *proxy.mutable_upstreams() = wanted.upstreams();
+    for (const auto& upstream : wanted.upstreams()) *proxy.add_upstreams() = consul_upstream(upstream);
     for (const auto& path : wanted.expose().paths()) {
         auto& exposed = *proxy.mutable_expose()->add_paths();
         exposed.set_path(path.path());
