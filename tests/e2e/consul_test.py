@@ -9,8 +9,9 @@ import unittest
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from consul import VERSION, Consul  # noqa: E402
+from consul import VERSION_CONSTRAINT, Consul  # noqa: E402
 from drover import Agent, wait_for  # noqa: E402
+from fake_consul_proxy import REGISTER, FakeConsulProxy  # noqa: E402
 from web_job import web_job  # noqa: E402
 
 READER = """
@@ -47,16 +48,19 @@ EOT
 """
 
 
+def consul_job(name: str = "web") -> str:
+    return web_job(name=name).replace("service {", VERSION_CONSTRAINT + "\nservice {")
+
+
 class WithConsul(unittest.TestCase):
     def setUp(self) -> None:
-        self.consul = Consul()
-        self.addCleanup(self.consul.close)
-        self.consul.token = "the-token"
+        self.consul = Consul(self)
+        self.proxy = FakeConsulProxy(self, self.consul)
         self.agent = Agent(f"""
 client {{ network_interface = "lo" }}
 consul {{
-  address = "127.0.0.1:{self.consul.port}"
-  token   = "the-token"
+  address = "127.0.0.1:{self.proxy.port}"
+  token   = "{self.consul.token}"
   task_identity {{
     aud = ["consul.io"]
   }}
@@ -76,7 +80,7 @@ consul {{
     def test_services_from_start_to_end(self) -> None:
         agent, consul = self.agent, self.consul
         # Ends when the deployment does, which waits for Consul's verdict.
-        agent.cli("job", "run", agent.job_file(web_job()))
+        agent.cli("job", "run", agent.job_file(consul_job()))
         self.wait_statuses("web", "passing")
         self.wait_statuses("web-script", "warning")
         one = consul.named("web")[0]
@@ -86,23 +90,23 @@ consul {{
         self.assertEqual((one["Meta"]["version"], one["Meta"]["external-source"]), ("7", "nomad"))
         self.assertEqual(agent.get("/v1/services"), [])
         self.assertIn("success", agent.cli("alloc", "checks", alloc).stdout)
-        self.assertEqual({claims["nomad_service"]: token in consul.askers["agent/service/register"]
-                          for token, claims in consul.logins.items()}, {"web": True, "web-script": True})
+        self.assertEqual({claims["nomad_service"]: token in self.proxy.tokens_used(REGISTER)
+                          for token, claims in self.proxy.logins.items()}, {"web": True, "web-script": True})
         attributes = agent.get(f"/v1/node/{agent.get('/v1/nodes')[0]['ID']}")["Attributes"]
-        self.assertEqual((attributes["consul.version"], attributes["unique.consul.name"]), (VERSION, "consul-1"))
+        self.assertEqual((attributes["consul.version"], attributes["unique.consul.name"]),
+                         (consul.version, "consul-1"))
         self.assertEqual([(s["Tags"], s["Port"]) for s in consul.named("nomad-client")], [(["http"], agent.http)])
         self.wait_statuses("nomad", "passing", "passing")
 
         # What a killed agent has registered stays, and is not told again; what is nobody's any more goes.
-        before, calls = self.server(), len(consul.calls)
+        before, calls = self.server(), len(self.proxy.requests)
         agent.kill9()
-        with consul.changed:
-            for name, meta in (("left", one["Meta"]), ("of-others", {})):
-                consul.services[name] = dict(one, ID=name, Service=name, Meta=meta)
+        for name, meta in (("left", one["Meta"]), ("of-others", {})):
+            consul.put(REGISTER, {"Name": name, "Meta": meta})
         agent.start()
         wait_for("cleaned up", lambda: not consul.named("left"))
         self.assertEqual((self.server(), consul.statuses("web")), (before, ["passing"]))
-        self.assertFalse([call for call in consul.calls[calls:] if "group-g-web" in call])
+        self.assertFalse([call for call in self.proxy.requests[calls:] if "group-g-web" in call.path])
 
         os.kill(before, signal.SIGSTOP)
         wait_for("another server", lambda: agent.find_processes(r"http\.server --bind") not in ([], [before]))
@@ -110,24 +114,26 @@ consul {{
 
         agent.cli("job", "stop", "web")
         wait_for("no services", lambda: not consul.named("web") and not consul.named("web-script"))
-        wait_for("the logout", lambda: not consul.logins)
+        wait_for("the logout", lambda: not self.proxy.logins)
         agent.stop()
-        self.assertEqual(list(consul.services), ["of-others"])
+        self.assertEqual(list(consul.services()), ["of-others"])
 
     def test_consul_is_away_for_an_hour(self) -> None:
         """An hour is more than any check's time to live, and that a job is stopped meanwhile is likely."""
         agent, consul = self.agent, self.consul
         for name in ("web", "old"):
-            agent.cli("job", "run", agent.job_file(web_job(name=name)))
+            agent.cli("job", "run", agent.job_file(consul_job(name=name)))
         self.wait_statuses("web-script", "warning")
         [alloc] = agent.allocs("web")
-        consul.stop()
-        consul.pass_time(3600)
-        wait_for("Consul takes it for dead", lambda: consul.statuses("web-script") == ["critical"])
+        self.proxy.stop()
         agent.cli("job", "stop", "old")
         agent.wait_status("old", "complete")
+        wait_for("the outage is logged", lambda: "Consul does not answer" in agent.log())
+        [check] = consul.checks("web-script")
+        consul.put(f"/v1/agent/check/fail/{check['CheckID']}")  # as the expiry of its TTL would
+        self.wait_statuses("web-script", "critical")
         self.assertEqual(len(consul.named("old")), 1)
-        consul.start()
+        self.proxy.start()
         wait_for("what was stopped is gone", lambda: not consul.named("old") and not consul.named("old-script"))
         self.wait_statuses("web", "passing")
         self.wait_statuses("web-script", "warning")
@@ -137,19 +143,19 @@ consul {{
 
     def test_consul_comes_back_without_its_memory(self) -> None:
         agent, consul = self.agent, self.consul
-        agent.cli("job", "run", agent.job_file(web_job()))
+        agent.cli("job", "run", agent.job_file(consul_job()))
         self.wait_statuses("web", "passing")
         before = self.server()
         consul.stop()
         wait_for("the log says so", lambda: "Consul does not answer" in agent.log())
-        consul.forget()
+        consul.erase_services()
         consul.start()
         self.wait_statuses("web", "passing")
         self.wait_statuses("web-script", "warning")
         self.assertEqual(self.server(), before)
         told = [agent.log().count(text) for text in ("Consul does not answer", "Consul answers again")]
         self.assertEqual(told, [1, 1])
-        self.assertNotIn("the-token", agent.log())
+        self.assertNotIn(consul.token, agent.log())
 
     def test_templates_ask_consul(self) -> None:
         agent, consul = self.agent, self.consul
@@ -168,11 +174,11 @@ consul {{
         wait_for("the new key", lambda: said().endswith("key=red or=usual color size \n"))
 
         # It asks as who it is, by a token that nobody has when it is over.
-        [(token, claims)] = consul.logins.items()
+        [(token, claims)] = self.proxy.logins.items()
         self.assertEqual((claims["nomad_job_id"], claims["aud"]), ("reader", "consul.io"))
-        self.assertEqual(consul.askers["kv/app/color"], {token})
+        self.assertEqual(self.proxy.tokens_used("/v1/kv/app/color"), {token})
 
-        agent.cli("job", "run", "-detach", agent.job_file(web_job()))
+        agent.cli("job", "run", "-detach", agent.job_file(consul_job()))
         servers = f"{agent.alloc_dir(agent.allocs('reader')[0]['ID'])}/main/local/servers"
 
         def listed() -> bool:
@@ -181,7 +187,7 @@ consul {{
                 return file.read().startswith(f"127.0.0.1:{port} ")
         wait_for("the servers", listed)
         agent.cli("job", "stop", "reader")
-        wait_for("the logout", lambda: token not in consul.logins)
+        wait_for("the logout", lambda: token not in self.proxy.logins)
 
 
 if __name__ == "__main__":

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Consul's mesh, as far as it is drover's work: what Consul is told, what a proxy is started with, its way to Consul
-from a network of its own, and the rules of a transparent proxy. Consul and Envoy are stand-ins here; real_mesh.py runs
-the real ones. Moves into a network namespace of its own, as network_test.py does.
+from a network of its own, and the rules of a transparent proxy. Consul is real, behind fake_consul_proxy.py. Envoy and
+the command that writes its configuration are fakes; real_mesh.py runs the real ones. Moves into a network namespace of
+its own, as network_test.py does.
 """
 import json
 import os
@@ -15,8 +16,9 @@ import network_test
 from network_test import setUpModule, tearDownModule  # noqa: F401
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from consul import ENVOY, Consul  # noqa: E402
+from consul import VERSION_CONSTRAINT, Consul  # noqa: E402
 from drover import Agent, wait_for  # noqa: E402
+from fake_consul_proxy import ENVOY_VERSION, REGISTER, FakeConsulProxy  # noqa: E402
 
 # In the place of `consul connect envoy -bootstrap`: writes what it was asked.
 CONSUL_PROGRAM = """
@@ -25,7 +27,7 @@ if os.path.exists(os.path.dirname(sys.argv[0]) + "/broken"):
     sys.exit("no such proxy")
 print(json.dumps(dict([word[1:].split("=", 1) for word in sys.argv if "=" in word], env=dict(os.environ))))
 """
-# In Envoy's place: listens, and asks Consul's gRPC port, which echoes, again and again.
+# In Envoy's place: listens, and reports again and again whether the gRPC address speaks HTTP/2 or echoes.
 PROXY = """
 import json, os, socket, sys, time
 print(sys.argv[1], open("secrets/envoy_bootstrap.json").read(), end="", flush=True)
@@ -33,6 +35,11 @@ grpc = json.load(open("secrets/envoy_bootstrap.json"))["grpc-addr"]
 held = [socket.create_server(("", int(port))) for port in sys.argv[2:]]
 while grpc.startswith("unix://"):
     try:
+        with socket.socket(socket.AF_UNIX) as to:
+            to.connect(grpc.removeprefix("unix://"))
+            to.shutdown(socket.SHUT_WR)
+            if to.makefile("rb").read(4)[3:] == bytes([4]):
+                print("HTTP/2 SETTINGS", flush=True)
         with socket.socket(socket.AF_UNIX) as to:
             to.connect(grpc.removeprefix("unix://"))
             to.sendall(b"x" * 100_000)
@@ -65,6 +72,7 @@ job "{name}" {{
   update {{ min_healthy_time = "1ms" }}
   group "g" {{
     network {{ mode = "bridge" }}
+    {VERSION_CONSTRAINT}
     service {{
       name = "{name}"
       port = "8000"
@@ -87,22 +95,27 @@ class Echo(socketserver.StreamRequestHandler):
 
 class Mesh(unittest.TestCase):
     def setUp(self) -> None:
+        self.consul = Consul(self)
+        self.proxy = FakeConsulProxy(self, self.consul)
+
+    def start_echo(self) -> str:
+        """Returns the address of an echo server, which shows whether the gRPC relay loses bytes."""
         grpc = socketserver.ThreadingTCPServer(("127.0.0.1", 0), Echo)
         grpc.daemon_threads = True
         threading.Thread(target=grpc.serve_forever, daemon=True).start()
         self.addCleanup(grpc.server_close)
         self.addCleanup(grpc.shutdown)
-        self.consul, self.east = Consul(), Consul()
+        return f"127.0.0.1:{grpc.server_address[1]}"
+
+    def start_agent(self, grpc_address: str = "", **clusters: FakeConsulProxy) -> None:
         blocks = ""
-        for name, consul in (("default", self.consul), ("east", self.east)):
-            self.addCleanup(consul.close)
-            consul.token = "of-" + name
-            consul.debug_config.update(ConnectEnabled=True, GRPCPort=grpc.server_address[1])
+        for name, proxy in {"default": self.proxy, **clusters}.items():
             blocks += f"""
 consul {{
-  name    = "{name}"
-  address = "127.0.0.1:{consul.port}"
-  token   = "of-{name}"
+  name         = "{name}"
+  address      = "127.0.0.1:{proxy.port}"
+  grpc_address = "{grpc_address}"
+  token        = "{proxy.consul.token}"
   service_identity {{ aud = ["consul.io"] }}
 }}"""
         self.agent = agent = Agent(network_test.config() + blocks)
@@ -125,9 +138,12 @@ consul {{
         return str(wait_for(f"{task} says {until}", text))
 
     def told(self, name: str) -> dict[str, Any]:
-        return self.consul.told[wait_for(name, lambda: self.consul.named(name))[0]["ID"]]
+        """Returns the latest registration request for a service that Consul has accepted."""
+        wait_for(name, lambda: self.consul.named(name))
+        return dict([body for body in self.proxy.bodies(REGISTER) if body["Name"] == name][-1])
 
     def test_a_sidecar_from_start_to_end(self) -> None:
+        self.start_agent(self.start_echo())
         agent, consul = self.agent, self.consul
         upstream = """sidecar_service {
           proxy {
@@ -135,46 +151,58 @@ consul {{
               destination_name = "the-db"
               local_bind_port  = 5432
             }
+            upstreams {
+              destination_name   = "cache"
+              datacenter         = "dc1"
+              local_bind_address = "127.0.0.2"
+              local_bind_port    = 6379
+              mesh_gateway { mode = "local" }
+              config { connect_timeout_ms = 0 }
+            }
           }
         }"""
         main = program("import sys, time; print(sys.argv[1], flush=True); time.sleep(3600)",
                        "${NOMAD_UPSTREAM_ADDR_the_db}")
         alloc = self.run_job(job(upstream, main, ports="${NOMAD_PORT_connect_proxy_api}"))
-        self.assertEqual(consul.statuses("api-sidecar-proxy"), ["passing"])  # the deployment has waited for it
+        statuses = {check["Name"]: check["Status"] for check in consul.checks("api-sidecar-proxy")}
+        self.assertEqual(statuses["Connect Sidecar Listening"], "passing")  # the deployment has waited for it
+        wait_for("the alias check passes", lambda: consul.statuses("api-sidecar-proxy") == ["passing", "passing"])
         [port] = alloc["AllocatedResources"]["Shared"]["Ports"]
         sidecar, service = self.told("api-sidecar-proxy"), self.told("api")
         proxy = sidecar["Proxy"]
         self.assertEqual((sidecar["Kind"], sidecar["Port"], sidecar["Tags"]), ("connect-proxy", port["Value"], ["v1"]))
         self.assertEqual((proxy["DestinationServiceID"], proxy["LocalServicePort"], proxy["Config"]["bind_port"]),
                          (service["ID"], 8000, port["Value"]))
-        self.assertEqual([(one["DestinationName"], one["LocalBindPort"]) for one in proxy["Upstreams"]],
-                         [("the-db", 5432)])
+        self.assertEqual(proxy["Upstreams"], [
+            {"DestinationName": "the-db", "LocalBindPort": 5432},
+            {"DestinationName": "cache", "Datacenter": "dc1", "LocalBindAddress": "127.0.0.2", "LocalBindPort": 6379,
+             "MeshGateway": {"Mode": "local"}, "Config": {"connect_timeout_ms": 0}}])
         self.assertEqual(sidecar["Checks"][1]["AliasService"], service["ID"])
         self.said(alloc, "main", "127.0.0.1:5432")
         image, asked = self.said(alloc, "connect-proxy-api", "echo 100000").splitlines()[0].split(" ", 1)
-        self.assertEqual(image, f"docker.io/envoyproxy/envoy:v{ENVOY}")
+        self.assertEqual(image, f"docker.io/envoyproxy/envoy:v{ENVOY_VERSION}")
         self.assertEqual(json.loads(asked)["proxy-id"], sidecar["ID"])
-        self.assertEqual(consul.logins[json.loads(asked)["env"]["CONSUL_HTTP_TOKEN"]]["nomad_service"], "api")
-        self.assertNotIn("of-default", asked)
+        self.assertEqual(self.proxy.logins[json.loads(asked)["env"]["CONSUL_HTTP_TOKEN"]]["nomad_service"], "api")
+        self.assertNotIn(consul.token, asked)
 
         # The next agent leads the same proxy to Consul, and leaves its service where it is.
-        calls = len(consul.calls)
+        calls = len(self.proxy.requests)
         agent.kill9()
         agent.start()
         echoes = self.said(alloc, "connect-proxy-api", "echo").count("echo 100000")
         wait_for("more echoes", lambda: self.said(alloc, "connect-proxy-api", "echo").count("echo 100000") > echoes + 1)
-        self.assertEqual([call for call in consul.calls[calls:] if "deregister/_nomad-task" in call], [])
+        self.assertEqual([call for call in self.proxy.requests[calls:] if "deregister/_nomad-task" in call.path], [])
 
         # Other tags need no new tasks, and what `job inspect` shows can be run as it is.
         self.run_job(job(upstream, main, ports="${NOMAD_PORT_connect_proxy_api}").replace("v1", "v2"))
-        wait_for("the new tags", lambda: self.told("api-sidecar-proxy")["Tags"] == ["v2"])
+        wait_for("the new tags", lambda: [one["Tags"] for one in consul.named("api-sidecar-proxy")] == [["v2"]])
         again = agent.put("/v1/job/api/plan", dict(json.loads(agent.cli("job", "inspect", "api").stdout), Diff=True))
         self.assertEqual(again["Diff"]["Type"], "None")
         self.assertEqual([[task["Restarts"] for task in one["TaskStates"].values()] for one in agent.allocs("api")],
                          [[0, 0]])
         agent.cli("job", "stop", "api")
         wait_for("nothing is left", lambda: not (consul.named("api") or consul.named("api-sidecar-proxy")
-                                                 or consul.logins))
+                                                 or self.proxy.logins))
 
     def test_a_transparent_proxy_whose_agents_die_at_each_turn(self) -> None:
         main = program("""
@@ -197,6 +225,7 @@ time.sleep(3600)""")
             }
           }
         }"""
+        self.start_agent()
         agent = self.agent
         agent.kill9()
         agent.start(env={"DROVER_FAILPOINT": "hook/transparent_proxy:1"})
@@ -209,6 +238,7 @@ time.sleep(3600)""")
         agent.start()
         [alloc] = agent.wait_running("api", 1)
         self.assertEqual(self.said(alloc, "main", "81"), "80 taken\n81 left alone\n")
+        self.said(alloc, "connect-proxy-api", "HTTP/2 SETTINGS")  # from the gRPC port that Consul reports
         proxy = self.told("api-sidecar-proxy")["Proxy"]
         self.assertEqual((proxy["Mode"], proxy["TransparentProxy"]["OutboundListenerPort"]), ("transparent", 15001))
         self.assertEqual([task["Restarts"] for task in agent.allocs("api")[0]["TaskStates"].values()], [0, 0])
@@ -220,9 +250,10 @@ time.sleep(3600)""")
         agent.start()
         agent.wait_status("api", "complete")
         wait_for("nothing is left", lambda: not (self.consul.named("api") or self.consul.named("api-sidecar-proxy")
-                                                 or self.consul.logins))
+                                                 or self.proxy.logins))
 
     def test_a_gateway_waits_for_a_node_that_is_mended(self) -> None:
+        self.start_agent()
         broken = os.path.join(self.agent.dir, "broken")
         open(broken, "w").close()
         text = job("""gateway {
@@ -237,13 +268,15 @@ time.sleep(3600)""")
         wait_for("the reason", lambda: "exits with 1: no such proxy" in str(self.agent.allocs("door")))
         os.remove(broken)
         self.said(self.agent.wait_running("door", 1)[0], "connect-ingress-door", '"gateway": "ingress"')
-        self.assertEqual(self.consul.entries, [
+        self.assertEqual(self.proxy.bodies("/v1/config"), [
             {"Kind": "ingress-gateway", "Name": "door", "Listeners": [{"Port": 8000, "Services": [{"Name": "api"}]}]}])
         told = self.told("door")
         self.assertEqual((told["Kind"], told["Proxy"]["Config"]["envoy_gateway_bind_addresses"]),
                          ("ingress-gateway", {"api": {"address": "0.0.0.0", "port": 8000}}))
 
     def test_a_native_task_of_another_cluster(self) -> None:
+        east = FakeConsulProxy(self, Consul(self))
+        self.start_agent(east=east)
         main = program("""
 import os, socket, time
 to = socket.socket(socket.AF_UNIX)
@@ -252,14 +285,15 @@ token = os.environ["CONSUL_HTTP_TOKEN"]
 to.sendall(f"GET /v1/agent/services HTTP/1.0\\r\\nX-Consul-Token: {token}\\r\\n\\r\\n".encode())
 print(to.makefile().read(), flush=True)
 time.sleep(3600)""")
-        alloc = self.run_job(job("native = true", main, more='cluster = "east"'))
-        self.said(alloc, "main", "200 OK", '"Service": "api"')
-        [told] = self.east.told.values()
+        text = job("native = true", main, more='cluster = "east"')
+        alloc = self.run_job(text.replace("attr.consul", "attr.consul.east"))
+        self.said(alloc, "main", "200 OK", '"Service":"api"')
+        [told] = east.consul.services().values()
         self.assertEqual((told["Connect"], self.consul.named("api")), ({"Native": True}, []))
         self.agent.kill9()
         self.agent.start()
         self.agent.cli("job", "stop", "api")
-        wait_for("nothing is left", lambda: not self.east.services and not self.east.logins)
+        wait_for("nothing is left", lambda: not east.consul.services() and not east.logins)
 
 
 if __name__ == "__main__":

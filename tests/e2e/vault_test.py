@@ -5,12 +5,14 @@ them while Vault is away and the agent is killed; in the end nothing of it is go
 import os
 import sys
 import unittest
+from pathlib import Path
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
+from consul import Consul  # noqa: E402
 from drover import Agent, wait_for  # noqa: E402
 from files_with import files_with  # noqa: E402
-from vault import VERSION, Vault  # noqa: E402
+from vault import Vault  # noqa: E402
 
 JOB = """
 job "app" {
@@ -36,7 +38,7 @@ job "app" {
         destination = "secrets/db"
         splay       = "0s"
         data        = <<EOT
-{{ with secret "database/creds/app" }}{{ .Data.username }}:{{ .Data.password }}{{ end }}
+{{ with secret "consul/creds/app" }}{{ .LeaseID }} {{ .Data.accessor }} {{ .Data.token }}{{ end }}
 {{ with secret "kv/size" }}{{ .Data.size }}{{ end }} {{ range secrets "secret/" }}{{ . }} {{ end }}
 {{ with pkiCert "pki/issue/web" "common_name=web" }}{{ .Cert }}{{ end }}
 EOT
@@ -54,9 +56,11 @@ EOT
 
 class WithVault(unittest.TestCase):
     def setUp(self) -> None:
-        self.vault = Vault(token_ttl=6)
-        self.vault.kv = {"secret/api": {"key": "k-4711"}, "kv/size": {"size": 12345678}}
-        self.addCleanup(self.vault.close)
+        self.vault, self.consul = Vault(self), Consul(self)
+        self.vault.put("/v1/secret/data/api", {"data": {"key": "k-4711"}})
+        self.vault.put("/v1/kv/size", {"size": 12345678})
+        self.vault.enable_consul_secrets(self.consul)
+        self.vault.enable_pki()
         self.agent = Agent(f"""
 log_level = "TRACE"
 client {{ network_interface = "lo" }}
@@ -70,6 +74,8 @@ vault {{
         self.addCleanup(self.agent.destroy)
         self.agent.start()
         self.agent.cli("var", "put", "nomad/jobs/app", "word=w-4712")
+        self.vault.enable_jwt_auth(self.agent.address, token_period="10s",
+                                   claim_mappings={"nomad_job_id": "job", "/extra_claims/who": "who"})
 
     def attributes(self) -> Any:
         return self.agent.get(f"/v1/node/{self.agent.get('/v1/nodes')[0]['ID']}")["Attributes"]
@@ -88,37 +94,43 @@ vault {{
 
     def test_a_life_with_vault(self) -> None:
         agent, vault = self.agent, self.vault
-        wait_for("Vault is known", lambda: self.attributes().get("vault.version") == VERSION)
-        vault.sealed = True
+        wait_for("Vault is known", lambda: self.attributes().get("vault.version") == vault.version)
+        vault.seal()
         agent.cli("job", "run", "-detach", agent.job_file(JOB))
         wait_for("the task waits", lambda: "Waits for a token of Vault: Vault answers 503: Vault is sealed" in
                  self.events())
-        vault.sealed = False
+        vault.unseal()
         [task] = agent.wait_processes("^sleep 4721", 1)
-        [token] = vault.good_tokens()
-        self.assertEqual(vault.tokens[token]["claims"]["nomad_job_id"], "app")
-        self.assertEqual(vault.tokens[token]["claims"]["extra_claims"], {"who": "app at default"})
-        wait_for("its secrets", lambda: self.said() == [["k-4711", "w-4712", token, token]])
+        token = wait_for("the task's output", self.said)[0][-1]
+        self.assertEqual(self.said(), [["k-4711", "w-4712", token, token]])
+        accessor = vault.lookup(token)["accessor"]
+        self.assertEqual(vault.token_accessors(), [accessor])
+        self.assertEqual(vault.lookup(token)["meta"],
+                         {"role": "nomad-workloads", "job": "app", "who": "app at default"})
         made = self.files()
-        [lease] = vault.leases
-        self.assertIn(f"{lease[-12:]}\n12345678 api \ncertificate ", made)
+        lease, consul_accessor, consul_token = made.split()[:3]
+        self.assertEqual(vault.leases(), [lease])
+        self.assertEqual(self.consul.get(f"/v1/acl/token/{consul_accessor}")["SecretID"], consul_token)
+        self.assertIn(f"{consul_token}\n12345678 api \n-----BEGIN CERTIFICATE-----\n", made)
 
         # Neither a killed agent nor a Vault that is away for a while takes anything from it.
-        vault.token_ttl = 16
-        renewals = vault.renewals
-        wait_for("a longer lease", lambda: vault.renewals > renewals)
+        vault.update_role(token_period="40s")
+        [state] = Path(agent.data_dir, "client", "tokens").glob("*[0-9a-f]")
+        before = state.read_bytes()
+        wait_for("the agent has stored a longer lease",
+                 lambda: state.read_bytes() != before and vault.lookup(token)["ttl"] > 10)
+        vault.update_role(token_period="1h")  # after the next renewal, only revocation ends the token
         vault.stop()
         agent.kill9()
         agent.start()
         wait_for("the log says so", lambda: "Vault does not answer" in agent.log())
         vault.start()
-        renewals = vault.renewals
-        wait_for("the token is renewed", lambda: vault.renewals > renewals)
-        self.assertEqual((vault.good_tokens(), self.files()), ([token], made))
+        wait_for("the token is renewed", lambda: vault.lookup(token)["ttl"] > 40, every=0.2)
+        self.assertEqual((vault.token_accessors(), self.files()), ([accessor], made))
         self.assertEqual(agent.find_processes("^sleep 4721"), [task])
 
         # What is secret is on no disk and in no log; of what the task prints itself it is in the files of its output.
-        for secret in (token, lease[-12:]):
+        for secret in (token, consul_token):
             left = [path for path in files_with(secret, agent.dir) if "/alloc/logs/" not in path]
             self.assertEqual(left, [])
 
@@ -128,9 +140,10 @@ vault {{
         agent.wait_status("app", "complete")
         agent.kill9()
         vault.start()
-        self.assertEqual(vault.good_tokens(), [token])
+        self.assertEqual(vault.token_accessors(), [accessor])
         agent.start()
-        wait_for("nothing is good any more", lambda: not vault.good_tokens() and not vault.leases)
+        wait_for("nothing is good any more", lambda: not vault.token_accessors() and not vault.leases())
+        self.assertNotIn(consul_accessor, self.consul.token_accessors())
         agent.cli("job", "stop", "-purge", "app")
         agent.wait_nothing_left()
 
@@ -139,13 +152,14 @@ vault {{
         agent.cli("job", "run", "-detach", agent.job_file(JOB))
         agent.wait_running("app", 1)
         wait_for("a first start", lambda: len(self.said()) == 1)
-        [first] = vault.good_tokens()
-        vault.revoke(first)
-        wait_for("a second one", lambda: len(self.said()) == 2)
-        [second] = vault.good_tokens()
+        first_lease = self.files().split()[0]
+        vault.revoke(self.said()[0][-1])
+        wait_for("a second one", lambda: len(self.said()) >= 2)
+        second = self.said()[1][-1]
+        self.assertEqual(vault.token_accessors(), [vault.lookup(second)["accessor"]])
         self.assertEqual(self.said()[1][2:], [second, second])
         self.assertIn("Vault: new Vault token acquired", self.events())
-        wait_for("other credentials", lambda: [lease[-12:] in self.files() for lease in vault.leases] == [True])
+        wait_for("other credentials", lambda: vault.leases() == self.files().split()[:1] != [first_lease])
 
 
 if __name__ == "__main__":

@@ -17,6 +17,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "support"))
 from consul import Consul  # noqa: E402
 from drover import BUILD, Agent, ApiError, Failure, wait_for  # noqa: E402
+from fake_consul_proxy import FakeConsulProxy  # noqa: E402
 from vault import Vault  # noqa: E402
 
 SOURCE = os.environ.get("DROVER_SOURCE_DIR") or os.path.join(HERE, "..", "..")
@@ -108,17 +109,16 @@ class Hooks(unittest.TestCase):
         server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Program)
         threading.Thread(target=server.serve_forever, daemon=True).start()
         self.job = JOB.replace("ADDRESS", f"http://127.0.0.1:{server.server_port}")
-        self.vault, self.consul = Vault(), Consul()
-        self.addCleanup(self.vault.close)
-        self.addCleanup(self.consul.close)
-        self.vault.kv = {"secret/api": {"key": "k-4711"}}
+        self.vault, self.proxy = Vault(self), FakeConsulProxy(self, Consul(self))
+        self.vault.put("/v1/secret/data/api", {"data": {"key": "k-4711"}})
         self.agent = Agent(f"""
 vault {{
   enabled = true
   address = "http://127.0.0.1:{self.vault.port}"
 }}
 consul {{
-  address = "127.0.0.1:{self.consul.port}"
+  address = "127.0.0.1:{self.proxy.port}"
+  token   = "{self.proxy.consul.token}"
   task_identity {{
     aud = ["consul.io"]
   }}
@@ -214,13 +214,14 @@ plugin "mock" {{
         self.assertEqual(text.decode(), "begun with hello k-4711\nended\n")
         self.agent.delete("/v1/job/all?purge=true")
         self.agent.wait_nothing_left()
-        wait_for("its tokens are no good", lambda: not self.vault.good_tokens() and not self.consul.logins)
+        wait_for("its tokens are no good", lambda: not self.vault.token_accessors() and not self.proxy.logins)
         self.agent.kill9()
 
     def test_an_agent_that_dies_at_each_turn_of_each_hook(self) -> None:
         agent = self.agent
         agent.start()
         agent.cli("var", "put", "nomad/jobs/all", "word=hello")
+        self.vault.enable_jwt_auth(agent.address)
         agent.kill9()
 
         self.start(1)

@@ -1,143 +1,94 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Stands in for Vault, which no package registry has, as the documentation of its HTTP API describes it: logins by
-identity, tokens and leases that end, key-value secrets of both versions, credentials of a database made for who asks,
-certificates. It may be sealed or away.
-"""
+"""A real Vault with file storage, so that tokens and leases survive a restart. KV 1 is at kv/, KV 2 at secret/."""
 import json
-import time
-import uuid
+import unittest
 from typing import Any
 
-from stand_in import Asked, Said, StandIn, claims_of
+from consul import READ_POLICY, Consul
+from drover import ApiError, wait_for
+from external_server import ExternalServer
 
-VERSION = "1.18.0"
-MOUNTS = {"kv/": {"version": "1"}, "secret/": {"version": "2"}, "database/": None, "pki/": None}
+POLICY = """
+path "kv/*"           { capabilities = ["read", "list"] }
+path "secret/*"       { capabilities = ["read", "list"] }
+path "consul/creds/*" { capabilities = ["read"] }
+path "pki/issue/*"    { capabilities = ["update"] }
+"""
 
 
-class Refused(Exception):
-    def __init__(self, status: int, *errors: str) -> None:
-        super().__init__(status, errors)
-        self.status, self.errors = status, errors
+class Vault(ExternalServer):
+    def __init__(self, test: unittest.TestCase) -> None:
+        super().__init__(test, "vault")
+        (self.dir / "config.json").write_text(json.dumps({
+            "storage": {"file": {"path": "data"}}, "disable_mlock": True, "api_addr": self.address,
+            "listener": {"tcp": {"address": f"127.0.0.1:{self.port}", "tls_disable": True}},
+        }))
+        self.start(sealed=True)
+        keys = self.put("/v1/sys/init", {"secret_shares": 1, "secret_threshold": 1})
+        self._unseal_key: str = keys["keys"][0]
+        self.headers["X-Vault-Token"] = keys["root_token"]
+        self.unseal()
+        self.version: str = self.get("/v1/sys/seal-status")["version"]
+        self._root_accessor: str = self.lookup(keys["root_token"])["accessor"]
+        self.put("/v1/sys/mounts/kv", {"type": "kv"})
+        self.put("/v1/sys/mounts/secret", {"type": "kv", "options": {"version": "2"}})
+        wait_for("KV 2 is initialized", lambda: self.get("/v1/secret/config"))
 
+    def start(self, sealed: bool = False) -> None:
+        self.spawn(["server", "-config=config.json"], lambda: self.get("/v1/sys/seal-status"))
+        if not sealed:
+            self.unseal()
 
-class Vault(StandIn):
-    def __init__(self, token_ttl: int = 3600) -> None:
-        self.sealed = False
-        self.token_ttl = token_ttl  # seconds
-        self.lease_ttl = 3600
-        self.tokens: dict[str, dict[str, Any]] = {}
-        self.leases: dict[str, dict[str, Any]] = {}
-        self.kv: dict[str, dict[str, Any]] = {}  # by the path without data/
-        self.renewals = 0
-        super().__init__()
+    def seal(self) -> None:
+        self.put("/v1/sys/seal")
 
-    # -- what tests look at and do -------------------------------------------------------------------------------------
+    def unseal(self) -> None:
+        self.put("/v1/sys/unseal", {"key": self._unseal_key})
+        wait_for("Vault is active", lambda: self.get("/v1/sys/health"))
 
-    def good_tokens(self) -> list[str]:
-        with self.changed:
-            return [token for token, one in self.tokens.items() if one["end"] > time.monotonic()]
+    def enable_jwt_auth(self, agent_address: str, **role: object) -> None:
+        """Accepts the workload identities of a running agent for the role nomad-workloads."""
+        self.put("/v1/sys/policies/acl/workloads", {"policy": POLICY})
+        self.put("/v1/sys/auth/jwt-nomad", {"type": "jwt"})
+        self.put("/v1/auth/jwt-nomad/config", {"jwks_url": f"{agent_address}/.well-known/jwks.json"})
+        defaults: dict[str, object] = {"bound_audiences": ["vault.io"], "user_claim": "nomad_job_id",
+                                       "token_policies": ["workloads"], "token_period": "1h"}
+        self.update_role(**(defaults | role))
+
+    def update_role(self, **fields: object) -> None:
+        """Changes the given fields. A new token_period applies to existing tokens at their next renewal."""
+        self.put("/v1/auth/jwt-nomad/role/nomad-workloads", dict(fields, role_type="jwt"))
+
+    def enable_consul_secrets(self, consul: Consul, ttl: str = "1h") -> None:
+        """Serves leased Consul tokens at consul/creds/app."""
+        self.put("/v1/sys/mounts/consul", {"type": "consul"})
+        self.put("/v1/consul/config/access", {"address": f"127.0.0.1:{consul.port}", "token": consul.token})
+        self.put("/v1/consul/roles/app", {"consul_policies": [READ_POLICY], "ttl": ttl})
+
+    def enable_pki(self) -> None:
+        """Issues certificates at pki/issue/web."""
+        self.put("/v1/sys/mounts/pki", {"type": "pki"})
+        self.put("/v1/pki/root/generate/internal", {"common_name": "test CA", "key_type": "ec", "ttl": "24h"})
+        self.put("/v1/pki/roles/web", {"allow_any_name": True, "key_type": "ec", "ttl": "1h"})
+
+    def lookup(self, token: str) -> dict[str, Any]:
+        """Raises ApiError if the token is not valid."""
+        return dict(self.put("/v1/auth/token/lookup", {"token": token})["data"])
 
     def revoke(self, token: str) -> None:
-        """With what was made by it."""
-        with self.changed:
-            self.tokens.pop(token, None)
-            self.leases = {name: lease for name, lease in self.leases.items() if lease["token"] != token}
+        self.put("/v1/auth/token/revoke", {"token": token})
 
-    # -- the API -------------------------------------------------------------------------------------------------------
+    def token_accessors(self) -> list[str]:
+        """Lists all tokens except the root token."""
+        return [accessor for accessor in self._list("/v1/auth/token/accessors") if accessor != self._root_accessor]
 
-    def respond(self, asked: Asked) -> Said:
+    def leases(self, path: str = "consul/creds/app") -> list[str]:
+        return [f"{path}/{name}" for name in self._list(f"/v1/sys/leases/lookup/{path}")]
+
+    def _list(self, path: str) -> list[str]:
         try:
-            with self.changed:
-                said = self.status() if asked.path == "sys/seal-status" else self.answer_to(asked)
-        except Refused as refused:
-            return Said(refused.status, json.dumps({"errors": refused.errors}).encode())
-        return Said(200, json.dumps(said).encode()) if said else Said(204)
-
-    def status(self) -> dict[str, Any]:
-        known = {} if self.sealed else {"cluster_name": "vault-cluster-1", "cluster_id": "c-1"}
-        return {"type": "shamir", "initialized": True, "sealed": self.sealed, "version": VERSION, **known}
-
-    def answer_to(self, asked: Asked) -> dict[str, Any] | None:
-        if self.sealed:
-            raise Refused(503, "Vault is sealed")
-        body = json.loads(asked.body or "{}")
-        if asked.path == "auth/jwt-nomad/login":
-            return self.login(body)
-        token = asked.headers.get("X-Vault-Token") or ""
-        if token not in self.tokens or self.tokens[token]["end"] <= time.monotonic():
-            raise Refused(403, "permission denied")
-        if asked.path == "auth/token/renew-self":
-            self.renewals += 1
-            self.tokens[token]["end"] = time.monotonic() + self.token_ttl
-            return self.auth(token)
-        if asked.path == "auth/token/revoke-self":
-            self.revoke(token)
-            return None
-        if asked.path == "sys/leases/renew":
-            return self.renew_lease(body["lease_id"])
-        if asked.path.startswith("sys/internal/ui/mounts/"):
-            return self.mount(asked.path.removeprefix("sys/internal/ui/mounts/"))
-        return self.secret(asked, token, body)
-
-    def login(self, body: dict[str, Any]) -> dict[str, Any]:
-        """Whoever has an identity for Vault gets a token; the real one checks its signature."""
-        claims = claims_of(body["jwt"])
-        if "vault.io" not in (claims["aud"] if isinstance(claims["aud"], list) else [claims["aud"]]):
-            raise Refused(400, "error validating token: invalid audience (aud) claim")
-        if body.get("role") != "nomad-workloads":
-            raise Refused(400, f'role "{body.get("role", "")}" could not be found')
-        token = f"hvs.{uuid.uuid4().hex}"
-        self.tokens[token] = {"claims": claims, "end": time.monotonic() + self.token_ttl}
-        return self.auth(token)
-
-    def auth(self, token: str) -> dict[str, Any]:
-        return {"request_id": str(uuid.uuid4()), "lease_id": "", "renewable": False, "lease_duration": 0, "data": None,
-                "auth": {"client_token": token, "accessor": "a", "policies": ["default"], "metadata": {},
-                         "lease_duration": self.token_ttl, "renewable": True, "token_type": "service"}}
-
-    def renew_lease(self, name: str) -> dict[str, Any]:
-        if name not in self.leases or self.leases[name]["end"] <= time.monotonic():
-            raise Refused(400, "lease not found")
-        self.leases[name]["end"] = time.monotonic() + self.lease_ttl
-        return {"lease_id": name, "renewable": True, "lease_duration": self.lease_ttl, "data": None}
-
-    @staticmethod
-    def mount(path: str) -> dict[str, Any]:
-        for mount, options in MOUNTS.items():
-            if f"{path}/".startswith(mount):
-                return {"data": {"path": mount, "type": "kv" if options else mount[:-1], "options": options}}
-        raise Refused(403, "preflight capability check returned 403, please ensure client's policies grant access")
-
-    def secret(self, asked: Asked, token: str, body: dict[str, Any]) -> dict[str, Any]:
-        said: dict[str, Any] = {"request_id": str(uuid.uuid4()), "lease_id": "", "renewable": False,
-                                "lease_duration": 0, "warnings": None}
-        engine, _, rest = asked.path.partition("/")
-        if engine == "database" and rest.startswith("creds/"):
-            lease = f"{asked.path}/{uuid.uuid4().hex}"
-            self.leases[lease] = {"token": token, "end": time.monotonic() + self.lease_ttl}
-            return {**said, "lease_id": lease, "renewable": True, "lease_duration": self.lease_ttl,
-                    "data": {"username": f"v-{len(self.leases)}-{lease[-6:]}", "password": lease[-12:]}}
-        if engine == "pki" and asked.method in ("PUT", "POST"):
-            serial = uuid.uuid4().hex
-            return {**said, "data": {"certificate": f"certificate {serial} of {body['common_name']}",
-                                     "private_key": f"key {serial}", "issuing_ca": "authority",
-                                     "expiration": int(time.time()) + self.lease_ttl}}
-        if engine == "secret":
-            kind, _, name = rest.partition("/")
-            if kind not in ("data", "metadata"):
-                raise Refused(404, "no handler for route")
-            return {**said, "data": self.keys(engine, name, asked) or {"data": self.kv[f"secret/{name}"],
-                                                                       "metadata": {"version": 1}}}
-        return {**said, "lease_duration": 2764800, "data": self.keys(engine, rest, asked) or self.kv[asked.path]}
-
-    def keys(self, engine: str, name: str, asked: Asked) -> dict[str, Any] | None:
-        """A list, or nothing when one secret is asked for, which is there."""
-        if asked.query.get("list") != "true":
-            if f"{engine}/{name}" not in self.kv:
-                raise Refused(404)
-            return None
-        prefix = f"{engine}/{name}/" if name else f"{engine}/"
-        found = sorted({path.removeprefix(prefix) for path in self.kv if path.startswith(prefix)})
-        if not found:
-            raise Refused(404)
-        return {"keys": found}
+            return list(self.request("LIST", path)["data"]["keys"])
+        except ApiError as error:
+            if error.code != 404:
+                raise
+            return []
