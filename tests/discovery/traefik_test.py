@@ -1,0 +1,79 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The real Traefik routes to a job's instances and follows changes, through drover's Nomad and Consul APIs."""
+import os
+import sys
+import unittest
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
+from drover import Agent, job, task, wait_for  # noqa: E402
+from external_server import ExternalServer  # noqa: E402
+from ports import free_ports  # noqa: E402
+
+# Responds with its allocation ID.
+SERVER = """
+import http.server, json, os
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(json.dumps(os.environ["NOMAD_ALLOC_ID"]).encode())
+http.server.ThreadingHTTPServer(("127.0.0.1", int(os.environ["NOMAD_PORT_http"])), Handler).serve_forever()
+"""
+
+
+class Traefik(unittest.TestCase):
+    def setUp(self) -> None:
+        self.traefik = ExternalServer(self, "traefik")
+        self.consul_port, = free_ports(1)
+        self.agent = Agent(f"""
+client {{ network_interface = "lo" }}
+discovery {{ consul_api = "127.0.0.1:{self.consul_port}" }}""")
+        self.addCleanup(self.agent.destroy)
+        self.agent.start()
+
+    def run_job(self, provider: str, count: int, path: str) -> None:
+        # Traefik's Consul watch sees service names, tags and checks. It misses another instance that has no check.
+        check = {"Type": "tcp", "Interval": 10**9, "Timeout": 30 * 10**9}
+        service = {"Name": "web", "Provider": provider, "PortLabel": "http", "Checks": [check],
+                   "Tags": ["traefik.enable=true", "traefik.http.routers.web.entrypoints=traefik",
+                            f"traefik.http.routers.web.rule=Path(`{path}`)"]}
+        server = task(command="/usr/bin/python3", args=["-c", SERVER], Resources={"CPU": 10, "MemoryMB": 64})
+        self.agent.run_job(job("web", [server], count=count, Services=[service], Update={"MaxParallel": 0},
+                               Networks=[{"DynamicPorts": [{"Label": "http"}]}]))
+
+    def wait_routed(self, count: int, path: str) -> None:
+        """Waits until every request succeeds, and together they reach exactly the job's current instances."""
+        def routed() -> bool:
+            allocs = {alloc["ID"] for alloc in self.agent.allocs("web") if alloc["DesiredStatus"] == "run"}
+            return len(allocs) == count and {self.traefik.get(path) for _ in range(6)} == allocs
+        wait_for(f"{path} is routed to {count} instances", routed, every=0.1)
+
+    def routers(self) -> list[str]:
+        return [router["rule"] for router in self.traefik.get("/api/http/routers") if router["provider"] != "internal"]
+
+    def check_routing(self, service_provider: str, traefik_provider: str, address: str) -> None:
+        self.run_job(service_provider, 1, "/old")
+        # With hourly polling, only the watch can deliver a change in time.
+        options = (f"endpoint.address={address}", "exposedbydefault=false", "watch=true", "refreshinterval=1h")
+        self.traefik.spawn(["--global.checknewversion=false", "--global.sendanonymoususage=false",
+                            f"--entrypoints.traefik.address=127.0.0.1:{self.traefik.port}",
+                            "--api.insecure=true", "--api.dashboard=false",
+                            "--providers.providersthrottleduration=100ms",
+                            *(f"--providers.{traefik_provider}.{option}" for option in options)], self.routers)
+        self.wait_routed(1, "/old")
+        for count, path in ((2, "/old"), (1, "/old"), (1, "/new")):
+            self.run_job(service_provider, count, path)
+            self.wait_routed(count, path)
+        wait_for("only the new route is left", lambda: self.routers() == ["Path(`/new`)"])
+        self.agent.delete("/v1/job/web")
+        wait_for("no route is left", lambda: not self.routers())
+
+    def test_nomad_provider(self) -> None:
+        self.check_routing("nomad", "nomad", self.agent.address)
+
+    def test_consul_catalog_provider(self) -> None:
+        self.check_routing("consul", "consulcatalog", f"127.0.0.1:{self.consul_port}")
+
+
+if __name__ == "__main__":
+    unittest.main()
