@@ -5,6 +5,7 @@
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
+#include "server-lite/fsm/key_order.h"
 
 namespace drover::server {
 
@@ -264,7 +265,7 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
         case Command::kAllocClientUpdate:
             return client_update(w, *command.mutable_alloc_client_update());
         case Command::kAllocTransition:
-            for (const auto& [id, wanted] : command.alloc_transition().transitions())
+            for (const auto& [id, wanted] : in_key_order(command.alloc_transition().transitions()))
                 transition(w, id, wanted);
             put_evals(w, command.alloc_transition().evals());
             return {};

@@ -3,6 +3,7 @@
 #include "base/strings.h"
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
+#include "server-lite/fsm/key_order.h"
 #include "server-lite/state/canaries.h"
 
 namespace drover::server {
@@ -35,7 +36,7 @@ Status deployment_update(StateWriter& w, const cmd::DeploymentUpdate& command) {
         if (!model::deployment_active(found->status()))
             return make_error(Code::FailedPrecondition, "can't update terminal deployment");
     }
-    for (const auto& [id, healthy] : command.health())
+    for (const auto& [id, healthy] : in_key_order(command.health()))
         if (const auto found = w.state().alloc(id))
             change_alloc(w, found, [&, healthy = healthy](model::Allocation& alloc) {
                 alloc.mutable_deployment_status()->set_healthy(healthy);

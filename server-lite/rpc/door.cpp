@@ -49,6 +49,19 @@ std::shared_ptr<const google::protobuf::Message> without_index(const google::pro
     return copy;
 }
 
+// Like ports::with_request_id, but the ID comes from the runtime, because it is written to the log.
+std::shared_ptr<const google::protobuf::Message> with_request_id(
+    std::shared_ptr<const google::protobuf::Message> request, Runtime& runtime) {
+    const auto* options = options_of<cluster::WriteOptions>(*request, "write");
+    if (!options || !options->request_id().empty()) return request;
+    std::shared_ptr<google::protobuf::Message> copy(request->New());
+    copy->CopyFrom(*request);
+    auto* write =
+        copy->GetReflection()->MutableMessage(copy.get(), copy->GetDescriptor()->FindFieldByName("write"));
+    static_cast<cluster::WriteOptions*>(write)->set_request_id(runtime.new_uuid());
+    return copy;
+}
+
 Error shutting_down() {
     return Error(Code::Cancelled, "the server is shutting down");
 }
@@ -133,7 +146,7 @@ void Door::call(const google::protobuf::MethodDescriptor& method, std::shared_pt
                 int hops, Done done, const std::shared_ptr<ports::CancelToken>& cancel) {
     const auto& policy = method.options().GetExtension(cluster::policy);
     const bool write = policy.answers() == cluster::LEADER && !is_clients(policy);
-    if (write) request = ports::with_request_id(std::move(request));
+    if (write) request = with_request_id(std::move(request), core_.runtime);
     auto visit = std::make_shared<Visit>(method, std::move(request), hops, std::move(done));
     auto region = region_of(*visit->request);
     // Where no region says for all, each is its own. What another server passes on has found its place.
@@ -288,7 +301,7 @@ void Door::try_again_later(const VisitPtr& visit, Error why) {
         std::lock_guard lock(mutex_);
         if (!stopped_ && waiting_.size() < kLeaderlessMax) {
             visit->why = std::move(why);
-            waiting_.insert(visit);
+            waiting_.push_back(visit);
             return look_later();
         }
         if (stopped_) why = shutting_down();
@@ -313,16 +326,16 @@ void Door::look() {
         std::lock_guard lock(mutex_);
         looking_ = false;
         if (stopped_) return;
-        for (const auto& visit : waiting_) {
+        for (const auto& visit : std::exchange(waiting_, {})) {
             const bool elsewhere = !visit->region.empty();
             const bool is_new = !elsewhere && standing.leader && leader != visit->sent_to;
             if (visit->is_cancelled() || is_new || ((elsewhere || standing.leader) && now >= visit->try_at))
                 go_on.push_back(visit);
             else if (now >= visit->wait_until)
                 give_up.push_back(visit);
+            else
+                waiting_.push_back(visit);
         }
-        for (const auto& list : {go_on, give_up})
-            for (const auto& visit : list) waiting_.erase(visit);
         for (const auto& [cancel, visit] : away_)
             if (visit->region.empty() ? standing.leader && leader != visit->sent_to
                                       : !visit->blocks && now - visit->sent_at > kRegionNs)
@@ -336,7 +349,7 @@ void Door::look() {
 }
 
 void Door::stop() {
-    std::set<VisitPtr> waiting;
+    std::vector<VisitPtr> waiting;
     std::vector<VisitPtr> away;
     {
         std::lock_guard lock(mutex_);

@@ -17,7 +17,6 @@
 #include <map>
 #include <memory>
 #include <mutex>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -79,7 +78,7 @@ class Door final : public ports::ClusterPort {
     std::mutex mutex_;
     std::condition_variable none_away_;
     bool stopped_ = false, looking_ = false;
-    std::set<VisitPtr> waiting_;  // for a leader, or to ask another region again
+    std::vector<VisitPtr> waiting_;  // for a leader, or to ask another region again
     // At another server, by what calls it back.
     std::map<std::shared_ptr<ports::CancelToken>, VisitPtr> away_;
     std::map<std::string, std::shared_ptr<ports::ServerChannel>> channels_;

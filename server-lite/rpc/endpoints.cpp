@@ -29,6 +29,7 @@ struct Endpoints::Waiting {
     Done done;
     std::shared_ptr<ports::CancelToken> cancel;
     uint64_t min_index = 0;
+    uint64_t sequence = 0;
 
     std::mutex mutex;
     bool waiting = false, changed = false, over = false, cancelled = false, finished = false;
@@ -124,18 +125,18 @@ void Endpoints::call(const google::protobuf::MethodDescriptor& method, std::shar
     std::optional<Error> refused;
     {
         std::lock_guard lock(mutex_);
+        waiting->sequence = next_read_++;
         if (stopped_)
             refused = Error(Code::Cancelled, "the server is shutting down");
         else if (waiting_.size() >= kWaitingMax)
             refused = Error(Code::ResourceExhausted, "too many requests are waiting");
         else
-            waiting_.insert(waiting);
+            waiting_.emplace(waiting->sequence, waiting);
     }
     if (refused) return waiting->done(std::move(*refused));
     if (waiting->min_index > 0) {
         int64_t wait = query.max_wait_ns() > 0 ? std::min(query.max_wait_ns(), kWaitMax) : kWaitMax;
-        wait += wait / 16 * static_cast<int64_t>(reinterpret_cast<uintptr_t>(waiting.get()) / 64 % 16) /
-                16;  // spread the herd
+        wait += wait / 16 * static_cast<int64_t>(waiting->sequence % 16) / 16;  // spread the herd
         const auto timer =
             core_.timers.schedule(core_.runtime.mono_now() + wait, [this, weak = std::weak_ptr(waiting)] {
                 auto w = weak.lock();
@@ -248,7 +249,7 @@ void Endpoints::finish(const std::shared_ptr<Waiting>& w, Result<std::unique_ptr
     if (timer != 0) core_.timers.cancel(timer);
     {
         std::lock_guard lock(mutex_);
-        waiting_.erase(w);
+        waiting_.erase(w->sequence);
     }
     w->done(std::move(result));
     w->done = nullptr;
@@ -260,7 +261,7 @@ void Endpoints::stop() {
     {
         std::lock_guard lock(mutex_);
         stopped_ = true;
-        left.assign(waiting_.begin(), waiting_.end());
+        for (const auto& [sequence, read] : waiting_) left.push_back(read);
     }
     for (auto& w : left) finish(w, Error(Code::Cancelled, "the server is shutting down"));
 }

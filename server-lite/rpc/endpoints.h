@@ -8,7 +8,6 @@
 #include <memory>
 #include <mutex>
 #include <unordered_map>
-#include <unordered_set>
 
 #include "ports/cluster_port.h"
 #include "proto/cluster/cluster.pb.h"
@@ -154,7 +153,8 @@ class Endpoints {
     std::unordered_map<const google::protobuf::MethodDescriptor*, Writer> writers_;
     std::mutex mutex_;
     bool stopped_ = false;
-    std::unordered_set<std::shared_ptr<Waiting>> waiting_;
+    uint64_t next_read_ = 0;
+    std::unordered_map<uint64_t, std::shared_ptr<Waiting>> waiting_;  // by sequence number
 };
 
 // ---- what the endpoint files share

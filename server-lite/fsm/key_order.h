@@ -1,0 +1,15 @@
+// SPDX-License-Identifier: Apache-2.0
+// Ordered iteration over a protobuf map. Its own order is random, so a command that followed it would emit
+// its changes in a different order on each server.
+#pragma once
+#include <map>
+#include <string>
+
+namespace drover::server {
+
+template <class Map>
+std::map<std::string, typename Map::mapped_type> in_key_order(const Map& map) {
+    return {map.begin(), map.end()};
+}
+
+}  // namespace drover::server
