@@ -17,6 +17,25 @@ std::string simulated_address(size_t which) {
     return fmt::format("server-{}.invalid:4647", which);
 }
 
+class ObservedStateMachine final : public raft::StateMachine {
+ public:
+    ObservedStateMachine(raft::StateMachine& inner, size_t server, Servers::OnApply on_apply)
+        : inner_(inner), server_(server), on_apply_(std::move(on_apply)) {}
+
+    std::vector<Status> apply(std::span<const raft::Entry> entries) override {
+        if (on_apply_)
+            for (const auto& entry : entries) on_apply_(server_, entry);
+        return inner_.apply(entries);
+    }
+    std::function<Status(const raft::RecordSink&)> capture() override { return inner_.capture(); }
+    Status restore(const raft::RecordSource& source) override { return inner_.restore(source); }
+
+ private:
+    raft::StateMachine& inner_;
+    const size_t server_;
+    const Servers::OnApply on_apply_;
+};
+
 }  // namespace
 
 // Messages overtake one another, and some never arrive.
@@ -45,6 +64,7 @@ struct Servers::One {
     Wire wire;
     Disk disk = Disk::Sound;
     bool dies = false;
+    std::unique_ptr<raft::StateMachine> machine;
     std::unique_ptr<Core> core;  // null: it is dead
     std::unique_ptr<Door> door;
 };
@@ -65,10 +85,11 @@ Servers::~Servers() {
     for (size_t i = 0; i < size(); ++i) kill(i);
 }
 
-Result<std::unique_ptr<Servers>> Servers::start(SimulatedRuntime& world, ServerOptions options,
-                                                size_t count) {
+Result<std::unique_ptr<Servers>> Servers::start(SimulatedRuntime& world, ServerOptions options, size_t count,
+                                                OnApply on_apply) {
     options.runtime = &world;
     std::unique_ptr<Servers> all(new Servers(world, std::move(options)));
+    all->on_apply_ = std::move(on_apply);
     for (size_t i = 0; i < count; ++i) all->servers_.push_back(std::make_unique<One>(*all));
     std::vector<raft::Peer> founders;
     for (size_t i = 0; i < count; ++i) {
@@ -96,7 +117,8 @@ Status Servers::revive(size_t which) {
     one.dies = false;
     auto core = std::make_unique<Core>(std::move(options));
     core->set_bound_address(simulated_address(which));
-    DROVER_TRY(auto log, raft::RaftLog::open(of_log, world_, &one.wire, core->fsm));
+    one.machine = std::make_unique<ObservedStateMachine>(core->fsm, which, on_apply_);
+    DROVER_TRY(auto log, raft::RaftLog::open(of_log, world_, &one.wire, *one.machine));
     DROVER_CHECK(core->start(std::move(log)));
     one.door =
         std::make_unique<Door>(*core, [](const std::string& region) -> Result<std::vector<std::string>> {
@@ -161,7 +183,7 @@ int64_t Servers::latency() {
 
 void Servers::call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
                    Done done, std::shared_ptr<ports::CancelToken> cancel) {
-    // Drawn now, and unlike that of other calls: a server that stops answers them in no certain order.
+    // The jitter lets responses overtake one another.
     const int64_t way_back = latency() + static_cast<int64_t>(world_.random() % kMillisecond);
     const Done back = [this, way_back, done = std::move(done)](Result<std::unique_ptr<Message>> result) {
         const auto kept = std::make_shared<decltype(result)>(std::move(result));

@@ -17,10 +17,13 @@ namespace drover::server::sim {
 // As a port it is the way to whoever thinks that it leads.
 class Servers final : public ports::ClusterPort {
  public:
+    // Called for each log entry that a server applies, including replays after a restart.
+    using OnApply = std::function<void(size_t server, const raft::Entry& entry)>;
+
     // Each server keeps its log in a folder of its own below options.data_dir. Only one that is alone, and
     // never killed, can do without.
     static Result<std::unique_ptr<Servers>> start(SimulatedRuntime& world, ServerOptions options,
-                                                  size_t count);
+                                                  size_t count, OnApply on_apply = nullptr);
     ~Servers() override;
 
     size_t size() const { return servers_.size(); }
@@ -56,6 +59,7 @@ class Servers final : public ports::ClusterPort {
 
     SimulatedRuntime& world_;
     const ServerOptions options_;
+    OnApply on_apply_;
     std::vector<std::unique_ptr<One>> servers_;
 };
 

@@ -4,13 +4,17 @@
 // (server-lite/sim), trouble from a seed, checks.h twice a minute; then all is repaired, and every job must
 // be whole.
 //
-// DROVER_SIM_SEED=7 DROVER_SIM_SEEDS=20 DROVER_SIM_HOURS=72 runs others and longer ones.
+// DROVER_SIM_SEED=7 DROVER_SIM_SEEDS=20 DROVER_SIM_HOURS=72 runs others and longer ones. A seed repeats
+// exactly; DROVER_SIM_LOG=1 prints the servers' log, and DROVER_SIM_TRACE=1 everything that goes into the
+// digest.
 #include <deque>
+#include <filesystem>
 
 #include "base/log.h"
 #include "base/strings.h"
 #include "model/status.h"
 #include "proto/cluster/scaling.pb.h"
+#include "proto/raft/command.pb.h"
 #include "server-lite/server_fixture.h"
 #include "server-lite/sim/machine.h"
 #include "server-lite/sim/servers.h"
@@ -68,7 +72,10 @@ class Days {
             preemption.set_batch_scheduler_enabled(true);
         });
         options.snapshot_threshold = 200;
-        servers_ = Servers::start(world_, std::move(options), 3).value();
+        const auto on_apply = [this](size_t server, const raft::Entry& entry) {
+            record_entry(server, entry);
+        };
+        servers_ = Servers::start(world_, std::move(options), 3, on_apply).value();
         site_.emplace(Site{.runtime = world_,
                            .timers = *timers_,
                            .cluster = *servers_,
@@ -101,6 +108,8 @@ class Days {
         pass(kHour);
     }
 
+    // Covers every injected fault and every log entry that any server has applied, each with its time.
+    std::string digest() const { return fmt::format("{:016x}", digest_); }
     bool fine() const { return checks_.findings().empty(); }
     std::string findings() const { return join(checks_.findings(), "\n"); }
 
@@ -121,7 +130,19 @@ class Days {
  private:
     size_t pick(size_t below) { return trouble_() % below; }
     int64_t minutes(size_t most) { return static_cast<int64_t>(1 + pick(most * 60)) * kSecond; }
+    void record(std::string_view event) {
+        const auto line = fmt::format("{} {}\n", world_.mono_now(), event);
+        if (trace_) fmt::print("{}", line);
+        digest_ = std::hash<std::string>()(digest() + line);
+    }
+    // Uses the text format because it sorts maps; their order in the wire format is random.
+    void record_entry(size_t server, const raft::Entry& entry) {
+        cmd::Command command;
+        EXPECT_TRUE(command.ParseFromArray(entry.command.data(), static_cast<int>(entry.command.size())));
+        record(fmt::format("server {} applies {}: {}", server, entry.index, command.ShortDebugString()));
+    }
     void note(const std::string& what) {
+        record(what);
         log::info("sim", what, {{"at", format_duration(world_.mono_now())}});
     }
 
@@ -230,6 +251,8 @@ class Days {
         submit(job);
     }
 
+    const bool trace_ = from_environment("DROVER_SIM_TRACE", 0) != 0;
+    uint64_t digest_ = 0;
     testing::TempDir dir_;
     SimulatedRuntime world_;
     std::mt19937_64 trouble_;
@@ -243,17 +266,43 @@ class Days {
     Checks checks_;
 };
 
-TEST(ClusterSimulation, KeepsItsPromises) {
+std::string repeat_command(uint64_t seed, uint64_t hours) {
+    return fmt::format(
+        "DROVER_SIM_SEED={} DROVER_SIM_HOURS={} {} --gtest_filter=ClusterSimulation.KeepsItsPromises", seed,
+        hours, std::filesystem::read_symlink("/proc/self/exe").string());
+}
+
+void simulate(uint64_t seed, uint64_t hours) {
     log::set_level(from_environment("DROVER_SIM_LOG", 0) == 0 ? log::Level::Off : log::Level::Info);
+    const auto command = repeat_command(seed, hours);
+    fmt::print(stderr, "running {}\n", command);  // a crash prints no trace
+    SCOPED_TRACE("repeat with: DROVER_SIM_LOG=1 " + command);
+    Days days(seed);
+    days.live(static_cast<int64_t>(hours) * kHour);
+    days.recover();
+    EXPECT_EQ(days.findings(), "");
+    if (days.fine()) days.expect_all_whole();
+    fmt::print(stderr, "seed {}: digest {}\n", seed, days.digest());
+}
+
+TEST(ClusterSimulation, KeepsItsPromises) {
     const uint64_t first = from_environment("DROVER_SIM_SEED", 1);
-    for (uint64_t seed = first; seed < first + from_environment("DROVER_SIM_SEEDS", 1); ++seed) {
-        SCOPED_TRACE(fmt::format("DROVER_SIM_SEED={} DROVER_SIM_LOG=1 tells the story", seed));
+    for (uint64_t seed = first; seed < first + from_environment("DROVER_SIM_SEEDS", 1); ++seed)
+        simulate(seed, from_environment("DROVER_SIM_HOURS", 6));
+}
+
+TEST(ClusterSimulation, RepeatsExactlyFromItsSeed) {
+    constexpr uint64_t kSeed = 2, kHours = 2;
+    log::set_level(log::Level::Off);
+    const auto digest_of = [](uint64_t seed) {
         Days days(seed);
-        days.live(static_cast<int64_t>(from_environment("DROVER_SIM_HOURS", 6)) * kHour);
-        days.recover();
-        EXPECT_EQ(days.findings(), "");
-        if (days.fine()) days.expect_all_whole();
-    }
+        days.live(kHours * kHour);
+        return days.digest();
+    };
+    const auto digest = digest_of(kSeed);
+    EXPECT_EQ(digest_of(kSeed), digest)
+        << "compare two runs of: DROVER_SIM_TRACE=1 " << repeat_command(kSeed, kHours);
+    EXPECT_NE(digest_of(kSeed + 1), digest);
 }
 
 }  // namespace
