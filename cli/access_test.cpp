@@ -85,7 +85,7 @@ constexpr std::string_view kBody =
 class Routes {
  public:
     Routes()
-        : server_(server::testing::start(
+        : server_(server::testing::start_threaded(
               server::testing::options("", [](auto& config) { config.mutable_acl()->set_enabled(true); }))) {
         api::HttpOptions options;
         options.bind = {"127.0.0.1:0"};

@@ -11,7 +11,7 @@ namespace {
 namespace fixture = server::testing;
 
 TEST(Registered, InstancesAreFoundUntilTheyAreGone) {
-    const auto cluster = fixture::start();
+    const auto cluster = fixture::start_threaded();
     fixture::FakeClient client(cluster->port());
     ASSERT_TRUE(client.register_node());
     fixture::run(*cluster, fixture::service_job("shop", 1));

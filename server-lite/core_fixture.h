@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // For tests of what the leader does: a core without a network, one node and one job, and the log entries of
-// their lives, to be put in any order.
+// their lives, to be put in any order. Time is simulated unless a subclass passes system_runtime().
 #pragma once
 #include <gtest/gtest.h>
 
@@ -17,17 +17,20 @@ namespace drover::server {
 
 class CoreTest : public ::testing::Test {
  protected:
-    CoreTest() : node_(testing::node()), job_(testing::service_job("web", 1)) {
+    explicit CoreTest(Runtime& runtime = testing::simulation())
+        : runtime_(runtime), node_(testing::node()), job_(testing::service_job("web", 1)) {
         model::canonicalize(job_, {});
     }
 
     void start(ServerOptions options = testing::options()) {
+        options.runtime = &runtime_;
         core_ = std::make_unique<Core>(std::move(options));
         auto opened = open_log(*core_);
         ASSERT_TRUE(opened) << opened.error().message();
         auto log = std::make_unique<raft::ShakyLog>(std::move(*opened));
         log_ = log.get();
         ASSERT_TRUE(core_->start(std::move(log)));
+        if (testing::active_simulation) testing::run_until_idle();
     }
     // Refuses, as a full disk does, the first command that `refused` holds for.
     void refuse(std::function<bool(const cmd::Command&)> refused) {
@@ -40,14 +43,15 @@ class CoreTest : public ::testing::Test {
     // Until those that are due have fired.
     void pass_timers() {
         std::promise<void> passed;
-        core_->timers.schedule(mono_now(), [&] { passed.set_value(); });
-        passed.get_future().wait();
+        core_->timers.schedule(runtime_.mono_now(), [&] { passed.set_value(); });
+        testing::await(passed.get_future());
     }
+    // Returns once the entry is applied, before the leader reacts, so that the next step can race with that.
     uint64_t put(cmd::Command command) {
         std::promise<Result<uint64_t>> promise;
         core_->propose(std::move(command),
                        [&](Result<uint64_t> index) { promise.set_value(std::move(index)); });
-        auto index = promise.get_future().get();
+        auto index = testing::await(promise.get_future());
         EXPECT_TRUE(index) << index.error().message();
         return index ? *index : 0;
     }
@@ -127,7 +131,8 @@ class CoreTest : public ::testing::Test {
         return command;
     }
 
-    const std::string alloc_id_ = new_uuid();
+    Runtime& runtime_;
+    const std::string alloc_id_ = runtime_.new_uuid();
     model::Node node_;
     model::Job job_;
     std::unique_ptr<Core> core_;

@@ -58,14 +58,14 @@ TEST_F(CoreTest, EvaluatesAtItsStartWhatWasPlacedOnALostNode) {
             void begin(uint64_t) override {}
             void end() override {}
         } nobody;
-        auto log = raft::RaftLog::open(options, system_runtime(), nullptr, fsm);
+        auto log = raft::RaftLog::open(options, runtime_, nullptr, fsm);
         ASSERT_TRUE(log) << log.error().message();
         (*log)->start("", nobody);
         for (const auto& command : {job_comes(), node_comes(), placement(), node_goes_down()}) {
             std::promise<bool> written;
             (*log)->propose(command.SerializeAsString(), 0,
                             [&](Result<uint64_t> index) { written.set_value(index.has_value()); });
-            ASSERT_TRUE(written.get_future().get());
+            ASSERT_TRUE(testing::await(written.get_future()));
         }
     }
     start(testing::options(dir.path));
@@ -134,7 +134,7 @@ TEST_F(CoreTest, MovesWhatWasPlacedWhileADrainBegan) {
     put(job_comes());
     put(node_comes());
     auto other = placement();  // it keeps the drain from ending at once
-    other.mutable_plan()->mutable_placements(0)->set_id(new_uuid());
+    other.mutable_plan()->mutable_placements(0)->set_id(runtime_.new_uuid());
     put(std::move(other));
     put(drain_begins());
     put(placement());
@@ -171,7 +171,7 @@ TEST_F(CoreTest, LetsWorkBeThatFinishedWhileItWasToMove) {
     stop.set_alloc_id(alloc_id_);
     stop.set_desired_status("stop");
     auto successor = placement();
-    successor.mutable_plan()->mutable_placements(0)->set_id(new_uuid());
+    successor.mutable_plan()->mutable_placements(0)->set_id(runtime_.new_uuid());
     successor.mutable_plan()->mutable_placements(0)->set_previous_allocation(alloc_id_);
     stops.mutable_plan()->MergeFrom(successor.plan());
     put(moves);
@@ -199,21 +199,10 @@ TEST_F(CoreTest, MovesWhatWasToldToWhileItWasUpdatedInPlace) {
 TEST_F(CoreTest, KeepsANodeThatIsHeardOfWhileItIsBeingMarkedDown) {
     start();
     put(node_comes());
-    // The pool is busy, so what the heartbeat's timer begins waits there.
-    std::promise<void> release;
-    auto released = release.get_future().share();
-    std::atomic<unsigned> busy{0};
-    const unsigned threads = std::max(2u, std::thread::hardware_concurrency());
-    for (unsigned i = 0; i < threads; ++i)
-        core_->pool.post([&busy, released] {
-            ++busy;
-            released.wait();
-        });
-    ASSERT_TRUE(eventually([&] { return busy == threads; }));
     core_->term()->heartbeats.start(node_.id(), 0);
-    pass_timers();
+    pass_timers();  // the work that the expired heartbeat has posted is still queued
+    ASSERT_EQ(core_->store.snapshot()->node(node_.id())->status(), "ready");
     core_->term()->heartbeats.reset(node_.id());
-    release.set_value();
     core_->pool.stop();  // runs what waits
     put(cmd::Command(drain_begins()));  // behind whatever that proposed
     EXPECT_EQ(core_->store.snapshot()->node(node_.id())->status(), "ready");
@@ -229,10 +218,11 @@ TEST_F(CoreTest, LeavesAnEvaluationToItsWorkerWhileTheLogStalls) {
     cmd::Command command;
     *command.mutable_eval_upsert()->add_evals() = core_->new_eval(job_, model::kTriggerJobRegister);
     std::promise<void> go_on;
-    core_->propose(std::move(command), [&](Result<uint64_t>) { go_on.get_future().wait(); });  // on the log's thread
+    core_->propose(std::move(command),
+                   [&](Result<uint64_t>) { testing::await(go_on.get_future()); });  // on the log's thread
     const auto out = [&] { return core_->term()->evaluations.broker.stats().unacked; };
     EXPECT_TRUE(eventually([&] { return out() == 1; }));
-    EXPECT_FALSE(eventually([&] { return out() == 0; }, kSecond));
+    EXPECT_FALSE(testing::simulation().run_until([&] { return out() == 0; }, kSecond));
     go_on.set_value();
     EXPECT_TRUE(eventually([&] { return out() == 0; }));
     EXPECT_EQ(placed(), 1u);
@@ -264,14 +254,13 @@ TEST_F(CoreTest, UsesTheFirstRoomAtOnceAndWhatComesSoonAfterTogether) {
     put(node_comes());
     evaluate();
     ASSERT_TRUE(eventually([&] { return waits_for_room(); }));
-    std::promise<void> go_on;
-    core_->timers.schedule(0, [&] { go_on.get_future().wait(); });
     put(node_comes());
-    ASSERT_TRUE(eventually([&] { return waits_for_room(); }));
+    testing::run_until_idle();
+    ASSERT_TRUE(waits_for_room());
     for (int i = 0; i < 3; ++i) put(node_comes());
+    testing::run_until_idle();
     EXPECT_TRUE(core_->term()->evaluations.blocked.has_room());
     EXPECT_EQ(core_->term()->evaluations.blocked.size(), 1u);
-    go_on.set_value();
     EXPECT_TRUE(eventually([&] { return waits_for_room(); }));
 }
 

@@ -48,8 +48,7 @@ class RestartTurnsTest : public ::testing::Test {
         task.set_failed(what == "failed");
         task.add_events()->set_type("Started");
         task.add_events()->set_type(what);
-        return ports::call_sync<NodeUpdateAllocsResponse>(server_->port(), "Node.UpdateAllocs", request)
-            .has_value();
+        return call_rpc<NodeUpdateAllocsResponse>(server_->port(), "Node.UpdateAllocs", request).has_value();
     }
     bool soon(const std::string& id) {
         return eventually([&] { return take(id).empty(); });
@@ -60,7 +59,7 @@ class RestartTurnsTest : public ::testing::Test {
         request.set_node_id(node_->id());
         request.set_secret_id(node_->secret_id());
         request.set_alloc_id(id);
-        auto response = ports::call_sync<TakeTurnResponse>(server_->port(), "Restarts.TakeTurn", request);
+        auto response = call_rpc<TakeTurnResponse>(server_->port(), "Restarts.TakeTurn", request);
         return response ? response->held_by() : response.error().message();
     }
 

@@ -38,7 +38,7 @@ class Canaries : public ::testing::Test {
     template <class Request>
     Result<DeploymentUpdateResponse> decide(std::string_view method, Request request) {
         request.set_deployment_id(latest().id());
-        return ports::call_sync<DeploymentUpdateResponse>(server_->port(), method, request);
+        return call_rpc<DeploymentUpdateResponse>(server_->port(), method, request);
     }
     Result<DeploymentUpdateResponse> promote() {
         DeploymentPromoteRequest request;
@@ -70,7 +70,7 @@ TEST_F(Canaries, AreAPercentageInSystemJobs) {
         JobValidateRequest request;
         *request.mutable_job() = job_;
         const auto checked =
-            ports::call_sync<JobValidateResponse>(server_->port(), "Job.Validate", std::move(request));
+            call_rpc<JobValidateResponse>(server_->port(), "Job.Validate", std::move(request));
         return checked ? checked->warnings() + checked->error() : checked.error().message();
     };
     EXPECT_EQ(warnings(), "");

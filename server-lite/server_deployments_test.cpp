@@ -66,7 +66,7 @@ TEST(Server, GivesClientsTimeToTellOfARolloutAfterAStart) {
         ASSERT_EQ(client.wait_for_allocs(1).size(), 1u);
         deadline = latest_deployment(*server, "web").task_groups().at("g").require_progress_by();
     }
-    ASSERT_TRUE(eventually([&] { return unix_now() > deadline; }));
+    advance(deadline + 1 - runtime().unix_now());
     auto server = start(dir.path);
     FakeClient client(server->port());
     client.node = node;
@@ -127,8 +127,8 @@ TEST(Server, TakesTheHealthOfAllocationsFromAnOperator) {
             return latest.id() == placed.deployment_id() && latest.status() == wanted;
         }));
     }
-    const auto unknown = ports::call_sync<DeploymentUpdateResponse>(server->port(), "Deployment.SetAllocHealth",
-                                                                    DeploymentAllocHealthRequest());
+    const auto unknown = call_rpc<DeploymentUpdateResponse>(server->port(), "Deployment.SetAllocHealth",
+                                                            DeploymentAllocHealthRequest());
     EXPECT_EQ(unknown.error().code(), Code::NotFound);
 }
 

@@ -24,8 +24,7 @@ class Dispatch : public ::testing::Test {
         request_.set_payload("sound");
     }
     std::string refusal() {
-        const auto response =
-            ports::call_sync<JobDispatchResponse>(server_->port(), "Dispatch.Job", request_);
+        const auto response = call_rpc<JobDispatchResponse>(server_->port(), "Dispatch.Job", request_);
         return response ? "" : response.error().message();
     }
     JobDispatchResponse dispatch() {
@@ -125,11 +124,11 @@ TEST_F(Dispatch, APeriodicJobIsForced) {
         EXPECT_EQ(children("nightly").pending() + children("nightly").running(), i);
     }
     force.set_job_id("convert");
-    EXPECT_FALSE(ports::call_sync<PeriodicForceResponse>(server_->port(), "Dispatch.ForcePeriodic", force));
+    EXPECT_FALSE(call_rpc<PeriodicForceResponse>(server_->port(), "Dispatch.ForcePeriodic", force));
     job.mutable_periodic()->set_enabled(false);
     run(*server_, job);
     force.set_job_id("nightly");
-    EXPECT_FALSE(ports::call_sync<PeriodicForceResponse>(server_->port(), "Dispatch.ForcePeriodic", force));
+    EXPECT_FALSE(call_rpc<PeriodicForceResponse>(server_->port(), "Dispatch.ForcePeriodic", force));
 }
 
 TEST_F(Dispatch, WhatWouldNeverBeLaunchedIsRefused) {
@@ -175,7 +174,7 @@ class Periodic : public CoreTest {
         const auto job = state->job(job_.namespace_(), job_.id());
         cmd::Command command;
         auto& launch = *command.mutable_job_launch();
-        launch = periodic_launch(*core_, *job, unix_now() - ago);
+        launch = periodic_launch(*core_, *job, runtime().unix_now() - ago);
         *launch.mutable_last() = *state->periodic_launches.get(Jobs::key(*job));
         launch.set_parent_modify_index(job->job_modify_index());
         return command;
@@ -193,7 +192,7 @@ TEST_F(Periodic, IsLaunchedWhenItIsDue) {
     stop.mutable_job_deregister()->set_job_id(job_.id());
     put(stop);
     const size_t count = launched().size();
-    pass_timers();
+    advance(kMinute);
     EXPECT_EQ(launched().size(), count);
 }
 
@@ -206,6 +205,7 @@ TEST_F(Periodic, IsLaunchedOnceForAllThatWasMissed) {
         ASSERT_TRUE(eventually([&] { return launched().size() >= 2 * i; })) << i;
         log_->lose();
         log_->regain();
+        run_until_idle();
         EXPECT_EQ(launched().size(), 2 * i);
     }
     // One that another leader has decided, or this one twice, is not launched again.
@@ -222,7 +222,7 @@ TEST_F(Periodic, OfAnOlderReleaseIsDueFromNowOn) {
     job_ = batch_job("nightly", 1);
     job_.mutable_periodic()->add_specs("0 0 1 1 *");
     model::canonicalize(job_, {});
-    const int64_t before = unix_now();
+    const int64_t before = runtime().unix_now();
     put(job_comes());
     const auto last = [&] { return core_->store.snapshot()->periodic_launches.get(Jobs::key(job_)); };
     ASSERT_TRUE(eventually([&] { return last() != nullptr; }));
@@ -235,7 +235,7 @@ TEST_F(Periodic, WaitsForTheOneBeforeWhereItShall) {
     put(last_led(kYears));
     ASSERT_TRUE(eventually([&] {
         const auto last = core_->store.snapshot()->periodic_launches.get(Jobs::key(job_));
-        return last->at() > unix_now() - kMinute;
+        return last->at() > runtime().unix_now() - kMinute;
     }));
     EXPECT_EQ(launched().size(), 1u) << "that of before still waits for a node";
 }
@@ -244,10 +244,10 @@ TEST_F(Periodic, IsDueFromNowOnWhenItsTimesChange) {
     start_with("0 0 1 1 * 2099");
     put(last_led(kYears));
     job_.mutable_periodic()->set_specs(0, "0 0 1 1 *");
-    const int64_t before = unix_now();
+    const int64_t before = runtime().unix_now();
     put(periodic_comes());
     EXPECT_GE(core_->store.snapshot()->periodic_launches.get(Jobs::key(job_))->at(), before);
-    pass_timers();
+    advance(kMinute);
     EXPECT_EQ(launched().size(), 1u);
 }
 

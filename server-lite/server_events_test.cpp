@@ -32,7 +32,7 @@ class EventsTest : public ::testing::Test {
         return request;
     }
     Result<EventListResponse> list(const EventListRequest& request) {
-        return ports::call_sync<EventListResponse>(*door_, "Event.List", request);
+        return testing::call_rpc<EventListResponse>(*door_, "Event.List", request);
     }
     // "Type Topic key", of the next events until there are as many.
     std::vector<std::string> follow(const std::vector<std::string>& topics, uint64_t after, size_t count) {
@@ -62,10 +62,10 @@ class EventsTest : public ::testing::Test {
         std::promise<uint64_t> written;
         core_.propose(std::move(command),
                       [&](Result<uint64_t> index) { written.set_value(index.value_or(0)); });
-        return written.get_future().get();
+        return testing::await(written.get_future());
     }
 
-    Core core_{testing::options()};
+    Core core_{testing::simulated(testing::options())};
     std::unique_ptr<Door> door_;
 };
 
@@ -107,7 +107,7 @@ TEST_F(EventsTest, AFollowerWaitsForWhatItAsksFor) {
                                    [&](auto r) { promise.set_value(std::move(r)); });
     write_evals(3);
     const auto mine = write_evals(1, "mine");
-    const auto response = promise.get_future().get();
+    const auto response = testing::await(promise.get_future());
     ASSERT_TRUE(response);
     ASSERT_EQ(response->entries_size(), 1);
     EXPECT_EQ(response->entries(0).index(), mine);

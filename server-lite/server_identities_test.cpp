@@ -40,7 +40,7 @@ class IdentitiesTest : public ::testing::Test {
             request.mutable_query()->set_auth_token(token);
         else
             request.mutable_write()->set_auth_token(token);
-        return ports::call_sync<Response>(server_->port(), method, request);
+        return call_rpc<Response>(server_->port(), method, request);
     }
     template <class Response, class Request>
     std::string refusal(const char* method, Request request, const std::string& token) {
@@ -83,8 +83,7 @@ class IdentitiesTest : public ::testing::Test {
             .token();
     }
     std::string refuse_to_sign(const SignIdentityRequest& request) {
-        const auto answer =
-            ports::call_sync<SignIdentityResponse>(server_->port(), "Identities.Sign", request);
+        const auto answer = call_rpc<SignIdentityResponse>(server_->port(), "Identities.Sign", request);
         return answer ? "" : answer.error().message();
     }
     jwt::PublicKeys keys() {
@@ -118,19 +117,20 @@ TEST_F(IdentitiesTest, OthersCanCheckWhoATaskIs) {
     jwt::Expected expected;
     expected.issuer = "https://drover.example";
     expected.audiences = {"bank.example"};
-    const auto claims = jwt::verify(keys(), sign(web, "bank"), expected, unix_now());
+    const auto claims = jwt::verify(keys(), sign(web, "bank"), expected, runtime().unix_now());
     ASSERT_TRUE(claims) << claims.error().message();
     EXPECT_EQ((*claims)["sub"], "global:default:web:g:t:bank");
     EXPECT_EQ((*claims)["nomad_job_id"], "web");
     EXPECT_EQ((*claims)["nomad_task"], "t");
     EXPECT_EQ((*claims)["nomad_allocation_id"], web);
     EXPECT_EQ((*claims)["exp"].get<int64_t>() - (*claims)["iat"].get<int64_t>(), 3600);
-    EXPECT_FALSE(jwt::verify(keys(), sign(web), expected, unix_now())) << "that one is for the cluster";
+    EXPECT_FALSE(jwt::verify(keys(), sign(web), expected, runtime().unix_now()))
+        << "that one is for the cluster";
 
     auto request = asking(web);
-    request.set_secret_id(new_uuid());
+    request.set_secret_id(runtime().new_uuid());
     EXPECT_NE(refuse_to_sign(request), "");
-    request = asking(new_uuid());
+    request = asking(runtime().new_uuid());
     EXPECT_NE(refuse_to_sign(request).find("does not run on this node"), std::string::npos);
     EXPECT_EQ(refuse_to_sign(asking(web, "other")), "job \"web\" has no identity \"other\" for \"t\"");
     EXPECT_NE(refuse_to_sign(asking(web, "vault_default")), "") << "it has no vault block";

@@ -21,7 +21,7 @@ TEST(ServerJobs, RefusesTimeZonesThatDoNotExist) {
     periodic.add_specs("@daily");
     for (const char* bad : {"Mars/Olympus", "Europe", "../zoneinfo/UTC"}) {
         periodic.set_time_zone(bad);
-        auto refused = ports::call_sync<JobRegisterResponse>(server->port(), "Job.Register", request);
+        auto refused = call_rpc<JobRegisterResponse>(server->port(), "Job.Register", request);
         EXPECT_FALSE(refused) << bad;
     }
     periodic.set_time_zone("UTC");
@@ -53,7 +53,7 @@ TEST(ServerJobs, AJobThatRunsDoesNotBecomeOneToBeDispatched) {
     JobRegisterRequest request;
     *request.mutable_job() = job;
     request.mutable_job()->mutable_parameterized_job()->set_payload("optional");
-    const auto refused = ports::call_sync<JobRegisterResponse>(server->port(), "Job.Register", request);
+    const auto refused = call_rpc<JobRegisterResponse>(server->port(), "Job.Register", request);
     ASSERT_FALSE(refused);
     EXPECT_EQ(refused.error().message(), "cannot update non-parameterized job to being parameterized");
     // Once it is stopped it may; and then it does not become what it was, either.
@@ -63,7 +63,7 @@ TEST(ServerJobs, AJobThatRunsDoesNotBecomeOneToBeDispatched) {
     ask<JobRegisterResponse>(server->port(), "Job.Register", request);
     JobRevertRequest revert;
     revert.set_job_id("tool");
-    EXPECT_FALSE(ports::call_sync<JobRegisterResponse>(server->port(), "Job.Revert", revert));
+    EXPECT_FALSE(call_rpc<JobRegisterResponse>(server->port(), "Job.Revert", revert));
 }
 
 TEST(ServerJobs, KeepTheirTypeAlsoWhileStopped) {
@@ -74,10 +74,10 @@ TEST(ServerJobs, KeepTheirTypeAlsoWhileStopped) {
     ask<JobDeregisterResponse>(server->port(), "Job.Deregister", stop);
     JobRegisterRequest request;
     *request.mutable_job() = testing::service_job("tool", 1);
-    EXPECT_FALSE(ports::call_sync<JobRegisterResponse>(server->port(), "Job.Register", request));
+    EXPECT_FALSE(call_rpc<JobRegisterResponse>(server->port(), "Job.Register", request));
     stop.set_purge(true);
     ask<JobDeregisterResponse>(server->port(), "Job.Deregister", stop);
-    EXPECT_TRUE(ports::call_sync<JobRegisterResponse>(server->port(), "Job.Register", request));
+    EXPECT_TRUE(call_rpc<JobRegisterResponse>(server->port(), "Job.Register", request));
 }
 
 // Libraries for Nomad's API look into these without asking whether they are there.

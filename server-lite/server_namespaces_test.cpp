@@ -18,7 +18,7 @@ class ServerNamespaces : public ::testing::Test {
     // Why a request is refused; empty: it is not.
     template <class Response, class Request>
     std::string refusal(std::string_view method, const Request& request) {
-        const auto answer = ports::call_sync<Response>(server_->port(), method, request);
+        const auto answer = call_rpc<Response>(server_->port(), method, request);
         return answer ? "" : answer.error().message();
     }
     std::string put(const model::Namespace& one) {

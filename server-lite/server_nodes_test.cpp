@@ -81,6 +81,7 @@ TEST(ServerNodes, EndsEachDrainOfANodeAndItsSystemJobsLast) {
     drain.set_node_id(client.node.id());
     drain.mutable_drain_spec()->set_deadline(kHour);
     for (const bool ignores : {true, false}) {
+        advance(kMillisecond);  // drains are identified by their start time
         drain.mutable_drain_spec()->set_ignore_system_jobs(ignores);
         ask<NodeUpdateResponse>(server->port(), "Node.UpdateDrain", drain);
         EXPECT_TRUE(eventually([&] {
@@ -132,13 +133,12 @@ TEST(ServerNodes, RefusesOtherNodesSecrets) {
     ASSERT_TRUE(client.register_node());
     FakeClient thief(server->port());
     thief.node = client.node;
-    thief.node.set_secret_id(new_uuid());
+    thief.node.set_secret_id(runtime().new_uuid());
     EXPECT_FALSE(thief.register_node());
     NodeClientAllocsRequest request;
     request.set_node_id(client.node.id());
-    request.set_secret_id(new_uuid());
-    auto refused =
-        ports::call_sync<NodeClientAllocsResponse>(server->port(), "Node.GetClientAllocs", request);
+    request.set_secret_id(runtime().new_uuid());
+    auto refused = call_rpc<NodeClientAllocsResponse>(server->port(), "Node.GetClientAllocs", request);
     ASSERT_FALSE(refused);
     EXPECT_EQ(refused.error().code(), Code::PermissionDenied);
     NodeGetRequest get;
@@ -163,11 +163,11 @@ TEST(ServerNodes, RefusesAClientOfAnotherRegion) {
     NodeRegisterRequest request;
     *request.mutable_node() = client.node;
     request.mutable_write()->set_region("global");
-    const auto refused = ports::call_sync<NodeHeartbeatResponse>(server->port(), "Node.Register", request);
+    const auto refused = call_rpc<NodeHeartbeatResponse>(server->port(), "Node.Register", request);
     ASSERT_FALSE(refused);
     EXPECT_EQ(refused.error().message(), "this client is of region \"global\", the server of region \"eu\"");
     request.mutable_write()->set_region("eu");
-    EXPECT_TRUE(ports::call_sync<NodeHeartbeatResponse>(server->port(), "Node.Register", request));
+    EXPECT_TRUE(call_rpc<NodeHeartbeatResponse>(server->port(), "Node.Register", request));
 }
 
 // Also when it comes over the network, where maps have no order.

@@ -15,6 +15,7 @@ using testing::ask;
 using testing::run;
 using testing::start;
 
+// Uses real threads, because it blocks a thread pool.
 TEST(Reads, WritesAndNodesDoNotWaitForThem) {
     Core core{testing::options()};
     ASSERT_TRUE(core.start());
@@ -114,7 +115,7 @@ TEST(Reads, FiltersSeeMoreThanListsShow) {
     ASSERT_EQ(client.wait_for_allocs(1).size(), 1u);
     auto count = [&](const std::string& method, auto request, auto response, const std::string& filter) {
         request.mutable_query()->set_filter(filter);
-        auto answer = ports::call_sync<decltype(response)>(server->port(), method, request);
+        auto answer = testing::call_rpc<decltype(response)>(server->port(), method, request);
         return answer ? answer->GetReflection()->FieldSize(*answer,
                                                            answer->GetDescriptor()->FindFieldByNumber(2))
                       : -1;
@@ -140,7 +141,7 @@ TEST(Reads, ABadQuestionIsRefusedAtOnce) {
     ListRequest request;
     request.mutable_query()->set_min_index(1'000'000);
     request.mutable_query()->set_filter("Nonsense == 1");
-    const auto answer = ports::call_sync<JobListResponse>(server->port(), "Job.List", request);
+    const auto answer = testing::call_rpc<JobListResponse>(server->port(), "Job.List", request);
     ASSERT_FALSE(answer);
     EXPECT_EQ(answer.error().code(), Code::InvalidArgument);
 }
@@ -149,12 +150,12 @@ TEST(Reads, AJobDescribesSoMuchAndNotMore) {
     auto server = start();
     JobRegisterRequest request;
     for (int i = 0; i < 10'000; ++i) request.mutable_job()->add_task_groups();
-    const auto wrong = ports::call_sync<JobRegisterResponse>(server->port(), "Job.Register", request);
+    const auto wrong = testing::call_rpc<JobRegisterResponse>(server->port(), "Job.Register", request);
     ASSERT_FALSE(wrong);
     EXPECT_NE(wrong.error().message().find("further errors are not listed"), std::string::npos);
     EXPECT_LT(wrong.error().message().size(), 100'000u);
     request.mutable_job()->add_task_groups();
-    const auto answer = ports::call_sync<JobRegisterResponse>(server->port(), "Job.Register", request);
+    const auto answer = testing::call_rpc<JobRegisterResponse>(server->port(), "Job.Register", request);
     ASSERT_FALSE(answer);
     EXPECT_NE(answer.error().message().find("10001 task groups"), std::string::npos)
         << answer.error().message();

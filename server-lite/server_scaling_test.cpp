@@ -18,7 +18,7 @@ Result<cluster::JobRegisterResponse> scale_to(Server& server, std::optional<int6
     (*request.mutable_target())["Group"] = group;
     request.set_message("busy");
     if (count) request.set_count(*count);
-    return ports::call_sync<cluster::JobRegisterResponse>(server.port(), "Scaling.Scale", request);
+    return call_rpc<cluster::JobRegisterResponse>(server.port(), "Scaling.Scale", request);
 }
 
 cluster::TaskGroupScaleStatus scale_of(Server& server) {

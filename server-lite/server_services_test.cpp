@@ -58,7 +58,7 @@ class ServicesTest : public ::testing::Test {
         ports::call<cluster::ServiceInstancesResponse>(server_->port(), "Service.Instances", request,
                                                        [&](auto r) { promise.set_value(std::move(*r)); });
         act();
-        return promise.get_future().get();
+        return await(promise.get_future());
     }
 
     TempDir dir_;
@@ -149,8 +149,8 @@ TEST_F(ServicesTest, WhatCannotBeRegisteredIsNamedAndTheRestIs) {
     stranger.set_node_id(client_.node.id());
     stranger.set_secret_id("guessed");
     stranger.set_all(true);
-    const auto refused = ports::call_sync<cluster::NodeUpdateServicesResponse>(
-        server_->port(), "Node.UpdateServices", stranger);
+    const auto refused =
+        call_rpc<cluster::NodeUpdateServicesResponse>(server_->port(), "Node.UpdateServices", stranger);
     EXPECT_FALSE(refused);
     EXPECT_EQ(instances().services_size(), 1);
 }

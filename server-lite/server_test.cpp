@@ -245,12 +245,12 @@ TEST(Server, ChecksTheJobsIndex) {
     *request.mutable_job() = testing::batch_job("checked", 1);
     request.set_enforce_index(true);
     request.set_job_modify_index(7);
-    auto refused = ports::call_sync<JobRegisterResponse>(server->port(), "Job.Register", request);
+    auto refused = call_rpc<JobRegisterResponse>(server->port(), "Job.Register", request);
     ASSERT_FALSE(refused);
     EXPECT_EQ(refused.error().message(), "Enforcing job modify index 7: job does not exist");
     request.set_job_modify_index(0);
     auto first = ask<JobRegisterResponse>(server->port(), "Job.Register", request);
-    EXPECT_FALSE(ports::call_sync<JobRegisterResponse>(server->port(), "Job.Register", request));
+    EXPECT_FALSE(call_rpc<JobRegisterResponse>(server->port(), "Job.Register", request));
     request.set_job_modify_index(first.job_modify_index());
     request.mutable_job()->set_priority(70);
     auto second = ask<JobRegisterResponse>(server->port(), "Job.Register", request);
@@ -320,7 +320,7 @@ TEST(Server, StartsAgainAfterTextThatIsNoUtf8) {
         (*client.node.mutable_drivers())["mock"].set_health_description("last output: \xe9");
         EXPECT_TRUE(client.register_node());
     }
-    auto again = Server::start(options(dir.path));
+    auto again = Server::start(simulated(options(dir.path)));
     EXPECT_TRUE(again) << again.error().message();
 }
 
@@ -339,7 +339,7 @@ TEST(Server, ReplacesFailedAllocationsByPolicy) {
     auto first = client.wait_for_allocs(1);
     ASSERT_EQ(first.size(), 1u);
     // It failed long enough ago: the delay is over.
-    ASSERT_TRUE(client.report(first, "failed", unix_now() - 10 * kSecond));
+    ASSERT_TRUE(client.report(first, "failed", runtime().unix_now() - 10 * kSecond));
     ASSERT_TRUE(client.wait_until([](const auto& all) { return all.size() == 2; }));
     for (const auto& alloc : client.allocs()) {
         if (alloc.id() == first[0].id()) {
@@ -351,7 +351,7 @@ TEST(Server, ReplacesFailedAllocationsByPolicy) {
         ASSERT_EQ(alloc.reschedule_tracker().events_size(), 1);
         EXPECT_EQ(alloc.reschedule_tracker().events(0).prev_alloc_id(), first[0].id());
         // The second failure is the last: one attempt an hour.
-        ASSERT_TRUE(client.report({alloc}, "failed", unix_now() - 10 * kSecond));
+        ASSERT_TRUE(client.report({alloc}, "failed", runtime().unix_now() - 10 * kSecond));
     }
     EXPECT_TRUE(eventually([&] { return get_job(*server, "flaky").status() == "dead"; }));
     EXPECT_EQ(allocs_of(*server, "flaky").size(), 2u);
@@ -372,7 +372,7 @@ TEST(Server, AnswersBlockingQueriesWhenTheIndexMoves) {
     ports::call<JobListResponse>(server->port(), "Job.List", request,
                                  [&](auto r) { answer.set_value(std::move(r)); });
     run(*server, testing::batch_job("j", 1));
-    auto moved = answer.get_future().get();
+    auto moved = await(answer.get_future());
     ASSERT_TRUE(moved);
     EXPECT_GT(moved->meta().index(), first.meta().index());
     EXPECT_EQ(moved->jobs_size(), 1);
@@ -382,7 +382,7 @@ TEST(Server, AnswersBlockingQueriesWhenTheIndexMoves) {
     get.set_job_id("j");
     get.mutable_query()->set_min_index(get_job(*server, "j").modify_index());
     get.mutable_query()->set_max_wait_ns(30 * kSecond);
-    const int64_t began = mono_now();
+    const int64_t began = runtime().mono_now();
     JobDeregisterRequest purge;
     purge.set_job_id("j");
     purge.set_purge(true);
@@ -390,12 +390,12 @@ TEST(Server, AnswersBlockingQueriesWhenTheIndexMoves) {
     const auto gone = ask<JobGetResponse>(server->port(), "Job.Get", get);
     EXPECT_FALSE(gone.has_job());
     EXPECT_GT(gone.meta().index(), get.query().min_index());
-    EXPECT_LT(mono_now() - began, 20 * kSecond);
+    EXPECT_LT(runtime().mono_now() - began, 20 * kSecond);
     get.mutable_query()->set_min_index(gone.meta().index());
     std::promise<Result<JobGetResponse>> made;
     ports::call<JobGetResponse>(server->port(), "Job.Get", get, [&](auto r) { made.set_value(std::move(r)); });
     run(*server, testing::batch_job("j", 1));
-    EXPECT_TRUE(made.get_future().get()->has_job());
+    EXPECT_TRUE(await(made.get_future())->has_job());
 
     auto cancel = std::make_shared<ports::CancelToken>();
     std::promise<Result<JobListResponse>> cancelled;
@@ -403,21 +403,21 @@ TEST(Server, AnswersBlockingQueriesWhenTheIndexMoves) {
     ports::call<JobListResponse>(
         server->port(), "Job.List", request, [&](auto r) { cancelled.set_value(std::move(r)); }, cancel);
     cancel->cancel();
-    EXPECT_EQ(cancelled.get_future().get().error().code(), Code::Cancelled);
+    EXPECT_EQ(await(cancelled.get_future()).error().code(), Code::Cancelled);
 }
 
 TEST(Server, RefusesADirectoryInUseAndADamagedLog) {
     TempDir dir;
     {
         auto server = start(dir.path);
-        auto second = Server::start(options(dir.path));
+        auto second = Server::start(simulated(options(dir.path)));
         ASSERT_FALSE(second);
         EXPECT_NE(second.error().message().find("in use by another process"), std::string::npos)
             << second.error().message();
     }
     ASSERT_TRUE(write_file(dir.path + "/server/raft.db",
                            "this is no database, and it is long enough to be read as one"));
-    auto damaged = Server::start(options(dir.path));
+    auto damaged = Server::start(simulated(options(dir.path)));
     ASSERT_FALSE(damaged);
     EXPECT_EQ(damaged.error().code(), Code::DataLoss);
     EXPECT_NE(damaged.error().message().find(dir.path + "/server/raft.db"), std::string::npos);

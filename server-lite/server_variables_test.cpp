@@ -55,7 +55,7 @@ Status remove_key(Server& server, const std::string& id, bool force = false) {
     cluster::KeyringRemoveRequest request;
     request.set_key_id(id);
     request.set_force(force);
-    auto removed = ports::call_sync<cluster::WriteMeta>(server.port(), "Keyring.Remove", request);
+    auto removed = testing::call_rpc<cluster::WriteMeta>(server.port(), "Keyring.Remove", request);
     return removed ? Status() : Status(std::move(removed).error());
 }
 
@@ -89,7 +89,7 @@ TEST(Variables, AWriteWithAnOldIndexIsAnsweredWithWhatIsThere) {
 TEST(Variables, WhatCannotBeAVariableIsRefused) {
     auto server = start();
     const auto refusal = [&](const VariableWriteRequest& request) {
-        auto response = ports::call_sync<VariableWriteResponse>(server->port(), "Variable.Write", request);
+        auto response = testing::call_rpc<VariableWriteResponse>(server->port(), "Variable.Write", request);
         EXPECT_FALSE(response);
         if (response) return std::string();
         EXPECT_EQ(response.error().code(), Code::InvalidArgument);
@@ -123,7 +123,7 @@ TEST(Variables, AWaitingReaderHearsOfAChange) {
         [promise](auto response) { promise->set_value(response ? value_of(response->variable()) : ""); });
     write(*server, writing("b", "other"));
     write(*server, writing("a", "two"));
-    EXPECT_EQ(promise->get_future().get(), "two");
+    EXPECT_EQ(testing::await(promise->get_future()), "two");
 }
 
 TEST(Variables, ListsShowNoItemsAndComeInPages) {
@@ -198,12 +198,12 @@ TEST(Variables, OnlyTheHolderOfALockWrites) {
 
 // The API takes no lock for less than ten seconds, the log does.
 TEST(Variables, ALockThatIsNotRenewedEndsAfterItsTimeAndDelay) {
-    Core core(testing::options());
+    Core core(testing::simulated(testing::options()));
     ASSERT_TRUE(core.start());
     cmd::Command key, lock;
     key.mutable_root_key_set()->mutable_key()->set_key_id("k");
     key.mutable_root_key_set()->mutable_key()->set_state("active");
-    key.mutable_root_key_set()->mutable_key()->set_create_time(unix_now());
+    key.mutable_root_key_set()->mutable_key()->set_create_time(testing::runtime().unix_now());
     auto& change = *lock.mutable_variable_change();
     change.set_action(cmd::VariableChange::LOCK);
     change.set_path("leader");
@@ -214,17 +214,21 @@ TEST(Variables, ALockThatIsNotRenewedEndsAfterItsTimeAndDelay) {
     const auto propose = [&](const cmd::Command& command) {
         std::promise<bool> done;
         core.propose(command, [&](const Result<uint64_t>& index) { done.set_value(index.has_value()); });
-        return done.get_future().get();
+        return testing::await(done.get_future());
     };
     ASSERT_TRUE(propose(key));
     ASSERT_TRUE(propose(lock));
+    const int64_t locked_at = core.runtime.mono_now();
     const auto stored = [&] { return core.store.snapshot()->variables.get(pair_key("", "leader")); };
     const auto written = stored()->meta().modify_index();
     change.set_lock_id("second");
     EXPECT_FALSE(propose(lock));
     // First the holder loses it; others wait for the delay.
     EXPECT_TRUE(eventually([&] { return stored()->lock_id().empty(); }));
+    const int64_t expired_at = core.runtime.mono_now();
+    EXPECT_GE(expired_at - locked_at, change.lock().ttl());
     EXPECT_TRUE(eventually([&] { return propose(lock); }));
+    EXPECT_EQ(core.runtime.mono_now() - expired_at, change.lock().lock_delay());
     EXPECT_EQ(stored()->lock_id(), "second");
     EXPECT_GT(stored()->meta().modify_index(), written);
 }
@@ -248,7 +252,10 @@ TEST(Variables, AFullRotationLeavesOldKeysWithoutUse) {
     EXPECT_EQ(remove_key(*server, second).error().code(), Code::FailedPrecondition);
 
     // Killed in the middle of it, as far as the log can tell: the next start goes on.
-    const auto third = rotate(*server, true);
+    cluster::KeyringRotateRequest full;
+    full.set_full(true);
+    ASSERT_TRUE(testing::await(  // rotate() would let the re-encryption finish
+        testing::send_request<cluster::KeyringRotateResponse>(server->port(), "Keyring.Rotate", full)));
     server = nullptr;
     server = start(dir.path);
     EXPECT_TRUE(eventually([&] { return key_states(*server)[first] == "inactive"; }));
@@ -265,10 +272,10 @@ TEST(Variables, AKeyMadeInAdvanceIsUsedWhenItIsDue) {
     write(*server, writing("a", "x"));
     const auto first = key_states(*server).begin()->first;
     cluster::KeyringRotateRequest request;
-    request.set_publish_time(unix_now() + kHour);
+    request.set_publish_time(testing::runtime().unix_now() + kHour);
     const auto later =
         ask<cluster::KeyringRotateResponse>(server->port(), "Keyring.Rotate", request).key().key_id();
-    request.set_publish_time(unix_now() + 200 * kMillisecond);
+    request.set_publish_time(testing::runtime().unix_now() + 200 * kMillisecond);
     const auto soon =
         ask<cluster::KeyringRotateResponse>(server->port(), "Keyring.Rotate", request).key().key_id();
     EXPECT_TRUE(eventually([&] { return key_states(*server)[soon] == "active"; }));
@@ -302,7 +309,8 @@ TEST(Variables, WithoutItsKeyAVariableIsLostButTheServerIsNot) {
     server = start(dir.path);
     cluster::VariableGetRequest request;
     request.set_path("old");
-    const auto lost = ports::call_sync<cluster::VariableGetResponse>(server->port(), "Variable.Get", request);
+    const auto lost =
+        testing::call_rpc<cluster::VariableGetResponse>(server->port(), "Variable.Get", request);
     ASSERT_FALSE(lost);
     EXPECT_NE(lost.error().message().find("keystore/"), std::string::npos) << lost.error().message();
     EXPECT_FALSE(write(*server, writing("new", "y")).conflict());
@@ -335,12 +343,12 @@ TEST(Variables, ATaskReadsItsOwnAndNoOthers) {
         auto wrong = request;
         change(wrong);
         auto response =
-            ports::call_sync<cluster::TaskVariablesResponse>(server->port(), "Variable.OfTask", wrong);
+            testing::call_rpc<cluster::TaskVariablesResponse>(server->port(), "Variable.OfTask", wrong);
         return !response && response.error().code() == Code::PermissionDenied;
     };
     EXPECT_TRUE(refused([](auto& r) { r.set_secret_id("x"); }));
     EXPECT_TRUE(refused([](auto& r) { r.set_task("other"); }));
-    EXPECT_TRUE(refused([](auto& r) { r.set_alloc_id(new_uuid()); }));
+    EXPECT_TRUE(refused([](auto& r) { r.set_alloc_id(testing::runtime().new_uuid()); }));
     testing::FakeClient neighbour(server->port());
     ASSERT_TRUE(neighbour.register_node());
     EXPECT_TRUE(refused([&](auto& r) {

@@ -14,6 +14,7 @@
 #include "ports/cluster_port.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/cluster.pb.h"
+#include "server-lite/runtime/testing.h"
 #include "server-lite/server.h"
 
 namespace drover::server::testing {
@@ -30,8 +31,27 @@ inline ServerOptions options(const std::string& dir = "",
 }
 
 template <class Response, class Request>
+std::future<Result<Response>> send_request(ports::ClusterPort& port, std::string_view method, Request request,
+                                           std::shared_ptr<ports::CancelToken> cancel = nullptr) {
+    const auto promise = std::make_shared<std::promise<Result<Response>>>();
+    auto future = promise->get_future();
+    ports::call<Response>(
+        port, method, std::move(request),
+        [promise](Result<Response> response) { promise->set_value(std::move(response)); }, std::move(cancel));
+    return future;
+}
+
+// Replaces ports::call_sync, which would block a simulation. A simulated server is idle on return.
+template <class Response, class Request>
+Result<Response> call_rpc(ports::ClusterPort& port, std::string_view method, Request request) {
+    auto response = await(send_request<Response>(port, method, std::move(request)));
+    if (active_simulation) active_simulation->run_until_idle();
+    return response;
+}
+
+template <class Response, class Request>
 Response ask(ports::ClusterPort& port, std::string_view method, const Request& request) {
-    auto response = ports::call_sync<Response>(port, method, request);
+    auto response = call_rpc<Response>(port, method, request);
     if (!response) {
         fmt::print(stderr, "{}: {}\n", method, response.error().message());
         return Response();
@@ -65,8 +85,8 @@ inline model::Job service_job(std::string id, int64_t count) {
 
 inline model::Node node(std::string name = "n1") {
     model::Node node;
-    node.set_id(new_uuid());
-    node.set_secret_id(new_uuid());
+    node.set_id(runtime().new_uuid());
+    node.set_secret_id(runtime().new_uuid());
     node.set_name(std::move(name));
     node.set_datacenter("dc1");
     node.set_node_pool("default");
@@ -102,15 +122,20 @@ class FakeClient {
             stopping_ = true;
         }
         if (cancel_) cancel_->cancel();
-        if (poller_.joinable()) poller_.join();
+        if (poller_) await(poller_ended_.get_future());
     }
 
     bool register_node() {
         cluster::NodeRegisterRequest request;
         *request.mutable_node() = node;
-        auto response = ports::call_sync<cluster::NodeHeartbeatResponse>(port_, "Node.Register", request);
+        auto response = call_rpc<cluster::NodeHeartbeatResponse>(port_, "Node.Register", request);
         if (!response) return false;
-        if (!poller_.joinable()) poller_ = std::thread([this] { poll(); });
+        if (poller_) return true;
+        poller_ = runtime().waiting_pool(1);
+        poller_->post([this] {
+            poll();
+            poller_ended_.set_value();
+        });
         return true;
     }
 
@@ -128,13 +153,14 @@ class FakeClient {
 
     template <class Check>
     bool wait_until(Check&& check, int64_t limit = 60 * kSecond) {
-        const int64_t end = mono_now() + limit;
-        while (mono_now() < end) {
-            if (check(allocs())) return true;
+        if (active_simulation) return active_simulation->run_until([&] { return check(allocs()); }, limit);
+        const auto deadline = std::chrono::steady_clock::now() + std::chrono::nanoseconds(limit);
+        for (uint64_t seen = 0; !check(allocs());) {
             std::unique_lock lock(mutex_);
-            changed_.wait_for(lock, std::chrono::milliseconds(20));
+            if (!changed_.wait_until(lock, deadline, [&] { return updates_ != seen; })) return false;
+            seen = updates_;
         }
-        return false;
+        return true;
     }
     std::vector<model::Allocation> wait_for_allocs(size_t count) {
         wait_until([&](const auto& all) { return all.size() >= count; });
@@ -155,7 +181,7 @@ class FakeClient {
         return send(allocs, [&](model::Allocation& a) {
             a.set_client_status("running");
             a.mutable_deployment_status()->set_healthy(healthy);
-            a.mutable_deployment_status()->set_timestamp(unix_now());
+            a.mutable_deployment_status()->set_timestamp(runtime().unix_now());
         });
     }
 
@@ -174,8 +200,7 @@ class FakeClient {
             update.set_deployment_id(alloc.deployment_id());
             fill(update);
         }
-        auto response =
-            ports::call_sync<cluster::NodeUpdateAllocsResponse>(port_, "Node.UpdateAllocs", request);
+        auto response = call_rpc<cluster::NodeUpdateAllocsResponse>(port_, "Node.UpdateAllocs", request);
         return response.has_value();
     }
 
@@ -185,7 +210,6 @@ class FakeClient {
         request.set_secret_id(node.secret_id());
         std::map<std::string, uint64_t> known;
         for (;;) {
-            auto promise = std::make_shared<std::promise<Result<cluster::NodeClientAllocsResponse>>>();
             {
                 std::lock_guard lock(mutex_);
                 if (stopping_) return;
@@ -196,15 +220,13 @@ class FakeClient {
                 status.set_node_id(node.id());
                 status.set_secret_id(node.secret_id());
                 status.set_status("ready");
-                (void)ports::call_sync<cluster::NodeHeartbeatResponse>(port_, "Node.UpdateStatus", status);
+                (void)await(send_request<cluster::NodeHeartbeatResponse>(port_, "Node.UpdateStatus", status));
                 request.mutable_query()->set_max_wait_ns(5 * kMillisecond);
             }
-            ports::call<cluster::NodeClientAllocsResponse>(
-                port_, "Node.GetClientAllocs", request,
-                [promise](auto r) { promise->set_value(std::move(r)); }, cancel_);
-            auto response = promise->get_future().get();
+            auto response = await(send_request<cluster::NodeClientAllocsResponse>(
+                port_, "Node.GetClientAllocs", request, cancel_));
             if (!response) return;
-            const int64_t now = mono_now();
+            const int64_t now = runtime().mono_now();
             request.mutable_query()->set_min_index(response->meta().index());
             cluster::AllocGetManyRequest get;
             size_t fresh = 0;
@@ -213,11 +235,12 @@ class FakeClient {
                 if (std::exchange(known[id], index) != index) get.add_alloc_ids(id);
             }
             if (get.alloc_ids().empty()) continue;
-            auto allocs = ports::call_sync<cluster::AllocGetManyResponse>(port_, "Alloc.GetMany", get);
+            auto allocs = await(send_request<cluster::AllocGetManyResponse>(port_, "Alloc.GetMany", get));
             if (!allocs) return;
             std::lock_guard lock(mutex_);
             for (auto& alloc : *allocs->mutable_allocs()) allocs_[alloc.id()] = alloc;
             seen_at_.insert(seen_at_.end(), fresh, now);
+            ++updates_;
             changed_.notify_all();
         }
     }
@@ -228,8 +251,10 @@ class FakeClient {
     std::map<std::string, model::Allocation> allocs_;
     std::vector<int64_t> seen_at_;
     std::shared_ptr<ports::CancelToken> cancel_;
+    uint64_t updates_ = 0;
     bool stopping_ = false;
-    std::thread poller_;
+    std::promise<void> poller_ended_;
+    std::unique_ptr<WorkPool> poller_;
 };
 
 }  // namespace drover::server::testing

@@ -18,7 +18,7 @@ class VotersTest : public ::testing::Test {
     void TearDown() override { log::remove_tap(tap_); }
 
     static std::unique_ptr<Server> start(const std::string& name, int expect, const std::string& dir = "") {
-        return testing::start(testing::options(dir, [&](auto& config) {
+        return testing::start_threaded(testing::options(dir, [&](auto& config) {
             config.set_name(name);
             config.mutable_addresses()->set_rpc("127.0.0.1");
             config.mutable_addresses()->set_serf("127.0.0.1");
@@ -189,7 +189,13 @@ TEST_F(VotersTest, JoinAServerThatWasAloneAndRunsOn) {
     EXPECT_EQ(leader(*first), first->rpc_address());
     third->stop();  // as if killed: it keeps its place, also several looks later
     ASSERT_TRUE(logged("a server has failed"));
-    EXPECT_FALSE(eventually([&] { return peers(*first) < 3; }, 2 * kSecond));
+    const int64_t observed_until = mono_now() + 2 * kSecond;
+    bool removed = false;
+    EXPECT_TRUE(eventually([&] {
+        removed = peers(*first) < 3;
+        return removed || mono_now() > observed_until;
+    }));
+    EXPECT_FALSE(removed);
     EXPECT_EQ(testing::get_job(*second, "web").id(), "web");
 }
 

@@ -53,16 +53,17 @@ TEST(EtcdFaults, AKilledEtcdLosesNothingAndDoesNothingTwice) {
     });
     for (int round = 0; round < 4; ++round) {
         const int before = written;
-        wait_until([&] { return written > before + 100; });
+        EXPECT_TRUE(eventually([&] { return written > before + 100; }));
         etcd.kill();
         etcd.start();
     }
     const int before = written;
-    wait_until([&] { return written > before; });
+    EXPECT_TRUE(eventually([&] { return written > before; }));
     over = true;
     proposes.join();
-    wait_until([&] { return open == 0; });
-    for (auto* server : {&writer, &reader}) wait_until([&] { return read_index(*server->log).has_value(); });
+    ASSERT_TRUE(eventually([&] { return open == 0; }));
+    for (auto* server : {&writer, &reader})
+        ASSERT_TRUE(eventually([&] { return read_index(*server->log).has_value(); }));
     EXPECT_EQ(writer.machine.read(), reader.machine.read());
     auto commands = writer.commands();
     std::sort(commands.begin(), commands.end());
@@ -75,7 +76,7 @@ TEST(EtcdFaults, WithoutEtcdNobodyLeadsAndTheStateCanBeRead) {
     EtcdProcess etcd;
     Writer writer("cluster", at(etcd));
     writer.start();
-    wait_until([&] { return writer.leads(); });
+    ASSERT_TRUE(eventually([&] { return writer.leads(); }));
     ASSERT_TRUE(propose(*writer.log, "a"));
     etcd.signal(SIGSTOP);
     EXPECT_EQ(propose(*writer.log, "b").error().code(), Code::Cancelled) << "it may come to be";
@@ -87,7 +88,7 @@ TEST(EtcdFaults, WithoutEtcdNobodyLeadsAndTheStateCanBeRead) {
     Writer other("cluster", impatient(at(etcd)));
     EXPECT_TRUE(has(other.error, etcd.endpoint())) << other.error;
     etcd.signal(SIGCONT);
-    wait_until([&] { return writer.leads(); });
+    ASSERT_TRUE(eventually([&] { return writer.leads(); }));
     ASSERT_TRUE(propose(*writer.log, "d"));
     const auto commands = writer.commands();
     EXPECT_EQ(commands.back(), "d");
@@ -98,7 +99,7 @@ TEST(EtcdFaults, AFullEtcdRefusesUntilThereIsRoomAgain) {
     EtcdProcess etcd({"--quota-backend-bytes=20000000"});
     Writer writer("cluster", at(etcd));
     writer.start();
-    wait_until([&] { return writer.leads(); });
+    ASSERT_TRUE(eventually([&] { return writer.leads(); }));
     ASSERT_TRUE(propose(*writer.log, "a"));
     auto somebody = Client::open(at(etcd).client);  // else who keeps much in it
     ASSERT_TRUE(somebody);
@@ -120,7 +121,8 @@ TEST(EtcdFaults, AFullEtcdRefusesUntilThereIsRoomAgain) {
     etcd.control({"compact", std::to_string(std::stoll(status.substr(revision + 13)))});
     etcd.control({"defrag"});
     etcd.control({"alarm", "disarm"});
-    wait_until([&] { return propose(*writer.log, "c").has_value(); });  // it may have lost the lead meanwhile
+    ASSERT_TRUE(eventually(
+        [&] { return propose(*writer.log, "c").has_value(); }));  // it may have lost the lead meanwhile
     EXPECT_EQ(writer.commands(), (std::vector<std::string>{"a", "c"}));
 }
 
@@ -128,7 +130,7 @@ TEST(EtcdFaults, AnEtcdOfABackupIsWhatCounts) {
     EtcdProcess etcd;
     Writer writer("cluster", at(etcd)), reader("cluster", at(etcd));
     writer.start();
-    wait_until([&] { return writer.leads(); });
+    ASSERT_TRUE(eventually([&] { return writer.leads(); }));
     reader.start();
     for (int i = 0; i < 30; ++i) ASSERT_TRUE(propose(*writer.log, std::to_string(i)));
     const auto backup = join_path(etcd.dir.path, "backup");
@@ -136,10 +138,12 @@ TEST(EtcdFaults, AnEtcdOfABackupIsWhatCounts) {
     const auto saved = writer.commands();
     ASSERT_TRUE(propose(*writer.log, "lost"));
     etcd.restore(backup);
-    wait_until([&] { return (writer.leads() || reader.leads()) && !has(writer.commands().back(), "lost"); });
+    ASSERT_TRUE(eventually(
+        [&] { return (writer.leads() || reader.leads()) && !has(writer.commands().back(), "lost"); }));
     auto& leader = writer.leads() ? writer : reader;
-    wait_until([&] { return propose(*leader.log, "new").has_value(); });
-    for (auto* server : {&writer, &reader}) wait_until([&] { return read_index(*server->log).has_value(); });
+    ASSERT_TRUE(eventually([&] { return propose(*leader.log, "new").has_value(); }));
+    for (auto* server : {&writer, &reader})
+        ASSERT_TRUE(eventually([&] { return read_index(*server->log).has_value(); }));
     const auto now = writer.commands();
     EXPECT_EQ(reader.commands(), now);
     ASSERT_GT(now.size(), saved.size());
@@ -152,11 +156,11 @@ TEST(EtcdFaults, OneThatWasAwayGoesOnFromTheSnapshot) {
     const LogDir prefix;
     Writer writer(prefix.path), late(prefix.path);
     writer.start();
-    wait_until([&] { return writer.leads(); });
+    ASSERT_TRUE(eventually([&] { return writer.leads(); }));
     for (int i = 0; i < 100; ++i) ASSERT_TRUE(propose(*writer.log, std::to_string(i)));
-    wait_until([&] { return writer.log->standing().snapshot_index > 50; });
+    ASSERT_TRUE(eventually([&] { return writer.log->standing().snapshot_index > 50; }));
     late.start();
-    wait_until([&] { return read_index(*late.log).has_value(); });
+    ASSERT_TRUE(eventually([&] { return read_index(*late.log).has_value(); }));
     EXPECT_EQ(late.machine.read(), writer.machine.read());
 }
 
@@ -175,7 +179,7 @@ TEST(EtcdFaults, AServerBelongsToOneCluster) {
 
     // A copy of its directory is found out, and one of the two goes on.
     b.start();
-    wait_until([&] { return b.leads(); });
+    ASSERT_TRUE(eventually([&] { return b.leads(); }));
     auto options = EtcdEngine::options("");
     options.dir = b.dir.path;
     Writer copy(two.path, options);
@@ -184,9 +188,9 @@ TEST(EtcdFaults, AServerBelongsToOneCluster) {
         const auto read = read_index(*server.log);
         return !read && has(read.error().message(), "has the id of this one");
     };
-    wait_until([&] { return found_out(b) || found_out(copy); });
+    ASSERT_TRUE(eventually([&] { return found_out(b) || found_out(copy); }));
     auto& other = found_out(b) ? copy : b;
-    wait_until([&] { return other.leads(); });
+    ASSERT_TRUE(eventually([&] { return other.leads(); }));
     EXPECT_TRUE(propose(*other.log, "x"));
 }
 
@@ -200,7 +204,7 @@ TEST(EtcdFaults, AServersOwnLogGoesOnInAnEmptyEtcd) {
     Writer moved(prefix.path, options, before), other(prefix.path);
     EXPECT_EQ(other.machine.read(), before);
     moved.start();
-    wait_until([&] { return moved.leads(); });
+    ASSERT_TRUE(eventually([&] { return moved.leads(); }));
     EXPECT_EQ(moved.terms.term, 8u);
     EXPECT_EQ(*propose(*moved.log, "c"), 5u);
     EXPECT_EQ(moved.log->standing().id, options.id);
@@ -216,13 +220,13 @@ TEST(EtcdFaults, WhatCannotBeReadIsNotPassedOver) {
     auto& etcd = EtcdEngine::etcd();
     Writer writer(prefix.path), reader(prefix.path);
     writer.start();
-    wait_until([&] { return writer.leads(); });
+    ASSERT_TRUE(eventually([&] { return writer.leads(); }));
     ASSERT_TRUE(propose(*writer.log, "a"));
     reader.start();
     ASSERT_TRUE(read_index(*reader.log));
     etcd.control({"put", prefix.path + "/log/0000000000000003", "garbage"});
-    wait_until(
-        [&] { return has(read_index(*reader.log).error().message(), "is no record of drover's log"); });
+    ASSERT_TRUE(eventually(
+        [&] { return has(read_index(*reader.log).error().message(), "is no record of drover's log"); }));
     EXPECT_EQ(reader.commands(), std::vector<std::string>{"a"});
     etcd.control({"put", prefix.path + "/snapshot", "garbage"});
     EXPECT_TRUE(has(Writer(prefix.path).error, "is no snapshot of drover's"));
@@ -249,7 +253,7 @@ TEST(EtcdFaults, OnlyTheRightCertificatesOpenIt) {
     Writer good("cluster", options);
     ASSERT_EQ(good.error, "");
     good.start();
-    wait_until([&] { return good.leads(); });
+    ASSERT_TRUE(eventually([&] { return good.leads(); }));
 
     const auto refused = [&](const std::function<void(ClientOptions&)>& change) {
         auto other = impatient(options);

@@ -16,6 +16,8 @@
 
 namespace drover::server::etcd {
 
+using test_support::eventually;
+
 class EtcdProcess {
  public:
     explicit EtcdProcess(std::vector<std::string> arguments = {}, std::string scheme = "http")
@@ -88,7 +90,7 @@ class EtcdProcess {
 
 // One for all tests of a process. Each has its own directory, and with it its own prefix.
 struct EtcdEngine {
-    static constexpr bool kStored = true, kLoses = true;
+    static constexpr bool kStored = true;
     static EtcdProcess& etcd() {
         static EtcdProcess process;
         return process;
@@ -112,13 +114,13 @@ struct EtcdEngine {
         rpc::TxnRequest txn;
         put(txn, prefix + "/leader", "");
         change(txn);
-        while (log.standing().role == raft::Role::Leader) std::this_thread::yield();
+        ASSERT_TRUE(eventually([&] { return log.standing().role != raft::Role::Leader; }));
     }
     static void regain(raft::Consensus& log) {
         rpc::TxnRequest txn;
         remove(txn, prefix + "/leader", "");
         change(txn);
-        while (log.standing().role != raft::Role::Leader) std::this_thread::yield();
+        ASSERT_TRUE(eventually([&] { return log.standing().role == raft::Role::Leader; }));
         std::promise<void> begun;  // on the thread that has told the leader
         log.barrier([&](const Result<uint64_t>&) { begun.set_value(); });
         begun.get_future().wait();
@@ -163,14 +165,6 @@ struct Writer {
     std::string error;  // why there is none
     static inline std::atomic<int> port{1};
 };
-
-inline void wait_until(const std::function<bool()>& condition) {
-    const int64_t end = mono_now() + kMinute;
-    while (!condition()) {
-        ASSERT_LT(mono_now(), end);
-        std::this_thread::sleep_for(std::chrono::milliseconds(1));
-    }
-}
 
 inline Result<uint64_t> read_index(EtcdLog& log) {
     std::promise<Result<uint64_t>> read;

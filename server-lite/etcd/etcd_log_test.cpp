@@ -28,10 +28,11 @@ class EtcdLogTest : public ::testing::Test {
 TEST_F(EtcdLogTest, SeveralServersShareOneLog) {
     Writer a(prefix), b(prefix), c(prefix);
     a.start();
-    wait_until([&] { return a.leads(); });
+    ASSERT_TRUE(eventually([&] { return a.leads(); }));
     b.start();
     c.start();
-    for (auto* server : {&a, &b, &c}) wait_until([&] { return server->log->peers().size() == 3; });
+    for (auto* server : {&a, &b, &c})
+        ASSERT_TRUE(eventually([&] { return server->log->peers().size() == 3; }));
     const std::string large(5'000'000, 'x');  // five pieces
     for (int i = 0; i < 50; ++i) ASSERT_TRUE(propose(*a.log, std::to_string(i)));
     ASSERT_TRUE(propose(*a.log, large));
@@ -46,11 +47,11 @@ TEST_F(EtcdLogTest, SeveralServersShareOneLog) {
     EXPECT_EQ(late.machine.read(), a.machine.read());
 
     ASSERT_TRUE(transfer(*a.log, c.log->standing().id));
-    wait_until([&] { return c.leads(); });
+    ASSERT_TRUE(eventually([&] { return c.leads(); }));
     EXPECT_EQ(transfer(*c.log, "nobody").error().code(), Code::FailedPrecondition);
     ASSERT_TRUE(propose(*c.log, "of c"));
     c.log->stop();
-    wait_until([&] { return a.leads() || b.leads(); });
+    ASSERT_TRUE(eventually([&] { return a.leads() || b.leads(); }));
     auto& next = a.leads() ? a : b;
     EXPECT_EQ(next.commands().back(), "of c");
     EXPECT_GT(next.log->standing().term, c.terms.last);
@@ -59,9 +60,9 @@ TEST_F(EtcdLogTest, SeveralServersShareOneLog) {
 TEST_F(EtcdLogTest, ALeaderWhoseLeaseRanOutWritesNothing) {
     Writer a(prefix), b(prefix);
     a.start();
-    wait_until([&] { return a.leads(); });
+    ASSERT_TRUE(eventually([&] { return a.leads(); }));
     b.start();
-    wait_until([&] { return b.log->peers().size() == 2; });
+    ASSERT_TRUE(eventually([&] { return b.log->peers().size() == 2; }));
     std::atomic<bool> over{false};
     std::atomic<int> open{0};
     std::thread proposes([&] {
@@ -79,12 +80,13 @@ TEST_F(EtcdLogTest, ALeaderWhoseLeaseRanOutWritesNothing) {
         ASSERT_NE(lease, std::string::npos) << leader;
         EtcdEngine::etcd().control(
             {"lease", "revoke", fmt::format("{:x}", std::stoll(leader.substr(lease + 10)))});
-        wait_until([&] { return newest() > before; });
+        EXPECT_TRUE(eventually([&] { return newest() > before; }));
     }
     over = true;
     proposes.join();
-    wait_until([&] { return open == 0; });
-    for (auto* server : {&a, &b}) wait_until([&] { return read_index(*server->log).has_value(); });
+    ASSERT_TRUE(eventually([&] { return open == 0; }));
+    for (auto* server : {&a, &b})
+        ASSERT_TRUE(eventually([&] { return read_index(*server->log).has_value(); }));
     EXPECT_EQ(a.machine.read(), b.machine.read());
     auto commands = a.commands();
     std::sort(commands.begin(), commands.end());

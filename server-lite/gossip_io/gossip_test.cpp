@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"
+#include "tests/support/eventually.h"
 
 namespace drover::server::gossip {
 namespace {
@@ -23,14 +24,7 @@ namespace asio = boost::asio;
 constexpr const char* kKey = "r2hx145VXgE2Hltf86XTI2/QIi8qXuj2nFpo/ryXOcw=";
 constexpr const char* kOtherKey = "AAECAwQFBgcICQoLDA0ODw==";
 
-bool wait_for(const std::function<bool()>& reached) {
-    const int64_t begin = mono_now();
-    while (!reached()) {
-        if (mono_now() - begin > kMinute) return false;
-        std::this_thread::sleep_for(std::chrono::milliseconds(20));
-    }
-    return true;
-}
+using test_support::eventually;
 
 Options options(const std::string& name, const std::string& region = "global") {
     Options o;
@@ -74,13 +68,13 @@ TEST(Gossip, ServersFindOneAnotherLeaveAndFail) {
     EXPECT_EQ(c->join({address(*b), "127.0.0.1:1"}).value_or(-1), 1);
     const std::string all = "a.global=ALIVE b.global=ALIVE c.global=ALIVE";
     for (const auto* one : {&a, &b, &c})
-        EXPECT_TRUE(wait_for([&] { return seen(**one) == all; })) << seen(**one);
+        EXPECT_TRUE(eventually([&] { return seen(**one) == all; })) << seen(**one);
     c->leave();
     c.reset();
-    EXPECT_TRUE(wait_for([&] { return seen(*a) == "a.global=ALIVE b.global=ALIVE c.global=LEFT"; }))
+    EXPECT_TRUE(eventually([&] { return seen(*a) == "a.global=ALIVE b.global=ALIVE c.global=LEFT"; }))
         << seen(*a);
     b.reset();
-    EXPECT_TRUE(wait_for([&] { return seen(*a) == "a.global=ALIVE b.global=FAILED c.global=LEFT"; }))
+    EXPECT_TRUE(eventually([&] { return seen(*a) == "a.global=ALIVE b.global=FAILED c.global=LEFT"; }))
         << seen(*a);
     EXPECT_TRUE(a->force_leave("b.global", true));
     EXPECT_EQ(seen(*a), "a.global=ALIVE c.global=LEFT");
@@ -95,7 +89,7 @@ TEST(Gossip, RegionsMeetInTheWanPoolOnly) {
     EXPECT_EQ(b->join({address(*far)}).value_or(-1), 1);
     const std::string all = "a.eu=ALIVE a.global=ALIVE b.global=ALIVE";
     for (const auto* one : {&a, &b, &far})
-        EXPECT_TRUE(wait_for([&] { return seen(**one) == all; })) << seen(**one);
+        EXPECT_TRUE(eventually([&] { return seen(**one) == all; })) << seen(**one);
 }
 
 TEST(Gossip, ASecondServerOfANameIsToldSo) {
@@ -182,10 +176,10 @@ TEST(Gossip, AServerThatIsStartedAnewLooksForThoseItKnew) {
     auto a = start(o), b = start(options("b"));
     o.port = a->port();
     ASSERT_EQ(b->join({address(*a)}).value_or(-1), 1);
-    ASSERT_TRUE(wait_for([&] { return path_exists(o.dir + "/gossip.members"); }));
+    ASSERT_TRUE(eventually([&] { return path_exists(o.dir + "/gossip.members"); }));
     a.reset();
     a = start(o);
-    EXPECT_TRUE(wait_for([&] { return seen(*a) == "a.global=ALIVE b.global=ALIVE"; })) << seen(*a);
+    EXPECT_TRUE(eventually([&] { return seen(*a) == "a.global=ALIVE b.global=ALIVE"; })) << seen(*a);
     a->leave();  // for good: it looks for nobody
     EXPECT_FALSE(path_exists(o.dir + "/gossip.members"));
     static_cast<void>(remove_tree(o.dir).has_value());
@@ -201,14 +195,14 @@ TEST(Gossip, RetryJoinGoesOnUntilSomebodyIsThere) {
     Options late = options("b");
     late.port = port;
     auto b = start(late);
-    EXPECT_TRUE(wait_for([&] { return seen(*a) == "a.global=ALIVE b.global=ALIVE"; })) << seen(*a);
+    EXPECT_TRUE(eventually([&] { return seen(*a) == "a.global=ALIVE b.global=ALIVE"; })) << seen(*a);
 
     std::atomic<bool> gave_up = false;
     o.retry_join = {"127.0.0.1:1"};
     o.retry_max = 2;
     o.give_up = [&] { gave_up = true; };
     auto lonely = start(o);
-    EXPECT_TRUE(wait_for([&] { return gave_up.load(); }));
+    EXPECT_TRUE(eventually([&] { return gave_up.load(); }));
     o.start_join = {"127.0.0.1:1"};
     EXPECT_FALSE(Gossip::start(o));
 }
@@ -239,7 +233,7 @@ TEST(Gossip, GarbageHarmsNobody) {
     asio::read(web, asio::dynamic_buffer(answer), end);
     EXPECT_NE(answer.find("too long, or no message of drover's servers"), std::string::npos);
     EXPECT_EQ(b->join({address(*a)}).value_or(-1), 1);
-    EXPECT_TRUE(wait_for([&] { return seen(*a) == "a.global=ALIVE b.global=ALIVE"; }));
+    EXPECT_TRUE(eventually([&] { return seen(*a) == "a.global=ALIVE b.global=ALIVE"; }));
     log::remove_tap(tap);
     EXPECT_GE(lines, 1);
     EXPECT_LE(lines, 12);

@@ -15,6 +15,8 @@ using testing::eventually;
 
 class TermTest : public CoreTest {
  protected:
+    explicit TermTest(Runtime& runtime = testing::simulation()) : CoreTest(runtime) {}
+
     // What was written last is left undone by the term in which it was.
     void change_terms() {
         log_->lose();
@@ -27,7 +29,7 @@ class TermTest : public CoreTest {
         for (;;) {
             std::promise<Result<uint64_t>> promise;
             core_->propose(command, [&](Result<uint64_t> index) { promise.set_value(std::move(index)); });
-            const auto index = promise.get_future().get();
+            const auto index = testing::await(promise.get_future());
             if (index) return;
             ASSERT_TRUE(index.error().code() == Code::Unavailable || index.error().code() == Code::Cancelled)
                 << index.error().message();
@@ -35,6 +37,12 @@ class TermTest : public CoreTest {
         }
     }
     bool draining() const { return core_->store.snapshot()->node(node_.id())->has_drain_strategy(); }
+};
+
+// Races real threads against changes of leadership, also for the thread sanitizer.
+class ThreadedTermTest : public TermTest {
+ protected:
+    ThreadedTermTest() : TermTest(system_runtime()) {}
 };
 
 TEST_F(TermTest, TakesNothingWhileItDoesNotLead) {
@@ -46,13 +54,13 @@ TEST_F(TermTest, TakesNothingWhileItDoesNotLead) {
     std::promise<Code> refused, of_old_term;
     core_->propose(job_comes(),
                    [&](const Result<uint64_t>& index) { refused.set_value(index.error().code()); });
-    EXPECT_EQ(refused.get_future().get(), Code::Unavailable);
+    EXPECT_EQ(testing::await(refused.get_future()), Code::Unavailable);
     EXPECT_EQ(old->plans.submit({}).error().code(), Code::Cancelled);
     log_->regain();
     // What was decided in one term does not get into the log in another.
     old->propose(job_comes(),
                  [&](const Result<uint64_t>& index) { of_old_term.set_value(index.error().code()); });
-    EXPECT_EQ(of_old_term.get_future().get(), Code::Cancelled);
+    EXPECT_EQ(testing::await(of_old_term.get_future()), Code::Cancelled);
     put(job_comes());
 }
 
@@ -99,7 +107,7 @@ TEST_F(TermTest, FailsADeploymentWhoseTimeEndedInAnEarlierOne) {
     auto command = rollout();
     auto& group = command.mutable_plan()->mutable_deployment()->mutable_task_groups()->at("g");
     group.set_progress_deadline(kMillisecond);
-    group.set_require_progress_by(unix_now() + 10 * kMillisecond);
+    group.set_require_progress_by(runtime_.unix_now() + 10 * kMillisecond);
     put(std::move(command));
     change_terms();
     EXPECT_TRUE(eventually([&] { return deployment_status() == "failed"; }));
@@ -153,7 +161,7 @@ TEST_F(TermTest, EndsALockThatWasTakenInAnEarlierOne) {
     change.set_namespace_("default");
     change.set_path("leader");
     change.set_lock_id("l");
-    change.set_key_id(key.get_future().get());
+    change.set_key_id(testing::await(key.get_future()));
     change.mutable_lock()->set_ttl(50 * kMillisecond);
     change.mutable_lock()->set_lock_delay(kMillisecond);
     put(std::move(command));
@@ -176,7 +184,7 @@ TEST_F(TermTest, KnowsNothingOfATurnThatDidNotGetIntoTheLog) {
     const auto take = [&](Term& term) {
         std::promise<Result<cluster::TakeTurnResponse>> answer;
         term.restarts.take(alloc_id_, [&](auto result) { answer.set_value(std::move(result)); });
-        return answer.get_future().get();
+        return testing::await(answer.get_future());
     };
     const auto old = core_->term();
     log_->lose();
@@ -187,14 +195,14 @@ TEST_F(TermTest, KnowsNothingOfATurnThatDidNotGetIntoTheLog) {
     EXPECT_EQ(taken->held_by(), "");
 }
 
-TEST_F(TermTest, MakesAKeyThatTheNextOneUses) {
+TEST_F(ThreadedTermTest, MakesAKeyThatTheNextOneUses) {
     start();
     for (int i = 0; i < 20; ++i) {
         std::promise<Result<std::string>> answer;
         const auto term = core_->term();
         std::thread loses([&] { change_terms(); });
         term->keys.rotate({}, [&](Result<std::string> id) { answer.set_value(std::move(id)); });
-        const auto id = answer.get_future().get();
+        const auto id = testing::await(answer.get_future());
         loses.join();
         if (id) EXPECT_TRUE(core_->keyring->has(*id));
         const auto active = core_->store.snapshot()->active_root_key();
@@ -234,11 +242,11 @@ TEST_F(TermTest, BeginsWithAStateThatWasInstalledWhileItFollowed) {
     EXPECT_TRUE(eventually([&] { return placed() == 1; }));
 }
 
-TEST_F(TermTest, LosesNothingWhileTermsComeAndGoUnderLoad) {
+TEST_F(ThreadedTermTest, LosesNothingWhileTermsComeAndGoUnderLoad) {
     constexpr int kTerms = 300, kJobs = 80, kCount = 3;
     start();
     put(node_comes());
-    const auto leaving = std::exchange(*node_.mutable_id(), new_uuid());
+    const auto leaving = std::exchange(*node_.mutable_id(), runtime_.new_uuid());
     put(node_comes());
     std::atomic<bool> registered{false};
     std::thread terms([&] {

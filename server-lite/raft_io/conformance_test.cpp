@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a server may rely on, whichever engine keeps its log (raft/consensus.h). Each test runs with each
-// engine.
+// What a server may rely on, whichever engine keeps its log (raft/consensus.h). Each test runs with every
+// engine that it applies to.
 //
-// To add an engine: write a struct like those below, and name it in Engines.
+// To add an engine: write a struct like those below, and add it to each list of engines that applies.
 //   open(dir, threshold, machine)  opens the log in `dir`, of a cluster of one that this server is a member
 //   of or
 //                                  becomes one with start(); a snapshot every `threshold` entries. Leadership
@@ -10,8 +10,7 @@
 //   kStored                        whether it keeps anything in `dir`
 //   lose(log), regain(log)         the server ceases to lead while it goes on, and leads again; both return
 //   when
-//                                  the leader was told. An engine whose server always leads has kLoses =
-//                                  false.
+//                                  the leader was told. Only for FailoverEngines.
 // What takes several servers (members, transfer, a snapshot for one that fell behind) is for tests of the
 // engines that can have several; leader/term_test.cpp shows that a server goes on after each.
 #include <gtest/gtest.h>
@@ -32,7 +31,7 @@ namespace drover::server::raft {
 namespace {
 
 struct Raft {
-    static constexpr bool kStored = true, kLoses = false;
+    static constexpr bool kStored = true;
     static Result<std::unique_ptr<Consensus>> open(const std::string& dir, uint64_t threshold,
                                                    StateMachine& machine) {
         RaftLogOptions options;
@@ -41,13 +40,11 @@ struct Raft {
         DROVER_TRY(auto log, RaftLog::open(std::move(options), system_runtime(), nullptr, machine));
         return std::unique_ptr<Consensus>(std::move(log));
     }
-    static void lose(Consensus&) {}
-    static void regain(Consensus&) {}
 };
 
 // The same one without a disk; it loses its leadership.
 struct Shaky {
-    static constexpr bool kStored = false, kLoses = true;
+    static constexpr bool kStored = false;
     static Result<std::unique_ptr<Consensus>> open(const std::string&, uint64_t, StateMachine& machine) {
         DROVER_TRY(auto log, RaftLog::open({}, system_runtime(), nullptr, machine));
         return std::unique_ptr<Consensus>(std::make_unique<ShakyLog>(std::move(log)));
@@ -68,7 +65,7 @@ class Conformance : public ::testing::Test {
         ASSERT_TRUE(opened) << opened.error().message();
         log = std::move(*opened);
         log->start("127.0.0.1:4647", terms);
-        while (terms.term == 0) std::this_thread::yield();
+        ASSERT_TRUE(eventually([&] { return terms.term != 0; }));
     }
     void close() {
         log->stop();
@@ -87,6 +84,24 @@ class Conformance : public ::testing::Test {
     std::unique_ptr<Consensus> log;  // ends first
 };
 TYPED_TEST_SUITE(Conformance, Engines);
+
+// The log survives a restart.
+using DurableEngines = ::testing::Types<Raft, etcd::EtcdEngine>;
+template <class Engine>
+class DurableConformance : public Conformance<Engine> {};
+TYPED_TEST_SUITE(DurableConformance, DurableEngines);
+
+// A single server can lose its leadership.
+using FailoverEngines = ::testing::Types<Shaky, etcd::EtcdEngine>;
+template <class Engine>
+class FailoverConformance : public Conformance<Engine> {};
+TYPED_TEST_SUITE(FailoverConformance, FailoverEngines);
+
+// The log is on the server's own disk. etcd/etcd_faults_test.cpp covers a full etcd.
+using LocalDiskEngines = ::testing::Types<Raft>;
+template <class Engine>
+class LocalDiskConformance : public Conformance<Engine> {};
+TYPED_TEST_SUITE(LocalDiskConformance, LocalDiskEngines);
 
 TYPED_TEST(Conformance, AppliesEachProposalOnceAndTellsWhere) {
     constexpr int kThreads = 4, kEach = 500;
@@ -128,19 +143,20 @@ TYPED_TEST(Conformance, AnswersEverythingOnceWhenItStops) {
     constexpr int kCount = 3000;
     std::vector<std::atomic<int>> answers(kCount);
     std::atomic<int> written{0}, refused{0};
+    std::promise<void> ten_written;
     std::thread proposes([&] {
         for (int i = 0; i < kCount; ++i)
             this->log->propose(std::to_string(i), 0, [&, i](const Result<uint64_t>& index) {
                 ++answers[static_cast<size_t>(i)];
                 if (index) {
-                    ++written;
+                    if (++written == 10) ten_written.set_value();
                     return;
                 }
                 EXPECT_EQ(index.error().code(), Code::Cancelled) << index.error().message();
                 ++refused;
             });
     });
-    while (written < 10) std::this_thread::yield();
+    ten_written.get_future().wait();
     this->log->stop();
     proposes.join();
     EXPECT_EQ(this->terms.term, 0u) << "who stops does not lead";
@@ -165,8 +181,7 @@ TYPED_TEST(Conformance, KnowsWhoLeads) {
     EXPECT_EQ(*read.get_future().get(), this->machine->read().size());
 }
 
-TYPED_TEST(Conformance, ComesBackWithTheSameIdentityInALaterTerm) {
-    if (!TypeParam::kStored) GTEST_SKIP() << "stores nothing";
+TYPED_TEST(DurableConformance, ComesBackWithTheSameIdentityInALaterTerm) {
     const auto id = this->log->standing().id;
     for (int i = 0; i < 3; ++i) {
         this->close();
@@ -175,8 +190,7 @@ TYPED_TEST(Conformance, ComesBackWithTheSameIdentityInALaterTerm) {
     }
 }
 
-TYPED_TEST(Conformance, GetsNothingIntoTheLogForALeaderOfThePast) {
-    if (!TypeParam::kLoses) GTEST_SKIP() << "its server always leads";
+TYPED_TEST(FailoverConformance, GetsNothingIntoTheLogForALeaderOfThePast) {
     for (int round = 0; round < 100; ++round) {
         const uint64_t term = this->terms.term;
         std::atomic<int> open{0};
@@ -203,7 +217,7 @@ TYPED_TEST(Conformance, GetsNothingIntoTheLogForALeaderOfThePast) {
         ASSERT_TRUE(first);
         over = true;
         proposes.join();
-        while (open > 0) std::this_thread::yield();  // each is answered
+        ASSERT_TRUE(eventually([&] { return open == 0; }));  // each is answered
         const auto values = this->machine->read();
         EXPECT_EQ(std::count(values.begin() + static_cast<int64_t>(*first), values.end(), "old"), 0);
         EXPECT_EQ(std::count(values.begin(), values.end(), "nobody"), 0);
@@ -223,7 +237,7 @@ TYPED_TEST(Conformance, StopsAtAnEntryThatThisServerCannotRead) {
     last.get_future().wait();
     EXPECT_EQ(this->commands(), std::vector<std::string>{"a"});
     EXPECT_EQ(this->log->standing().applied_index, this->machine->read().size());
-    while (this->terms.term != 0) std::this_thread::yield();  // others lead better
+    ASSERT_TRUE(eventually([&] { return this->terms.term == 0; }));  // others lead better
     EXPECT_FALSE(propose(*this->log, "b"));
     if (!TypeParam::kStored) return;
     this->close();
@@ -256,10 +270,11 @@ template <class Engine>
     }
 }
 
-TYPED_TEST(Conformance, LosesNothingThatWasAcknowledgedWhenKilledAnywhere) {
-    if (!TypeParam::kStored) GTEST_SKIP() << "stores nothing";
+TYPED_TEST(DurableConformance, LosesNothingThatWasAcknowledgedWhenKilledAnywhere) {
     this->close();
-    std::mt19937 random(static_cast<unsigned>(mono_now()));
+    const int seed = ::testing::UnitTest::GetInstance()->random_seed();
+    SCOPED_TRACE(fmt::format("--gtest_random_seed={}", seed));
+    std::mt19937 random(static_cast<unsigned>(seed));
     uint64_t acknowledged = 0;
     // More rounds where opening the log takes most of one.
     for (int round = 0; round < 15 || (acknowledged <= 100 && round < 200); ++round) {
@@ -298,9 +313,7 @@ TYPED_TEST(Conformance, LosesNothingThatWasAcknowledgedWhenKilledAnywhere) {
     EXPECT_GT(acknowledged, 100u);
 }
 
-TYPED_TEST(Conformance, GoesOnWhenThereIsRoomAgain) {
-    if (std::is_same_v<TypeParam, etcd::EtcdEngine>) GTEST_SKIP() << "as etcd/etcd_faults_test.cpp has it";
-    if (!TypeParam::kStored) GTEST_SKIP() << "stores nothing";
+TYPED_TEST(LocalDiskConformance, GoesOnWhenThereIsRoomAgain) {
     if (::geteuid() != 0) GTEST_SKIP() << "mounting a small tmpfs needs root";
     this->close();
     const auto& path = this->dir.path;
@@ -328,9 +341,7 @@ TYPED_TEST(Conformance, GoesOnWhenThereIsRoomAgain) {
     ::umount2(path.c_str(), MNT_DETACH);
 }
 
-TYPED_TEST(Conformance, NamesADiskThatIsReadOnlyAndOpensWhenItIsNotAnyMore) {
-    if (std::is_same_v<TypeParam, etcd::EtcdEngine>) GTEST_SKIP() << "its disk is etcd's";
-    if (!TypeParam::kStored) GTEST_SKIP() << "stores nothing";
+TYPED_TEST(LocalDiskConformance, NamesADiskThatIsReadOnlyAndOpensWhenItIsNotAnyMore) {
     if (::geteuid() != 0) GTEST_SKIP() << "mounting needs root";
     ASSERT_TRUE(propose(*this->log, "a"));
     this->close();

@@ -147,7 +147,7 @@ TEST(LogFiles, TriesASnapshotThatFailedAgainButNotWithEachEntry) {
     // None begins while the first is still being written, by another thread.
     for (int i = 0; i < 1000 && machine.captures < 2; ++i) write(1);
     EXPECT_EQ(machine.captures, 2);
-    while ((*log)->standing().snapshot_index == 0) std::this_thread::yield();
+    ASSERT_TRUE(eventually([&] { return (*log)->standing().snapshot_index > 0; }));
     EXPECT_GE((*log)->standing().snapshot_index, 20u);
 }
 

@@ -14,8 +14,11 @@
 #include "base/files.h"
 #include "server-lite/raft/consensus.h"
 #include "server-lite/raft_io/snapshot_file.h"
+#include "tests/support/eventually.h"
 
 namespace drover::server::raft {
+
+using test_support::eventually;
 
 // Its value at place N is what stood in entry N + 1.
 class Diary final : public StateMachine {

@@ -16,11 +16,6 @@
 namespace drover::server::raft {
 namespace {
 
-// Waits for what must come to be; the test's own limit ends it.
-void until(const std::function<bool()>& done) {
-    while (!done()) std::this_thread::sleep_for(std::chrono::milliseconds(2));
-}
-
 Result<uint64_t> result_of(const std::function<void(Consensus::Done)>& call) {
     std::promise<Result<uint64_t>> promise;
     call([&](Result<uint64_t> result) { promise.set_value(std::move(result)); });
@@ -93,16 +88,17 @@ struct Three : ::testing::Test {
     }
     Node& leader() {
         Node* found = nullptr;
-        until([&] {
+        EXPECT_TRUE(eventually([&] {
             for (auto& node : nodes)
                 if (node.log && node.terms.term != 0) found = &node;
             return found != nullptr;
-        });
+        }));
+        DROVER_ASSERT(found != nullptr);
         return *found;
     }
     // At whoever leads, as the door does it.
     void write(const std::string& command) {
-        until([&] { return propose(*leader().log, command).has_value(); });
+        ASSERT_TRUE(eventually([&] { return propose(*leader().log, command).has_value(); }));
     }
     Node nodes[3];
 };
@@ -119,9 +115,9 @@ TEST_F(Three, ElectReplicateAndGoOnWithoutTheLeader) {
     ASSERT_NO_FATAL_FAILURE(first.start());
     write("c");
     for (auto& node : nodes) {
-        until([&] { return node.commands().size() == 3; });
+        ASSERT_TRUE(eventually([&] { return node.commands().size() == 3; }));
         EXPECT_EQ(node.commands(), (std::vector<std::string>{"a", "b", "c"}));
-        until([&] { return node.log->standing().leader == leader().peer(); });
+        ASSERT_TRUE(eventually([&] { return node.log->standing().leader == leader().peer(); }));
     }
     EXPECT_TRUE(result_of([&](auto done) { leader().log->barrier(std::move(done)); }));
 }
@@ -142,9 +138,9 @@ TEST_F(Three, HandOverLeadership) {
     Node& first = leader();
     Node& next = &first == &nodes[0] ? nodes[1] : nodes[0];
     const auto id = next.log->standing().id;
-    until(
-        [&] { return result_of([&](auto done) { first.log->transfer(id, std::move(done)); }).has_value(); });
-    until([&] { return next.terms.term != 0; });
+    ASSERT_TRUE(eventually(
+        [&] { return result_of([&](auto done) { first.log->transfer(id, std::move(done)); }).has_value(); }));
+    ASSERT_TRUE(eventually([&] { return next.terms.term != 0; }));
     EXPECT_EQ(first.terms.term, 0u);
     write("b");
 }
@@ -163,11 +159,11 @@ TEST_F(Three, GrowFromTheLogOfAServerAlone) {
     for (int i = 100; i < 200; ++i) write(std::to_string(i));
     for (const bool voter : {false, true})
         for (auto* node : {&nodes[1], &nodes[2]})
-            until([&] {
+            ASSERT_TRUE(eventually([&] {
                 return result_of(
                            [&](auto done) { nodes[0].log->set_peer(node->peer(voter), std::move(done)); })
                     .has_value();
-            });
+            }));
     write("200");
     nodes[0].stop();
     write("201");
@@ -204,7 +200,7 @@ TEST_F(Three, GoOnWhileConnectionsBreak) {
     }
     write("last");
     for (auto& node : nodes) {
-        until([&] { return !node.commands().empty() && node.commands().back() == "last"; });
+        ASSERT_TRUE(eventually([&] { return !node.commands().empty() && node.commands().back() == "last"; }));
         EXPECT_EQ(node.commands(), nodes[0].commands());
     }
     auto commands = nodes[0].commands();
@@ -238,10 +234,10 @@ TEST_F(Three, DoNotListenToWhoCannotBeOneOfThem) {
         lines += line;
     });
     const auto logged = [&](const std::string& text) {
-        until([&] {
+        ASSERT_TRUE(eventually([&] {
             const std::lock_guard lock(mutex);
             return lines.find(text) != std::string::npos;
-        });
+        }));
     };
     ASSERT_NO_FATAL_FAILURE(found());
     write("a");

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "server-lite/raft/consensus.h"
+#include "server-lite/runtime/testing.h"
 
 namespace drover::server::raft {
 
@@ -57,7 +58,7 @@ class ShakyLog final : public Consensus, private Leadership {
             act();
             done.set_value();
         });
-        done.get_future().wait();
+        testing::await(done.get_future());
     }
     // The first command that `refused` holds for finds no room on the disk.
     void refuse(std::function<bool(std::string_view command)> refused) {

@@ -45,7 +45,7 @@ class ClusterTlsTest : public ::testing::Test {
         auto tls = ports::ClusterTls::create(*options.config);
         ASSERT_TRUE(tls) << tls.error().message();
         options.tls = *tls;
-        server_ = testing::start(std::move(options));
+        server_ = testing::start_threaded(std::move(options));
     }
 
     // Whatever credentials; the answer to a call of this method with an empty message.

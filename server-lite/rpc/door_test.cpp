@@ -86,7 +86,7 @@ class DoorTest : public ::testing::Test {
         core_.stop();
     }
     static std::unique_ptr<Server> start_listening(const std::string& region = "global") {
-        return testing::start(testing::options("", [&](auto& config) {
+        return testing::start_threaded(testing::options("", [&](auto& config) {
             config.set_region(region);
             config.mutable_addresses()->set_rpc("127.0.0.1");
             config.mutable_ports()->set_rpc(0);

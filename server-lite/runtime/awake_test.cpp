@@ -19,15 +19,10 @@ TEST(AwakeTest, CountsAnewAfterALongSilence) {
 TEST_F(CoreTest, GivesNodesTimeAfterItSlept) {
     start();
     put(node_comes());
-    std::promise<void> busy, released;
-    core_->timers.schedule(0, [&] {
-        busy.set_value();
-        released.get_future().wait();
-    });
-    busy.get_future().wait();
+    testing::advance(kMillisecond);  // the wake-up time must differ from the start time
     core_->term()->heartbeats.start(node_.id(), 0);
-    core_->awake.since(mono_now() + kHour, unix_now());  // as if nobody had looked for an hour
-    released.set_value();
+    core_->awake.since(runtime_.mono_now() + kHour,
+                       runtime_.unix_now());  // as if nobody had looked for an hour
     pass_timers();
     core_->pool.stop();  // runs what waits
     EXPECT_EQ(core_->term()->heartbeats.active(), 1u);
@@ -42,7 +37,7 @@ TEST_F(CoreTest, GivesADrainTimeAfterItSlept) {
     auto drain = drain_begins();
     auto& strategy = *drain.mutable_node_drain()->mutable_strategy();
     strategy.set_deadline(kMinute);
-    strategy.set_force_deadline(unix_now() - kSecond);
+    strategy.set_force_deadline(runtime_.unix_now() - kSecond);
     put(std::move(drain));
     core_->term()->drainer.look(node_.id());
     put(job_comes());  // behind whatever that proposed
@@ -54,8 +49,9 @@ TEST_F(CoreTest, GivesADeploymentTimeAfterItSlept) {
     start();
     put(job_comes());
     put(node_comes());
-    const int64_t step = unix_now();
-    core_->awake.since(mono_now() + kHour, unix_now());  // as if nobody had looked for an hour
+    const int64_t step = runtime_.unix_now();
+    core_->awake.since(runtime_.mono_now() + kHour,
+                       runtime_.unix_now());  // as if nobody had looked for an hour
     auto command = rollout();
     auto& group = command.mutable_plan()->mutable_deployment()->mutable_task_groups()->at("g");
     group.set_progress_deadline(1);

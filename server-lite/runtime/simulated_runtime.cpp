@@ -172,26 +172,63 @@ void SimulatedRuntime::run_for(int64_t time) {
     const int64_t end = now_ + time;
     for (resume_waiters(); !events_.empty() && events_.begin()->first.first <= end; resume_waiters()) {
         now_ = events_.begin()->first.first;
-        while (!events_.empty() && events_.begin()->first.first == now_)
-            events_.extract(events_.begin()).mapped()();
+        while (run_due_event()) continue;
     }
     now_ = end;
 }
 
-void SimulatedRuntime::resume_waiters() {
-    for (;;) {
-        const auto next =
-            std::ranges::find_if(waiters_, [](const Waiter& one) { return one.ready && one.ready(); });
-        if (next == waiters_.end()) return;
-        next->ready = nullptr;
-        auto* before = std::exchange(running_, &*next);
-        next->there.give();
-        next->back.take();
-        running_ = before;
-        if (!next->ended) continue;
+bool SimulatedRuntime::run_until(const std::function<bool()>& done, int64_t limit) {
+    const int64_t end = now_ + limit;
+    run_until_idle();
+    while (!done()) {
+        if (now_ >= end) return false;
+        run_until_idle();  // work that `done` has posted must not hold the clock back
+        run_for((events_.empty() ? end : std::min(end, events_.begin()->first.first)) - now_);
+    }
+    return true;
+}
+
+void SimulatedRuntime::block_until(const std::function<bool()>& ready) {
+    if (running_ != nullptr) return yield_until(ready);
+    const int64_t deadline = now_ + kHour;
+    while (!ready()) {
+        if (run_due_event() || resume_waiter()) continue;
+        DROVER_ASSERT(!events_.empty() && now_ < deadline);
+        now_ = events_.begin()->first.first;
+    }
+}
+
+bool SimulatedRuntime::run_due_event() {
+    if (events_.empty() || events_.begin()->first.first > now_) return false;
+    events_.extract(events_.begin()).mapped()();
+    return true;
+}
+
+bool SimulatedRuntime::resume_waiter() {
+    const auto next =
+        std::ranges::find_if(waiters_, [](const Waiter& one) { return one.ready && one.ready(); });
+    if (next == waiters_.end()) return false;
+    next->ready = nullptr;
+    auto* before = std::exchange(running_, &*next);
+    next->there.give();
+    next->back.take();
+    running_ = before;
+    if (next->ended) {
         next->thread.join();
         waiters_.erase(next);
     }
+    return true;
+}
+
+void SimulatedRuntime::resume_waiters() {
+    while (resume_waiter()) continue;
+}
+
+void SimulatedRuntime::yield_until(std::function<bool()> ready) {
+    auto& self = *running_;
+    self.ready = std::move(ready);
+    self.back.give();
+    self.there.take();
 }
 
 void SimulatedRuntime::wait(std::condition_variable& /*changed*/, std::unique_lock<std::mutex>& lock,
@@ -200,11 +237,8 @@ void SimulatedRuntime::wait(std::condition_variable& /*changed*/, std::unique_lo
     DROVER_ASSERT(running_ != nullptr);
     const int64_t end = limit == kNoLimit ? kNoLimit : now_ + limit;
     if (limit != kNoLimit) at(end, [] {});
-    auto& self = *running_;
-    self.ready = [&] { return now_ >= end || ready(); };  // needs no lock: all others stand still
     lock.unlock();
-    self.back.give();
-    self.there.take();
+    yield_until([&] { return now_ >= end || ready(); });  // needs no lock: all others stand still
     lock.lock();
 }
 

@@ -18,6 +18,14 @@ class SimulatedRuntime final : public Runtime {
 
     void after(int64_t delay, std::function<void()> event);
     void run_for(int64_t time);
+    // Runs all work that is due, without advancing the clock.
+    void run_until_idle() { run_for(0); }
+    // Advances from event to event until `done` holds while idle; false after `limit` ns. `done` may itself
+    // run the simulation.
+    bool run_until(const std::function<bool()>& done, int64_t limit);
+    // Returns as soon as `ready` holds, even if more work is due. On a waiting pool it yields; from outside
+    // it runs the simulation, and aborts after a simulated hour. Not for timers or work on an ordinary pool.
+    void block_until(const std::function<bool()>& ready);
 
     int64_t unix_now() override;
     int64_t mono_now() override { return now_; }
@@ -39,7 +47,10 @@ class SimulatedRuntime final : public Runtime {
     using When = std::pair<int64_t, uint64_t>;  // the time, then who came first
 
     When at(int64_t time, std::function<void()> event);
+    bool run_due_event();
+    bool resume_waiter();
     void resume_waiters();
+    void yield_until(std::function<bool()> ready);
 
     int64_t now_;
     uint64_t turns_ = 0;
