@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/host_port.h"
 #include "base/strings.h"
+#include "base/uuid.h"
 #include "ports/server_channel.h"
 
 namespace drover::agent {
@@ -176,7 +177,7 @@ void RemoteCluster::call(const google::protobuf::MethodDescriptor& method,
                          std::shared_ptr<ports::CancelToken> cancel) {
     auto call = std::make_shared<Impl::Call>();
     call->method = &method;
-    call->request = ports::with_request_id(std::move(request));
+    call->request = ports::with_request_id(std::move(request), new_uuid);
     call->done = std::move(done);
     if (cancel) {
         cancel->on_cancel([weak_impl = std::weak_ptr(impl_), weak_call = std::weak_ptr(call)] {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "ports/cluster_port.h"
 
-#include "base/uuid.h"
 #include "proto/cluster/cluster.pb.h"
 
 namespace drover::ports {
@@ -34,7 +33,7 @@ void CancelToken::on_cancel(std::function<void()> hook) {
 }
 
 std::shared_ptr<const google::protobuf::Message> with_request_id(
-    std::shared_ptr<const google::protobuf::Message> request) {
+    std::shared_ptr<const google::protobuf::Message> request, const std::function<std::string()>& new_id) {
     const auto* field = request->GetDescriptor()->FindFieldByName("write");
     if (field == nullptr || field->message_type() != cluster::WriteOptions::descriptor()) return request;
     const auto& write = request->GetReflection()->GetMessage(*request, field);
@@ -42,7 +41,7 @@ std::shared_ptr<const google::protobuf::Message> with_request_id(
     std::shared_ptr<google::protobuf::Message> copy(request->New());
     copy->CopyFrom(*request);
     auto* named = copy->GetReflection()->MutableMessage(copy.get(), field);
-    static_cast<cluster::WriteOptions*>(named)->set_request_id(new_uuid());
+    static_cast<cluster::WriteOptions*>(named)->set_request_id(new_id());
     return copy;
 }
 

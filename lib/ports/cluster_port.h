@@ -47,7 +47,7 @@ class ClusterPort {
 // The same request; a copy with a request_id if it is a write that has none. Whoever may have to send it more
 // than once calls this first.
 std::shared_ptr<const google::protobuf::Message> with_request_id(
-    std::shared_ptr<const google::protobuf::Message> request);
+    std::shared_ptr<const google::protobuf::Message> request, const std::function<std::string()>& new_id);
 
 // The descriptor of "Job.Register" and the like; asserts that it exists.
 const google::protobuf::MethodDescriptor& cluster_method(std::string_view name);

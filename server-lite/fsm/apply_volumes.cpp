@@ -3,6 +3,7 @@
 #include "base/uuid.h"
 #include "model/volumes.h"
 #include "server-lite/fsm/apply_parts.h"
+#include "server-lite/fsm/key_order.h"
 
 namespace drover::server {
 namespace {
@@ -85,7 +86,7 @@ Status volume_change(StateWriter& w, const cmd::VolumeChange& change) {
 }
 
 void claim_volumes(StateWriter& w, const model::Allocation& alloc) {
-    for (const auto& [block, given] : alloc.volumes()) {
+    for (const auto& [block, given] : in_key_order(alloc.volumes())) {
         const auto found = given.sticky() ? w.state().volumes.get(given.id()) : nullptr;
         if (!found || std::any_of(found->claims().begin(), found->claims().end(), [&](const auto& claim) {
                 return claim.job_id() == alloc.job_id() && claim.alloc_name() == alloc.name();

@@ -49,19 +49,6 @@ std::shared_ptr<const google::protobuf::Message> without_index(const google::pro
     return copy;
 }
 
-// Like ports::with_request_id, but the ID comes from the runtime, because it is written to the log.
-std::shared_ptr<const google::protobuf::Message> with_request_id(
-    std::shared_ptr<const google::protobuf::Message> request, Runtime& runtime) {
-    const auto* options = options_of<cluster::WriteOptions>(*request, "write");
-    if (!options || !options->request_id().empty()) return request;
-    std::shared_ptr<google::protobuf::Message> copy(request->New());
-    copy->CopyFrom(*request);
-    auto* write =
-        copy->GetReflection()->MutableMessage(copy.get(), copy->GetDescriptor()->FindFieldByName("write"));
-    static_cast<cluster::WriteOptions*>(write)->set_request_id(runtime.new_uuid());
-    return copy;
-}
-
 Error shutting_down() {
     return Error(Code::Cancelled, "the server is shutting down");
 }
@@ -146,7 +133,7 @@ void Door::call(const google::protobuf::MethodDescriptor& method, std::shared_pt
                 int hops, Done done, const std::shared_ptr<ports::CancelToken>& cancel) {
     const auto& policy = method.options().GetExtension(cluster::policy);
     const bool write = policy.answers() == cluster::LEADER && !is_clients(policy);
-    if (write) request = with_request_id(std::move(request), core_.runtime);
+    if (write) request = ports::with_request_id(std::move(request), [&] { return core_.runtime.new_uuid(); });
     auto visit = std::make_shared<Visit>(method, std::move(request), hops, std::move(done));
     auto region = region_of(*visit->request);
     // Where no region says for all, each is its own. What another server passes on has found its place.
