@@ -111,7 +111,8 @@ def run_isolated(command: list[str], timeout: int, result: Result) -> int:
             stop()
         for number in STOP_SIGNALS:
             signal.signal(number, signal.SIG_IGN)
-        return os.waitstatus_to_exitcode(os.waitpid(init, 0)[1])
+        status = os.waitpid(init, 0)[1]
+    return os.waitstatus_to_exitcode(status)
 
 
 def run_unisolated(command: list[str], result: Result) -> int:
