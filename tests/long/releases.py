@@ -1,0 +1,65 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Builds released commits and tests them with the current build: rolling server upgrades, and old clients.
+
+The builds are kept in build/releases. CMAKE_BUILD_PARALLEL_LEVEL limits their parallel jobs.
+"""
+import argparse
+import sys
+import tempfile
+from pathlib import Path
+
+from steps import SOURCE, announce, launch, run
+
+CACHE = SOURCE / "build/releases"
+FAULTS_TEST = SOURCE / "tests/cluster/faults_test.py"
+TARGETS = ("drover", "drover-driver-raw_exec", "drover-logd", "drover-shim")
+SCENARIOS = {  # name: the option of FAULTS_TEST that takes the released binary, and the cases to run
+    "upgrade": ("--servers", ["test_each_is_restarted_in_turn"]),
+    "client": ("--node", ["test_a_node_hears_from_some_servers_only", "test_the_leader_is_killed",
+                          "test_all_are_killed_at_once", "test_each_is_restarted_in_turn"]),
+}
+RELEASES = {
+    "b758592": ["client"],  # has no server replication, so no rolling upgrade
+    "e55347d7": ["upgrade", "client"],
+}
+
+
+def build(commit: str) -> Path:
+    """Returns the commit's drover binary. An interrupted build resumes."""
+    announce(f"building {commit}")
+    tree = CACHE / commit
+    if not tree.exists():
+        CACHE.mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=CACHE) as staging:
+            archive = Path(staging, "source.tar")
+            run("git", "-C", SOURCE, "archive", f"--prefix={commit}/", "--output", archive, commit)
+            run("tar", "-C", staging, "-xf", archive)
+            Path(staging, commit).rename(tree)
+    if not (tree / "build/dev/build.ninja").exists():
+        run("cmake", "-S", tree, "--preset", "dev")
+    run("cmake", "--build", tree / "build/dev", "--target", *TARGETS)
+    return tree / "build/dev/bin/drover"
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--build-only", action="store_true")
+    parser.add_argument("commits", nargs="*", metavar="COMMIT", help=f"default: {' '.join(RELEASES)}")
+    args = parser.parse_args()
+    for commit in args.commits:
+        if commit not in RELEASES:
+            parser.error(f"unknown release {commit!r}, expected one of {', '.join(RELEASES)}")
+    binaries = {commit: build(commit) for commit in args.commits or RELEASES}
+    if args.build_only:
+        return 0
+    for commit, binary in binaries.items():
+        for scenario in RELEASES[commit]:
+            option, cases = SCENARIOS[scenario]
+            if code := launch(f"release_{commit}_{scenario}", FAULTS_TEST, option, binary, *cases):
+                return code
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
