@@ -38,9 +38,7 @@ TEST_P(DockerLimitsTest, AProgramOfAnotherMachineOrWithoutThePermissionSaysSo) {
 
 TEST_P(DockerLimitsTest, AForkBombStaysWithinItsLimit) {
     sdk::TaskConfig config =
-        task({{"command", "/bin/sh"},
-              {"args", Value::List{"-c", "echo up; bomb() { bomb | bomb & }; bomb 2>/dev/null; sleep 3600"}},
-              {"pids_limit", 40}});
+        task({{"command", "/bin/sh"}, {"args", Value::List{"-c", kForkBomb}}, {"pids_limit", 40}});
     ASSERT_OK(plugin_->start_task(config));
     ASSERT_TRUE(says("up"));
     std::string group;

@@ -31,6 +31,10 @@ namespace drover::conformance {
 using sdk::Value;
 using sdk::testing::PluginProcess;
 
+// A shell exits when a fork is refused, so the task's own shell forks only once, before the bomb starts.
+inline constexpr const char* kForkBomb =
+    "echo up; bomb() { bomb | bomb & }; bomb 2>/dev/null & exec sleep 3600";
+
 struct DriverCase {
     std::string name;
     std::string binary;  // below the build folder

@@ -55,8 +55,7 @@ TEST_P(LimitsTest, KillsWhatLeftItsSession) {
 }
 
 TEST_P(LimitsTest, AForkBombStaysWithinItsLimit) {
-    sdk::TaskConfig config =
-        limited("echo up; bomb() { bomb | bomb & }; bomb 2>/dev/null; sleep 3600", {{"pids_limit", 40}});
+    sdk::TaskConfig config = limited(kForkBomb, {{"pids_limit", 40}});
     ASSERT_OK(plugin_->start_task(config));
     ASSERT_TRUE(says("up"));
     // Forks were refused, and there were never more than that.
