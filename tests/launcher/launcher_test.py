@@ -108,6 +108,7 @@ class Launcher(unittest.TestCase):
         self.launch(1, python_test("self.fail()"))
         report = self.report("build 61 0\nunit 5 8\n")
         self.assertRegex(report, r"1:01  build\n +0:05  unit  FAILED\n +1:06  total")
+        self.assertRegex(report, r"(?s)First failure of sample\n  FAIL: test_case .*AssertionError")
         self.assertTrue(report.endswith("root)\n  ctest --preset dev -R '^sample$'\n      # Suite.test_case\n"), report)
 
 

@@ -45,6 +45,9 @@ def main(directory: Path) -> None:
     section("Stages", [f"{clock(int(seconds))}  {name}{'' if code == '0' else '  FAILED'}"
                        for name, seconds, code in stages]
             + [f"{clock(sum(int(seconds) for _, seconds, _ in stages))}  total"])
+    for path, test in tests.items():
+        if not test.ok:
+            section(f"First failure of {label(path)}", test.excerpt)
     failures = [repeat_command(path) + "".join(f"\n      # {case}" for case in test.failed)
                 for path, test in tests.items() if not test.ok]
     section("To repeat each failure (as root)",

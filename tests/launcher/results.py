@@ -20,6 +20,8 @@ EXPECTED_SKIPS = (
 # GoogleTest's format; tests/support/require.py writes it too.
 _SKIPPED = re.compile(r"\[  SKIPPED \] ([A-Za-z_][\w/.]*)(: .*)?")
 _FAILED = re.compile(r"\[  FAILED  \] ([A-Za-z_][\w/.]*)|(?:FAIL|ERROR): \w+ \(__main__\.([\w.]+)\)")
+_FAILURE_START = re.compile(r".*: Failure$|(FAIL|ERROR): \w+ \(|launcher: |==\d+==ERROR: ")
+_EXCERPT_LINES, _EXCERPT_COLUMNS = 25, 300
 _UNITTEST_SKIPS = re.compile(r"OK \(.*skipped=(\d+)")
 
 
@@ -31,6 +33,7 @@ class Result:
     cpu_seconds: float = 0
     failed: list[str] = dataclasses.field(default_factory=list)
     skipped: list[str] = dataclasses.field(default_factory=list)
+    excerpt: list[str] = dataclasses.field(default_factory=list)  # the output from the first failure on
 
     @property
     def ok(self) -> bool:
@@ -38,6 +41,8 @@ class Result:
 
     def read_line(self, line: str) -> None:
         """Records the case that a line of the test's output reports as skipped or failed."""
+        if (self.excerpt or _FAILURE_START.match(line)) and len(self.excerpt) < _EXCERPT_LINES:
+            self.excerpt.append(line.rstrip()[:_EXCERPT_COLUMNS])
         if found := _SKIPPED.match(line):
             self.skipped = sorted({*self.skipped, found[1] + (found[2] or "")})
         elif found := _FAILED.match(line):
