@@ -17,6 +17,11 @@ drover_room(NAME cli_agent ROOM cli PCH FULL
 
 if(TARGET drover_agent AND TARGET drover_server-lite)
   add_executable(drover main.cpp)
+  set(revision_header ${CMAKE_CURRENT_BINARY_DIR}/revision/revision.h)
+  add_custom_target(drover_revision BYPRODUCTS ${revision_header} VERBATIM
+    COMMAND ${CMAKE_COMMAND} -DSOURCE=${PROJECT_SOURCE_DIR} -DOUTPUT=${revision_header} -P ${PROJECT_SOURCE_DIR}/cmake/write_revision.cmake)
+  add_dependencies(drover drover_revision)
+  target_include_directories(drover PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/revision)
   target_link_libraries(drover PRIVATE drover_flags drover_cli_agent drover_cli drover_agent drover_server-lite drover_ui)
   # Of what the agent does for a short task, a quarter was malloc(3): protobuf messages are made of many small strings.
   if(NOT DROVER_SANITIZE)

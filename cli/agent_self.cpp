@@ -89,7 +89,7 @@ std::string self_config_json(const AgentSettings& settings) {
          {{"Version", kNomadVersion},
           {"VersionPrerelease", ""},
           {"VersionMetadata", fmt::format("drover-{}", kVersion)},
-          {"Revision", ""},
+          {"Revision", build_revision},
           {"BuildDate", nullptr}}},
     };
     return config.dump(-1, ' ', false, Json::error_handler_t::replace);

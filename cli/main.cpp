@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The drover binary: hands argv to the verb table. No logic of its own.
+#include <revision.h>
+
 #include <csignal>
 
 #include "base/sys/standard_fds.h"
+#include "base/version.h"
 #include "cli/command.h"
 
 // Before what other libraries open when they are loaded: it would get these numbers.
@@ -11,6 +14,7 @@ __attribute__((constructor(101))) static void open_standard_fds() {
 }
 
 int main(int argc, char** argv) {
+    drover::build_revision = DROVER_REVISION;
     std::signal(SIGPIPE, SIG_IGN);
     auto streams = drover::cli::process_streams();
     return drover::cli::run_command_line({argv + 1, argv + argc}, streams);

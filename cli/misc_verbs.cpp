@@ -46,6 +46,7 @@ std::set<std::string> leaders_of(api::Client& client, const model::ServerMembers
 
 int version(Invocation& in) {
     in.io.line(fmt::format("drover v{}", kVersion));
+    if (!build_revision.empty()) in.io.line(fmt::format("Revision {}", build_revision));
     return kExitOk;
 }
 
@@ -134,6 +135,7 @@ int server_members(Invocation& in) {
     if (verbose) rows[0].push_back("Protocol");
     rows[0].insert(rows[0].end(), {"Raft Version", "Build", "Datacenter", "Region"});
     if (verbose) rows[0].push_back("Tags");
+    rows[0].push_back("Drover");
     std::vector<std::string> open;
     std::vector<const model::AgentMember*> sorted;
     for (const auto& member : members.members()) sorted.push_back(&member);
@@ -157,6 +159,7 @@ int server_members(Invocation& in) {
                 text += fmt::format("{}{}={}", text.empty() ? "" : ",", key, item);
             row.push_back(text);
         }
+        row.push_back(version_with_revision(tag("drover"), tag("drover_revision")));
         rows.push_back(std::move(row));
     }
     in.io.line(table(rows));

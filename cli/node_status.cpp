@@ -2,6 +2,7 @@
 // node status: the list of nodes, or all about one.
 #include "base/clock.h"
 #include "base/strings.h"
+#include "base/version.h"
 #include "cli/format.h"
 #include "cli/hardware_text.h"
 #include "cli/node_self.h"
@@ -118,6 +119,9 @@ void NodeView::show_basics() {
                        {"Status", node_.status()},
                        {"CSI Controllers", names(node_.csi_controller_plugins())},
                        {"CSI Drivers", names(node_.csi_node_plugins())}};
+    if (auto attributes = node_.attributes(); attributes.contains("drover.version"))
+        pairs.emplace_back(
+            "Drover", version_with_revision(attributes["drover.version"], attributes["drover.revision"]));
     if (have_host_)
         pairs.emplace_back("Uptime", format_duration(static_cast<int64_t>(host_.uptime()) * kSecond));
     if (!verbose_) {

@@ -2,12 +2,15 @@
 // The versions this agent answers as, its own version, and where it can be reached.
 #include "base/version.h"
 #include "fingerprint/detector.h"
+#include "model/feature_level.h"
 
 namespace drover::fingerprint {
 
 Status detect_nomad(const Input& input, model::Node& node) {
     set_attribute(node, "nomad.version", std::string(kNomadVersion));
     set_attribute(node, "drover.version", std::string(kVersion));
+    if (!build_revision.empty()) set_attribute(node, "drover.revision", std::string(build_revision));
+    set_attribute(node, "drover.feature_level", std::to_string(model::kFeatureLevel));
     const auto& client = input.config.client();
     const bool discovery = !client.has_nomad_service_discovery() || client.nomad_service_discovery();
     set_attribute(node, "nomad.service_discovery", discovery ? "true" : "false");

@@ -63,7 +63,7 @@ install(FILES ${bundle} DESTINATION lib COMPONENT plugin-sdk)
 install(CODE "set(DROVER_SOURCE \"${PROJECT_SOURCE_DIR}\")" COMPONENT plugin-sdk)
 install(SCRIPT ${PROJECT_SOURCE_DIR}/cmake/install_sdk_headers.cmake COMPONENT plugin-sdk)
 include(CMakePackageConfigHelpers)
-write_basic_package_version_file(${PROJECT_BINARY_DIR}/DroverPluginSDKConfigVersion.cmake COMPATIBILITY SameMinorVersion)
+write_basic_package_version_file(${PROJECT_BINARY_DIR}/DroverPluginSDKConfigVersion.cmake COMPATIBILITY AnyNewerVersion)
 install(FILES ${PROJECT_SOURCE_DIR}/cmake/DroverPluginSDKConfig.cmake ${PROJECT_SOURCE_DIR}/cmake/DroverGrpc.cmake
   ${PROJECT_SOURCE_DIR}/cmake/DroverNeeds.cmake ${PROJECT_SOURCE_DIR}/cmake/DroverPluginSDKTarget.cmake
   ${PROJECT_BINARY_DIR}/DroverPluginSDKConfigVersion.cmake DESTINATION lib/cmake/DroverPluginSDK COMPONENT plugin-sdk)

@@ -61,7 +61,7 @@ add_dependencies(drover_proto_vault drover_proto)
 
 # The log's commands and snapshots, of server-lite alone.
 drover_protos(TARGET drover_proto_raft FILES proto/raft/access.proto proto/raft/command.proto proto/raft/launch.proto proto/raft/login.proto proto/raft/namespace.proto proto/raft/request.proto proto/raft/signing.proto proto/raft/snapshot.proto
-  proto/raft/variable.proto)
+  proto/raft/feature_level.proto proto/raft/variable.proto)
 target_link_libraries(drover_proto_raft PUBLIC drover_proto)
 add_dependencies(drover_proto_raft drover_proto)
 

@@ -16,7 +16,7 @@ drover_room(NAME server-lite PCH FULL SUBS etcd gossip
     keyring/key_keeper.cpp keyring/keyring.cpp keyring/seal.cpp keyring/signer.cpp
     leader/deployment_watcher.cpp leader/drainer.cpp leader/effects.cpp leader/evaluations.cpp leader/founder.cpp
     leader/health.cpp leader/heartbeats.cpp leader/janitor.cpp leader/launcher.cpp leader/plan_applier.cpp leader/region_copy.cpp leader/restart_turns.cpp leader/term.cpp leader/variable_locks.cpp
-    leader/region_rollouts.cpp leader/workers.cpp
+    known_servers.cpp leader/region_rollouts.cpp leader/upgrade_watcher.cpp leader/workers.cpp
     login/claims.cpp login/oidc.cpp login/proof.cpp login/providers.cpp
     raft/core.cpp raft/follow.cpp raft/lead.cpp raft/log.cpp
     raft_io/network.cpp raft_io/raft_calls.cpp raft_io/raft_log.cpp raft_io/raft_store.cpp raft_io/replace_members.cpp raft_io/snapshot_file.cpp raft_io/wire.cpp
@@ -44,11 +44,11 @@ drover_room(NAME simulation ROOM server-lite PCH FULL
   SRCS runtime/simulated_runtime.cpp sim/machine.cpp sim/servers.cpp DEPS base proto model ports server-lite)
 
 drover_test(NAME server SRCS core_test.cpp server_canaries_test.cpp server_deployments_test.cpp server_dispatch_test.cpp server_events_test.cpp server_identities_test.cpp server_jobs_test.cpp server_namespaces_test.cpp server_nodes_test.cpp server_reads_test.cpp server_scaling_test.cpp server_services_test.cpp server_variables_test.cpp
-  server_test.cpp leader/founder_test.cpp leader/term_test.cpp runtime/awake_test.cpp rpc/grpc_listener_test.cpp rpc/door_test.cpp restart_turns_test.cpp DEPS server-lite simulation jobspec PCH FULL)
+  server_test.cpp leader/founder_test.cpp leader/term_test.cpp leader/upgrade_watcher_test.cpp runtime/awake_test.cpp rpc/grpc_listener_test.cpp rpc/door_test.cpp restart_turns_test.cpp DEPS server-lite simulation jobspec PCH FULL)
 drover_test(NAME server_parts PCH FULL DEPS server-lite simulation
   SRCS autopilot_test.cpp backup/archive_test.cpp broker/eval_broker_test.cpp fsm/fsm_test.cpp fsm/state_writer_test.cpp keyring/keyring_test.cpp login/claims_test.cpp peers_file_test.cpp raft_io/conformance_test.cpp raft_io/log_files_test.cpp raft_io/raft_log_test.cpp raft_io/raft_store_test.cpp rpc/connection_counts_test.cpp rpc/page_test.cpp
        scheduler/device_match_test.cpp scheduler/feasible_test.cpp scheduler/fit_test.cpp scheduler/multiregion_test.cpp scheduler/roster_test.cpp scheduler/standings_test.cpp scheduler/unmet_test.cpp state/alloc_record_test.cpp state/table_test.cpp state/tables_test.cpp
-       broker/turns_test.cpp gossip_io/gossip_test.cpp scheduler/hardware_offer_test.cpp)
+       broker/turns_test.cpp gossip_io/gossip_test.cpp known_servers_test.cpp scheduler/hardware_offer_test.cpp)
 drover_fuzz(NAME alloc_record PCH FULL SRCS state/alloc_record_fuzz.cpp DEPS server-lite)
 drover_test(NAME server_access PCH FULL DEPS server-lite SRCS access/callers_test.cpp)
 drover_test(NAME server_etcd PCH FULL DEPS server-lite http_testing SRCS etcd/etcd_faults_test.cpp etcd/etcd_log_test.cpp)

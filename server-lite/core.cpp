@@ -100,6 +100,7 @@ Error Core::not_leading() {
 }
 
 void Core::propose(cmd::Command command, raft::Consensus::Done done, uint64_t term) {
+    if (auto usable = check_feature_level(*this, command); !usable) return done(std::move(usable).error());
     command.set_time(runtime.unix_now());
     // An entry that cannot be read again would keep every later start from replaying the log; an agent in
     // this process hands messages over that no parser has checked.

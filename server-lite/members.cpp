@@ -11,6 +11,7 @@
 #include "proto/agent/config.pb.h"
 #include "server-lite/core.h"
 #include "server-lite/gossip_io/gossip.h"
+#include "server-lite/state/feature_level.h"
 
 namespace drover::server {
 namespace {
@@ -28,6 +29,8 @@ Tags own_tags(const Core& core) {
                  {"dc", config.datacenter()},
                  {"build", std::string(kNomadVersion)},
                  {"drover", std::string(kVersion)},
+                 {"feature_level", std::to_string(model::kFeatureLevel)},
+                 {"feature_level_in_use", std::to_string(state::feature_level(*core.store.snapshot()))},
                  {"vsn", "1"},
                  {"raft_vsn", "3"},
                  {"id", core.log->standing().id},
@@ -35,6 +38,7 @@ Tags own_tags(const Core& core) {
                  {"port", rpc ? fmt::format("{}", rpc->port) : ""},
                  {"expect", fmt::format("{}", expect)}};
     if (expect == 1) tags["bootstrap"] = "1";
+    if (!build_revision.empty()) tags["drover_revision"] = build_revision;
     if (core.options.open_http) tags["http"] = "open";
     if (const auto cluster = core.store.snapshot()->cluster_id; !cluster.empty())
         tags["cluster"] = cluster;

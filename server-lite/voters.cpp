@@ -13,8 +13,10 @@
 #include "server-lite/autopilot.h"
 #include "server-lite/core.h"
 #include "server-lite/keyring/key_exchange.h"
+#include "server-lite/known_servers.h"
 #include "server-lite/leader/term.h"
 #include "server-lite/members.h"
+#include "server-lite/state/feature_level.h"
 
 namespace drover::server {
 namespace {
@@ -78,7 +80,8 @@ Voters::Servers Voters::servers_in(const model::ServerMembers& members) const {
         out[tag("id")] = {{tag("id"), join_host_port(tag("rpc_addr"), port), true},
                           member.name(),
                           tag("expect"),
-                          member.status() == "failed"};
+                          member.status() == "failed",
+                          announced_level(member)};
     }
     return out;
 }
@@ -175,6 +178,11 @@ std::set<std::string> Voters::newcomers(const Servers& known, const std::vector<
     for (const auto& [id, server] : known) {
         const auto is_peer = [&id = id](const raft::Peer& peer) { return peer.id == id; };
         if (server.failed || std::any_of(peers.begin(), peers.end(), is_peer)) continue;
+        if (const auto level = state::feature_level(*core_.store.snapshot()); server.feature_level < level) {
+            say(fmt::format("{} is refused: it supports feature level {} and the cluster uses {}; upgrade it",
+                            server.name, server.feature_level, level));
+            continue;
+        }
         const auto theirs = ask<cluster::PeersResponse>(server, "Cluster.Peers");
         const auto is_theirs = [&](const raft::Peer& peer) {
             return std::count(theirs->addresses().begin(), theirs->addresses().end(), peer.address) > 0;

@@ -46,6 +46,7 @@ class Voters {
         raft::Peer peer;
         std::string name, expect;
         bool failed = false;
+        uint32_t feature_level = 0;
     };
     using Servers = std::map<std::string, Server>;  // by id
 

@@ -6,6 +6,7 @@
 #include <set>
 
 #include "base/strings.h"
+#include "model/feature_level.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::model {
@@ -91,7 +92,10 @@ void imply_secrets(TaskGroup& group, const Task& task) {
 }  // namespace
 
 void add_implied_constraints(Job& job) {
+    const auto client_level = required_level(job).client;
     for (auto& group : *job.mutable_task_groups()) {
+        if (client_level > kBaseFeatureLevel)
+            imply(group, "${attr.drover.feature_level}", ">=", std::to_string(client_level));
         imply_services(group, group);
         for (const auto& task : group.tasks()) {
             imply_services(group, task);

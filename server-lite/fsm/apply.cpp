@@ -280,6 +280,8 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
         case Command::kClusterId:
             w.name_cluster(command.cluster_id());
             return {};
+        case Command::kFeatureLevel:
+            return w.set_feature_level(command.feature_level());
         case Command::kServiceUpdate:
             return service_update(w, command.service_update());
         case Command::kVariableChange:

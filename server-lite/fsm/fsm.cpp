@@ -72,9 +72,11 @@ Status Fsm::apply_restore(Batch& batch, uint64_t entry, cmd::Command command) {
     }
     publish(batch);
     const auto index = std::max(batch.state->index, incoming_->reader.index() + 1);
+    auto features = batch.state->features;  // they describe these servers, not those that saved the snapshot
     batch = {std::make_shared<State>(incoming_->reader.take(index)), {}};
     incoming_.reset();
     auto& state = *batch.state;
+    state.features = std::move(features);
     state.ahead = index - entry;
     state.restored = index;
     auto status = apply_command(state, index, std::move(command), batch.changes);

@@ -2,6 +2,7 @@
 #include "server-lite/fsm/snapshot.h"
 
 #include "proto/raft/snapshot.pb.h"
+#include "server-lite/state/feature_level.h"
 
 namespace drover::server {
 namespace {
@@ -150,8 +151,9 @@ StateWriting StateReader::capture() {
 
 Status StateReader::head(const google::protobuf::Message& message) {
     const auto& head = static_cast<const cmd::SnapshotHead&>(message);
-    if (head.format() != 1)
-        return make_error(Code::Unimplemented, "snapshot has format {}, this version reads 1", head.format());
+    if (head.format() == 0) return make_error(Code::DataLoss, "the snapshot's header has no format");
+    DROVER_CHECK(state::check_supported(head.format()));
+    if (head.has_features()) state_.features = std::make_shared<const cmd::FeatureLevel>(head.features());
     state_.index = head.index();
     state_.ahead = head.ahead();
     state_.restored = head.restored();
@@ -197,7 +199,8 @@ Result<JobPtr> StateReader::job_at(uint64_t place) const {
 
 Status write_state(const State& state, const raft::RecordSink& sink, const std::vector<JobPtr>& pool) {
     SnapshotRecord head;
-    head.mutable_head()->set_format(1);
+    head.mutable_head()->set_format(state::feature_level(state));
+    if (state.features) *head.mutable_head()->mutable_features() = *state.features;
     head.mutable_head()->set_index(state.index);
     head.mutable_head()->set_cluster_id(state.cluster_id);
     head.mutable_head()->set_ahead(state.ahead);

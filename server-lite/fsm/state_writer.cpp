@@ -3,6 +3,7 @@
 
 #include "model/status.h"
 #include "server-lite/state/canaries.h"
+#include "server-lite/state/feature_level.h"
 
 namespace drover::server {
 namespace {
@@ -415,6 +416,14 @@ void StateWriter::put_config(model::SchedulerConfiguration config) {
     config.set_create_index(s_.config().create_index() ? s_.config().create_index() : index_);
     config.set_modify_index(index_);
     put<Config>(freeze(std::move(config)));
+}
+
+Status StateWriter::set_feature_level(const cmd::FeatureLevel& features) {
+    DROVER_CHECK(state::check_supported(features.level()));
+    if (features.level() < state::feature_level(s_))
+        return make_error(Code::Aborted, "the feature level has been raised meanwhile: try again");
+    s_.features = std::make_shared<const cmd::FeatureLevel>(features);
+    return {};
 }
 
 void StateWriter::name_cluster(const std::string& id) {

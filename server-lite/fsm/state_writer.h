@@ -55,6 +55,7 @@ class StateWriter {
     void put_deployment(model::Deployment deployment);
     void put_config(model::SchedulerConfiguration config);
     void name_cluster(const std::string& id);  // once
+    Status set_feature_level(const cmd::FeatureLevel& features);
 
     // Removes what has ended of purged jobs, writes the usage of nodes and namespaces, and recomputes the
     // status of the jobs whose allocations, evaluations or deployments changed. At the end of a command.

@@ -156,6 +156,13 @@ cluster::OperatorHealth Health::now() const {
     return out;
 }
 
+std::map<std::string, uint32_t> Health::feature_levels() const {
+    std::map<std::string, uint32_t> levels;
+    const std::lock_guard lock(asked_->mutex);
+    for (const auto& [id, answer] : asked_->answers) levels[id] = answer.feature_level();
+    return levels;
+}
+
 bool Health::may_vote(const std::string& server_id) const {
     const auto now = term_.core.runtime.mono_now();
     const auto wanted = must_be_stable(term_.core.store.snapshot()->autopilot(), now - began_);

@@ -26,6 +26,8 @@ class Health final : public Duty {
 
     cluster::OperatorHealth now() const;
     bool may_vote(const std::string& server_id) const;  // as far as its health goes
+    // Returns the level in each server's latest response, by server ID.
+    std::map<std::string, uint32_t> feature_levels() const;
 
  private:
     struct Asked;  // outlives this: answers may come late

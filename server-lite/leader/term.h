@@ -29,6 +29,7 @@
 #include "server-lite/leader/region_copy.h"
 #include "server-lite/leader/region_rollouts.h"
 #include "server-lite/leader/restart_turns.h"
+#include "server-lite/leader/upgrade_watcher.h"
 #include "server-lite/leader/variable_locks.h"
 #include "server-lite/leader/workers.h"
 
@@ -79,6 +80,7 @@ class Term final : public std::enable_shared_from_this<Term> {
     Journeys journeys{*this};
     CsiCalls csi_calls{*this};
     CsiAttacher csi_attacher{*this};
+    UpgradeWatcher upgrades{*this};
 
  private:
     bool over() const;
@@ -86,10 +88,10 @@ class Term final : public std::enable_shared_from_this<Term> {
     const uint64_t number_;
     uint64_t restored_ = 0;  // State.restored, of the state that the duties know
     std::atomic<bool> over_{false};
-    const std::array<Duty*, 19> duties_{&founder,  &plans,    &evaluations, &workers,     &heartbeats,
-                                        &locks,    &keys,     &signer,      &deployments, &drainer,
-                                        &restarts, &janitor,  &launcher,    &health,      &copy,
-                                        &regions,  &journeys, &csi_calls,   &csi_attacher};
+    const std::array<Duty*, 20> duties_{&founder,  &plans,    &evaluations, &workers,      &heartbeats,
+                                        &locks,    &keys,     &signer,      &deployments,  &drainer,
+                                        &restarts, &janitor,  &launcher,    &health,       &copy,
+                                        &regions,  &journeys, &csi_calls,   &csi_attacher, &upgrades};
 };
 
 }  // namespace drover::server

@@ -108,7 +108,13 @@ class ShakyLog final : public Consensus, private Leadership {
         out.leader.reset();
         return out;
     }
-    std::vector<Peer> peers() const override { return log_->peers(); }
+    std::vector<Peer> peers() const override {
+        auto all = log_->peers();
+        all.insert(all.end(), extra_peers_.begin(), extra_peers_.end());
+        return all;
+    }
+    // Lists members that the log does not have. Only on simulated time.
+    void set_extra_peers(std::vector<Peer> peers) { extra_peers_ = std::move(peers); }
     void bootstrap(std::vector<Peer> peers, Done done) override {
         log_->bootstrap(std::move(peers), std::move(done));
     }
@@ -137,6 +143,7 @@ class ShakyLog final : public Consensus, private Leadership {
     std::recursive_mutex mutex_;  // held while something is put into the log, which may refuse it at once
     std::atomic<bool> leads_{false}, cutting_{false}, hit_{false}, stopped_{false};
     std::atomic<uint64_t> term_{0};
+    std::vector<Peer> extra_peers_;
     std::vector<Proposal> cut_;
     std::function<bool(std::string_view)> refused_;
 };

@@ -6,6 +6,7 @@
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
+#include "model/feature_level.h"
 #include "proto/cluster/operator.pb.h"
 #include "proto/raft/command.pb.h"
 #include "server-lite/backup/archive.h"
@@ -52,10 +53,15 @@ void remove_peer(Core& core, const cluster::RemovePeerRequest& r,
                                "server {} is alive and would come back at once: end its agent first",
                                member.name()));
     }
-    core.log->remove_peer(r.id(), [done = std::move(done)](Result<uint64_t> removed) {
+    const auto respond = [done = std::move(done)](Result<uint64_t> removed) {
         if (!removed) return done(std::move(removed).error());
         done(cluster::WriteMeta());
-    });
+    };
+    const auto peers = core.log->peers();
+    const auto term = core.term();
+    if (term && std::ranges::find(peers, r.id(), &raft::Peer::id) == peers.end())
+        return term->upgrades.forget(r.id(), respond);
+    core.log->remove_peer(r.id(), respond);
 }
 
 void transfer_leadership(Core& core, const cluster::TransferLeadershipRequest& r,
@@ -195,6 +201,7 @@ void register_operator_endpoints(Endpoints& e) {
     e.answer<StatusRequest, ProgressResponse>("Operator.Progress", [&core](auto, auto done) {
         const auto standing = core.log->standing();
         ProgressResponse response;
+        response.set_feature_level(model::kFeatureLevel);
         response.set_last_contact_ns(standing.last_contact_ns);
         response.set_last_term(standing.term);
         response.set_last_index(standing.last_index);

@@ -7,6 +7,7 @@
 
 #include "base/result.h"
 #include "model/resources.h"
+#include "proto/raft/feature_level.pb.h"
 #include "server-lite/state/namespaces.h"
 #include "server-lite/state/placements.h"
 #include "server-lite/state/rows.h"
@@ -83,6 +84,8 @@ struct State {
     uint64_t restored = 0;                        // the index at which it took the place of another; 0: never
     std::array<uint64_t, kTables> table_index{};  // of the last change of each table
     std::string cluster_id;                       // a UUID
+
+    std::shared_ptr<const cmd::FeatureLevel> features;  // null at the base level; see feature_level.h
 
     Rows<Jobs> jobs;
     Rows<Versions> versions;

@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: Apache-2.0
+// Feature levels let versions run side by side. Each agent announces the highest level that it supports, and
+// the schema option `(model.feature)` gives the level that a field needs. See docs/operating/upgrades.md.
+#pragma once
+#include <cstdint>
+#include <string>
+
+namespace google::protobuf {
+class Message;
+}
+
+namespace drover::model {
+
+inline constexpr uint32_t kBaseFeatureLevel = 1;  // version 0.1.0, which announces none
+inline constexpr uint32_t kFeatureLevel = 2;      // this version
+
+struct RequiredLevel {
+    uint32_t server = kBaseFeatureLevel;
+    uint32_t client = kBaseFeatureLevel;
+    std::string feature;  // names what needs the server level, for error messages
+};
+
+// Returns the highest levels that the fields set in `message` need, at any depth.
+RequiredLevel required_level(const google::protobuf::Message& message);
+
+}  // namespace drover::model

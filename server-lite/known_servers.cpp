@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/known_servers.h"
+
+#include <algorithm>
+#include <set>
+
+#include "base/strings.h"
+#include "model/feature_level.h"
+
+namespace drover::server {
+namespace {
+
+cmd::KnownServer& find_or_add(std::vector<cmd::KnownServer>& servers, const std::string& id) {
+    for (auto& server : servers)
+        if (server.id() == id) return server;
+    auto& added = servers.emplace_back();
+    added.set_id(id);
+    added.set_level(model::kBaseFeatureLevel);
+    return added;
+}
+
+}  // namespace
+
+uint32_t announced_level(const model::AgentMember& member) {
+    const auto tag = member.tags().find("feature_level");
+    const auto level = tag == member.tags().end() ? 0 : parse_uint(tag->second).value_or(0);
+    return std::max(static_cast<uint32_t>(level), model::kBaseFeatureLevel);
+}
+
+std::vector<cmd::KnownServer> merge_known_servers(const ServerSources& sources) {
+    auto servers = sources.stored;
+    std::set<std::string> left, peers, taken;
+    for (const auto& member : sources.members) {
+        const auto id = member.tags().find("id");
+        if (id == member.tags().end()) continue;
+        auto& server = find_or_add(servers, id->second);
+        server.set_name(member.name());
+        server.set_level(announced_level(member));
+        if (member.status() == "left") left.insert(server.id());
+    }
+    for (const auto& peer : sources.peers) {
+        auto& server = find_or_add(servers, peer.id);
+        server.set_address(peer.address);
+        if (const auto probe = sources.probed.find(peer.id); probe != sources.probed.end())
+            server.set_level(std::max(probe->second, model::kBaseFeatureLevel));
+        peers.insert(peer.id);
+        taken.insert({server.name(), server.address()});
+    }
+    taken.erase("");
+    std::erase_if(servers, [&](const cmd::KnownServer& server) {
+        return !peers.contains(server.id()) && (left.contains(server.id()) || taken.contains(server.name()) ||
+                                                taken.contains(server.address()));
+    });
+    for (auto server = servers.begin(); servers.size() > kKnownServersMax && server != servers.end();)
+        server = peers.contains(server->id()) ? server + 1 : servers.erase(server);
+    return servers;
+}
+
+}  // namespace drover::server

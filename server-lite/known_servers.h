@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+// Combines the log's members, gossip and the stored list into the servers that an upgrade must wait for.
+#pragma once
+#include <map>
+#include <string>
+#include <vector>
+
+#include "proto/model/model.pb.h"
+#include "proto/raft/feature_level.pb.h"
+#include "server-lite/raft/consensus.h"
+
+namespace drover::server {
+
+inline constexpr size_t kKnownServersMax = 256;
+
+struct ServerSources {
+    std::vector<cmd::KnownServer> stored;
+    std::vector<model::AgentMember> members;  // of this region
+    std::vector<raft::Peer> peers;            // voters and non-voters
+    std::map<std::string, uint32_t> probed;   // levels from the leader's health probes, by server ID
+};
+
+uint32_t announced_level(const model::AgentMember& member);
+
+// Returns the servers, oldest first. One that is not a peer is dropped when it has left the gossip pool, when
+// a peer has taken its name or address, or when the list is full.
+std::vector<cmd::KnownServer> merge_known_servers(const ServerSources& sources);
+
+}  // namespace drover::server

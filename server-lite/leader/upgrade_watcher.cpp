@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/leader/upgrade_watcher.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/strings.h"
+#include "proto/agent/config.pb.h"
+#include "proto/raft/snapshot.pb.h"
+#include "server-lite/known_servers.h"
+#include "server-lite/leader/term.h"
+#include "server-lite/members.h"
+#include "server-lite/state/feature_level.h"
+
+namespace drover::server {
+namespace {
+
+constexpr std::string_view kUpgradeComponent = "server.upgrade";
+constexpr int64_t kUpgradePollNs = kSecond;
+constexpr int64_t kGossipRejoinNs = 10 * kSecond;
+
+bool stores_server_list(const Core& core) {
+    return core.config.log().engine() == "etcd";
+}
+
+std::string servers_below(uint32_t level, const std::vector<cmd::KnownServer>& servers) {
+    std::vector<std::string> names;
+    for (const auto& server : servers)
+        if (server.level() < level)
+            names.push_back(fmt::format(
+                "{} (ID {})", server.name().empty() ? server.address() : server.name(), server.id()));
+    return join(names, ", ");
+}
+
+model::RequiredLevel level_for_command(const cmd::Command& command) {
+    // A restore carries serialized records. The first has the snapshot's level.
+    const auto& restore = command.restore();
+    cmd::SnapshotRecord first;
+    if (restore.before() == 0 && !restore.records().empty() && first.ParseFromString(restore.records(0)))
+        return {.server = first.head().format(), .feature = "this snapshot"};
+    return model::required_level(command);
+}
+
+}  // namespace
+
+void UpgradeWatcher::begin(const State& state) {
+    // Until the list is stored, only gossip knows of stopped servers, and this server may have just started.
+    if (stores_server_list(term_.core) && !state.features && !state.cluster_id.empty())
+        term_.after(kGossipRejoinNs, [this] { update(); });
+    else
+        term_.post([this] { update(); });
+}
+
+std::vector<cmd::KnownServer> UpgradeWatcher::servers(const State& state) const {
+    const auto& core = term_.core;
+    ServerSources sources;
+    sources.stored.assign(state::known_servers(state).begin(), state::known_servers(state).end());
+    const auto members = server_members(core);
+    for (const auto& member : members.members())
+        if (const auto tag = member.tags().find("region");
+            tag != member.tags().end() && tag->second == core.region)
+            sources.members.push_back(member);
+    sources.peers = core.log->peers();
+    sources.probed = term_.health.feature_levels();
+    return merge_known_servers(sources);
+}
+
+void UpgradeWatcher::update() {
+    const auto poll = [this] { term_.after(kUpgradePollNs, [this] { update(); }); };
+    const auto current = term_.core.store.snapshot();
+    const auto in_use = state::feature_level(*current);
+    if (in_use == model::kFeatureLevel && !stores_server_list(term_.core)) return;
+
+    const auto known = servers(*current);
+    auto level = model::kFeatureLevel;
+    for (const auto& server : known) level = std::min(level, std::max(server.level(), in_use));
+    const auto blockers = level < model::kFeatureLevel ? servers_below(model::kFeatureLevel, known) : "";
+    if (std::exchange(logged_blockers_, blockers) != blockers && !blockers.empty())
+        log::info(kUpgradeComponent, "new features wait until these servers are upgraded or removed",
+                  {{"servers", blockers}});
+    if (level == model::kBaseFeatureLevel) return poll();  // those servers cannot read the command below
+
+    cmd::Command command;
+    auto& next = *command.mutable_feature_level();
+    next.set_level(level);
+    if (stores_server_list(term_.core)) next.mutable_servers()->Add(known.begin(), known.end());
+    if (current->features && current->features->SerializeAsString() == next.SerializeAsString())
+        return poll();
+    term_.propose(std::move(command), [=](const Result<uint64_t>& stored) {
+        if (stored && level > in_use)
+            log::info(kUpgradeComponent, "raised the feature level", {{"to", level}});
+        poll();
+    });
+}
+
+Error UpgradeWatcher::refusal(uint32_t level, const std::string& feature) const {
+    const auto blockers = servers_below(level, servers(*term_.core.store.snapshot()));
+    if (blockers.empty())
+        return make_error(Code::Unavailable, "{} needs feature level {}, which is being enabled: try again",
+                          feature, level);
+    return make_error(Code::FailedPrecondition,
+                      "{} needs feature level {}: upgrade or remove these servers: {}", feature, level,
+                      blockers);
+}
+
+void UpgradeWatcher::forget(const std::string& server_id, raft::Consensus::Done done) {
+    const auto current = term_.core.store.snapshot();
+    cmd::Command command;
+    auto& next = *command.mutable_feature_level();
+    next.set_level(state::feature_level(*current));
+    for (const auto& server : state::known_servers(*current))
+        if (server.id() != server_id) *next.add_servers() = server;
+    if (next.servers_size() == state::known_servers(*current).size())
+        return done(make_error(Code::NotFound, "{} is not a server of this cluster", server_id));
+    term_.propose(std::move(command), std::move(done));
+}
+
+Status check_feature_level(const Core& core, const cmd::Command& command) {
+    const auto in_use = state::feature_level(*core.store.snapshot());
+    if (in_use == model::kFeatureLevel) return {};
+    const auto required = level_for_command(command);
+    if (required.server <= in_use) return {};
+    const auto term = core.term();
+    return term ? term->upgrades.refusal(required.server, required.feature) : Core::not_leading();
+}
+
+}  // namespace drover::server

@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+// Raises the cluster's feature level once every known server supports it, and keeps commands above that level
+// out of the log.
+#pragma once
+#include <string>
+#include <vector>
+
+#include "proto/raft/command.pb.h"
+#include "server-lite/leader/duty.h"
+#include "server-lite/raft/consensus.h"
+
+namespace drover::server {
+
+class UpgradeWatcher final : public Duty {
+ public:
+    using Duty::Duty;
+    void begin(const State& state) override;
+
+    // Returns the error for a request that needs `level`, which is not in use yet.
+    Error refusal(uint32_t level, const std::string& feature) const;
+    // Removes a stopped server from the stored list; NotFound if it is not there.
+    void forget(const std::string& server_id, raft::Consensus::Done done);
+
+ private:
+    std::vector<cmd::KnownServer> servers(const State& state) const;
+    void update();
+
+    std::string logged_blockers_;  // used by update() alone
+};
+
+struct Core;
+
+// Fails if `command` needs a feature level that the cluster does not use yet.
+Status check_feature_level(const Core& core, const cmd::Command& command);
+
+}  // namespace drover::server
