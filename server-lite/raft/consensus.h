@@ -72,6 +72,8 @@ struct Standing {
     int64_t last_contact_ns = 0;  // since the leader was heard of last; 0: it is this one
     uint64_t last_index = 0;      // stored here
     uint64_t commit_index = 0, applied_index = 0, snapshot_index = 0;
+    // The local state may be older than what this server has served before, so it must not answer reads.
+    bool outdated = false;
 };
 
 class Consensus {
@@ -106,6 +108,8 @@ class Consensus {
 
     // Members, as the newest entry about them that is stored here has them; itself included.
     virtual std::vector<Peer> peers() const = 0;
+    // Where gossip sees the live servers. Lets members that have all changed address find each other.
+    virtual void suggest_addresses(const std::vector<Peer>& /*servers*/) {}
     // The first members, told to each of them alike; FailedPrecondition where there are some already.
     virtual void bootstrap(std::vector<Peer> peers, Done done) = 0;
     // On the leader, one safe step at a time (Unavailable while another is under way): adds the server, or
