@@ -213,6 +213,7 @@ std::string_view event_type(const cmd::Command& command) {
         case Command::kSchedulerConfig:
         case Command::kReap:
         case Command::kClusterId:
+        case Command::kFeatureLevel:
         case Command::kAutopilotSet:
         case Command::kRestore:
         case Command::KIND_NOT_SET:
