@@ -12,16 +12,17 @@ from pathlib import Path
 from steps import SOURCE, announce, launch, run
 
 CACHE = SOURCE / "build/releases"
-FAULTS_TEST = SOURCE / "tests/cluster/faults_test.py"
+FAULTS_TEST = str(SOURCE / "tests/cluster/faults_test.py")
 TARGETS = ("drover", "drover-driver-raw_exec", "drover-logd", "drover-shim")
-SCENARIOS = {  # name: the option of FAULTS_TEST that takes the released binary, and the cases to run
-    "upgrade": ("--servers", ["test_each_is_restarted_in_turn"]),
-    "client": ("--node", ["test_a_node_hears_from_some_servers_only", "test_the_leader_is_killed",
-                          "test_all_are_killed_at_once", "test_each_is_restarted_in_turn"]),
+SCENARIOS = {  # name: the arguments before and after the released binary
+    "upgrade": ([str(SOURCE / "tests/long/upgrade_test.py")], []),
+    "linearizable": ([FAULTS_TEST, "--servers"], ["test_each_is_restarted_in_turn"]),
+    "client": ([FAULTS_TEST, "--node"], ["test_a_node_hears_from_some_servers_only", "test_the_leader_is_killed",
+                                         "test_all_are_killed_at_once", "test_each_is_restarted_in_turn"]),
 }
 RELEASES = {
     "b758592": ["client"],  # has no server replication, so no rolling upgrade
-    "e55347d7": ["upgrade", "client"],
+    "e55347d7": ["upgrade", "linearizable", "client"],
 }
 
 
@@ -55,8 +56,8 @@ def main() -> int:
         return 0
     for commit, binary in binaries.items():
         for scenario in RELEASES[commit]:
-            option, cases = SCENARIOS[scenario]
-            if code := launch(f"release_{commit}_{scenario}", FAULTS_TEST, option, binary, *cases):
+            command, cases = SCENARIOS[scenario]
+            if code := launch(f"release_{commit}_{scenario}", *command, binary, *cases):
                 return code
     return 0
 

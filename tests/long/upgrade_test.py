@@ -1,0 +1,134 @@
+# SPDX-License-Identifier: Apache-2.0
+"""upgrade_test.py OLD_BINARY: the procedures of docs/operating/upgrades.md, from a real 0.1.0. Run by releases.py."""
+import concurrent.futures
+import contextlib
+import http.client
+import itertools
+import json
+import shutil
+import signal
+import sys
+import threading
+import unittest
+from pathlib import Path
+from typing import Iterator
+
+TESTS = Path(__file__).resolve().parents[1]
+sys.path[:0] = [str(TESTS / "support"), str(TESTS / "e2e")]
+from drover import DROVER, ApiError, wait_for  # noqa: E402
+from secure_cluster import SecureAgent, SecureCluster, SecureServer, secure_cluster  # noqa: E402
+from servers_in_etcd_test import Etcd  # noqa: E402
+
+
+@contextlib.contextmanager
+def write_load(cluster: SecureCluster) -> Iterator[list[str]]:
+    """Writes variables through all servers in turn. Yields the growing list of acknowledged paths."""
+    acknowledged: list[str] = []
+    stop = threading.Event()
+
+    def write() -> None:
+        for number, server in enumerate(itertools.cycle(cluster.servers)):
+            if stop.wait(0.01):
+                return
+            with contextlib.suppress(ApiError, OSError, http.client.HTTPException):  # its server is restarting
+                server.put(f"/v1/var/load/{number}", {"Items": {"path": f"load/{number}"}})
+                acknowledged.append(f"load/{number}")
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        writer = pool.submit(write)
+        try:
+            yield acknowledged
+        finally:
+            stop.set()
+            writer.result()
+
+
+def level_in_use(server: SecureServer) -> int:
+    return int(server.get("/v1/agent/members")["Members"][0]["Tags"].get("feature_level_in_use", 1))
+
+
+def restart(cluster: SecureCluster, agent: SecureAgent, program: str) -> None:
+    if agent.process.poll() is None:
+        agent.stop(signal.SIGTERM)
+    agent.launch(program)
+    wait_for("the agent is healthy", lambda: agent.get("/v1/agent/health"))
+    wait_for("the servers are healthy", lambda: cluster.leader().get("/v1/operator/autopilot/health")["Healthy"])
+
+
+class Upgrade(unittest.TestCase):
+    old = ""
+
+    def cluster(self, engine: str) -> SecureCluster:
+        config = ""
+        if engine == "etcd":
+            config = f'log {{\n  engine = "etcd"\n  endpoints = {json.dumps(self.enterContext(Etcd()).endpoints)}\n}}'
+        return self.enterContext(secure_cluster(self.old, config))
+
+    def upgrade_under_load(self, cluster: SecureCluster) -> None:
+        a, b, c = cluster.servers
+        with write_load(cluster) as acknowledged:
+            # The third step is a rollback, which works until the last server is upgraded.
+            for agent, program in ((a, DROVER), (b, DROVER), (a, self.old), (a, DROVER), (c, DROVER),
+                                   (cluster.client, DROVER)):
+                restart(cluster, agent, program)
+                target = len(acknowledged) + 50
+                wait_for("writes continue", lambda: len(acknowledged) > target)
+                cluster.assert_intact()
+        for server in cluster.servers:
+            wait_for("the feature level rises", lambda: level_in_use(server) > 1)
+        leader = cluster.leader()
+        for path in acknowledged:
+            self.assertEqual(leader.get(f"/v1/var/{path}")["Items"], {"path": path})
+        version = leader.cli("version").stdout.split()[1].removeprefix("v")
+        wait_for("all servers show the version", lambda: leader.cli("server", "members").stdout.count(version) == 3)
+        wait_for("the node shows it", lambda: f"= {version}" in cluster.client.cli("node", "status", "-self").stdout)
+
+    def test_under_load_with_raft(self) -> None:
+        self.upgrade_under_load(self.cluster("raft"))
+
+    def test_under_load_with_etcd(self) -> None:
+        self.upgrade_under_load(self.cluster("etcd"))
+
+    def upgrade_without_one_server(self, cluster: SecureCluster) -> SecureServer:
+        """Returns the old server, which held the level back while it was stopped and has been removed."""
+        a, b, c = cluster.servers
+        for server in (a, b):
+            restart(cluster, server, DROVER)
+        c.stop(signal.SIGTERM)
+        wait_for("gossip notices", lambda: " failed " in cluster.leader().cli("server", "members").stdout)
+        restarted = cluster.leader()  # the next leader must find the stopped server on its own
+        seen = {server: len(server.log()) for server in (a, b)}
+        restarted.stop(signal.SIGTERM)
+        restarted.launch()
+        wait_for("the leader names the old server", lambda: any(
+            "upgraded or removed" in line and "c.global" in line
+            for server, start in seen.items() for line in server.log()[start:].splitlines()))
+        self.assertEqual(level_in_use(cluster.leader()), 1)
+        cluster.leader().cli("server", "force-leave", "c.global")
+        wait_for("the feature level rises", lambda: level_in_use(cluster.leader()) > 1)
+        return c
+
+    def test_an_old_server_is_refused_with_raft(self) -> None:
+        cluster = self.cluster("raft")
+        old = self.upgrade_without_one_server(cluster)
+        leader = cluster.leader()
+        shutil.rmtree(old.data_dir)
+        old.launch()
+        wait_for("the leader gives the reason", lambda: "c.global is refused: it supports feature level 1" in leader.log())
+        self.assertEqual(len(leader.get("/v1/operator/raft/configuration")["Servers"]), 2)
+        restart(cluster, old, DROVER)
+        cluster.assert_intact()
+
+    def test_an_old_server_is_refused_with_etcd(self) -> None:
+        cluster = self.cluster("etcd")
+        old = self.upgrade_without_one_server(cluster)
+        old.launch()
+        wait_for("the old server exits", lambda: old.process.poll())
+        self.assertIn("use a newer drover", old.log())
+        restart(cluster, old, DROVER)
+        cluster.assert_intact()
+
+
+if __name__ == "__main__":
+    Upgrade.old = sys.argv.pop(1)
+    unittest.main()
