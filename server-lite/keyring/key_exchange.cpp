@@ -4,14 +4,29 @@
 #include "base/log.h"
 #include "base/strings.h"
 #include "ports/server_channel.h"
+#include "proto/cluster/operator.pb.h"
 #include "proto/cluster/root_keys.pb.h"
 #include "server-lite/core.h"
 #include "server-lite/keyring/keyring.h"
+#include "server-lite/state/feature_level.h"
 
 namespace drover::server {
 namespace {
 
 constexpr int64_t kKeyAnswerNs = 5 * kSecond;  // that a server has for one
+
+Status check_no_server_stopped(const State& current, const std::vector<raft::Peer>& running) {
+    std::vector<std::string> stopped;
+    for (const auto& known : state::known_servers(current))
+        if (std::ranges::find(running, known.id(), &raft::Peer::id) == running.end())
+            stopped.push_back(
+                fmt::format("{} (ID {})", known.name().empty() ? known.address() : known.name(), known.id()));
+    if (stopped.empty()) return {};
+    return make_error(Code::FailedPrecondition,
+                      "a new root key must reach every server, and these are stopped: {}. Start them, or run "
+                      "`drover operator raft remove-peer -peer-id ID` for those that are gone",
+                      join(stopped, ", "));
+}
 
 }  // namespace
 
@@ -20,6 +35,7 @@ struct KeyExchange::Gift {
     ~Gift() { wipe(*key.mutable_key()); }
 
     cluster::RootKeyBytes key;
+    Quorum quorum = Quorum::Majority;
     int64_t until = 0;                       // whom it has not reached by then, it does not reach
     std::mutex mutex;                        // of what follows
     size_t servers = 0, have = 0, open = 0;  // voters; those that have it; all that have not answered
@@ -28,25 +44,28 @@ struct KeyExchange::Gift {
 
     // The caller holds the mutex. What is to be told now, if anything.
     std::function<void()> outcome() {
-        const bool enough = have > servers / 2;
+        const size_t needed = quorum == Quorum::All ? servers : servers / 2 + 1;
+        const bool enough = have >= needed;
         if (!done || (!enough && open > 0)) return {};
         Status status;
         if (!enough)
-            status = make_error(
-                Code::Unavailable,
-                "a new root key has come to {} of {} servers, and is used when a majority has it: {}", have,
-                servers, join(refusals, "; "));
+            status = make_error(Code::Unavailable, "a root key reached {} of {} servers, and needs {}: {}",
+                                have, servers, needed, join(refusals, "; "));
         return [done = std::exchange(done, nullptr), status] { done(status); };
     }
 };
 
-void KeyExchange::give(const std::string& key_id, std::function<void(Status)> done) {
+void KeyExchange::give(const std::string& key_id, Quorum quorum, std::function<void(Status)> done) {
+    const auto peers = core_.log->peers();
+    if (quorum == Quorum::All)
+        if (auto all = check_no_server_stopped(*core_.store.snapshot(), peers); !all)
+            return done(std::move(all));
     auto gift = std::make_shared<Gift>();
     if (auto key = core_.keyring->show(key_id, gift->key); !key) return done(std::move(key).error());
     gift->until = core_.runtime.mono_now() + kKeyAnswerNs;
+    gift->quorum = quorum;
     gift->done = std::move(done);
     const auto own = core_.log->standing().id;
-    const auto peers = core_.log->peers();
     for (const auto& peer : peers) {
         if (peer.voter) ++gift->servers;
         peer.id == own ? ++gift->have : ++gift->open;
@@ -94,12 +113,13 @@ void KeyExchange::look() {
         again.swap(again_);
     }
     for (const auto& give : again) give();
-    auto request = std::make_shared<cluster::RootKeyIds>();
+    learn_start_index();
+    std::vector<std::string> missing;
     const bool leads = core_.leader();
     core_.store.snapshot()->root_keys.each([&](std::string_view, const RowPtr<RootKeys>& key) {
         const auto& id = key->key_id();
-        if (!core_.keyring->has(id))
-            request->add_key_ids(id);
+        if (!core_.keyring->load(id))
+            missing.push_back(id);
         else if (!leads)  // which settles its own, and may be taking this one out
             core_.keyring->settle(id, Keyring::Fate::Stays);
     });
@@ -109,10 +129,9 @@ void KeyExchange::look() {
     {
         const std::lock_guard lock(mutex_);
         std::erase_if(asked_, [&](const auto& entry) { return core_.keyring->has(entry.first); });
-        if (request->key_ids().empty() || others.empty() || stopped_ || std::exchange(fetching_, true))
-            return;
+        if (missing.empty() || others.empty() || stopped_ || std::exchange(fetching_, true)) return;
         address = others[next_++ % others.size()].address;
-        for (const auto& id : request->key_ids())
+        for (const auto& id : missing)
             if (++asked_[id] == static_cast<int>(2 * others.size()) + 1)
                 log::error(
                     "server.keyring",
@@ -120,29 +139,61 @@ void KeyExchange::look() {
                     "has sealed are out of reach",
                     {{"key", id}});
     }
-    ask(address, "RootKeys.Fetch", request,
-        [this, address](Result<std::unique_ptr<Message>> answer) { fetched(address, std::move(answer)); });
+    fetch(address, missing, *core_.keyring,
+          [this, address, missing](const Status& status) { fetched(address, missing, status); });
+}
+
+void KeyExchange::learn_start_index() {
+    const auto standing = core_.log->standing();
+    if (start_index_ != kUnknownIndex || !standing.leader) return;
+    if (standing.leader->id == standing.id) return start_index_.store(standing.last_index);
+    ask(standing.leader->address, "Operator.Progress", std::make_shared<cluster::StatusRequest>(),
+        [this](Result<std::unique_ptr<Message>> response) {
+            if (response) start_index_ = static_cast<cluster::ProgressResponse&>(**response).last_index();
+        });
 }
 
 void KeyExchange::changed(const Changes& changes) {
-    for (const auto& change : changes)
-        if (const auto before = change.was<RootKeys>(); before && !change.now<RootKeys>())
-            core_.pool.post(
-                [this, id = before->key_id()] { core_.keyring->settle(id, Keyring::Fate::Goes); });
+    for (const auto& change : changes) {
+        const auto removed = change.was<RootKeys>();
+        if (!removed || change.now<RootKeys>()) continue;
+        const bool replayed = change.index - core_.store.snapshot()->ahead <= start_index_;
+        core_.pool.post([this, replayed, id = removed->key_id()] {
+            // Since the removal, an operator may have put the file back, or restored a state that uses it.
+            if ((replayed && core_.keyring->was_loaded(id)) || core_.store.snapshot()->root_keys.find(id))
+                return;
+            core_.keyring->settle(id, Keyring::Fate::Goes);
+        });
+    }
 }
 
-void KeyExchange::fetched(const std::string& address, Result<std::unique_ptr<Message>> answer) {
-    if (answer)
-        for (const auto& key : static_cast<cluster::RootKeysFetched&>(**answer).keys()) {
-            auto stored = core_.keyring->take(key);
-            if (stored) core_.keyring->settle(key.key_id(), Keyring::Fate::Stays);
-            if (stored)
-                log::info("server.keyring", "got a root key from another server",
-                          {{"key", key.key_id()}, {"address", address}});
-            else
-                log::error("server.keyring", "a root key of another server cannot be stored",
-                           {{"key", key.key_id()}, {"error", stored.error().message()}});
-        }
+void KeyExchange::fetch(const std::string& address, const std::vector<std::string>& ids, Keyring& into,
+                        std::function<void(Status)> done) {
+    const auto request = std::make_shared<cluster::RootKeyIds>();
+    for (const auto& id : ids) request->add_key_ids(id);
+    ask(address, "RootKeys.Fetch", request,
+        [&into, done = std::move(done)](Result<std::unique_ptr<Message>> response) {
+            if (!response) return done(Error(Code::Unavailable, response.error().message()));
+            Status status;
+            for (auto& key : *static_cast<cluster::RootKeysFetched&>(**response).mutable_keys()) {
+                if (auto stored = into.take(key); !stored) status = std::move(stored);
+                wipe(*key.mutable_key());
+            }
+            done(std::move(status));
+        });
+}
+
+void KeyExchange::fetched(const std::string& address, const std::vector<std::string>& ids,
+                          const Status& status) {
+    for (const auto& id : ids) {
+        if (!core_.keyring->has(id)) continue;
+        core_.keyring->settle(id, Keyring::Fate::Stays);
+        log::info("server.keyring", "got a root key from another server",
+                  {{"key", id}, {"address", address}});
+    }
+    if (!status && status.error().code() != Code::Unavailable)
+        log::error("server.keyring", "a root key of another server cannot be stored",
+                   {{"error", status.error().message()}});
     const std::lock_guard lock(mutex_);
     fetching_ = false;
 }

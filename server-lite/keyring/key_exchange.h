@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // KeyExchange: has the servers of a region share their root keys. The leader gives a new key to the others
 // before anything is sealed by it; who lacks one, because it was away or is new, asks the others. Keys travel
-// on the port of the cluster RPC and nowhere else: never in the log, in a snapshot or in an event.
+// on the port of the cluster RPC and nowhere else: never in the log or in an event.
 #pragma once
+#include <atomic>
 #include <condition_variable>
 #include <functional>
 #include <map>
@@ -19,6 +20,7 @@
 namespace drover::server {
 
 struct Core;
+class Keyring;
 
 // Thread-safe.
 class KeyExchange {
@@ -26,9 +28,15 @@ class KeyExchange {
     explicit KeyExchange(Core& core) : core_(core) {}
     ~KeyExchange() { stop(); }
 
-    // `done` is told when a majority has the key on its disks, this server included. Whoever leads next then
-    // finds it: either itself has it, or one that is needed for its election.
-    void give(const std::string& key_id, std::function<void(Status)> done);
+    enum class Quorum {
+        Majority,  // of the voters: with Raft, the next leader or one of its electors has the key
+        All,       // including stopped servers: with etcd, any single server may be the only one left
+    };
+    // Calls `done` when the quorum, counting this server, has the key on disk.
+    void give(const std::string& key_id, Quorum quorum, std::function<void(Status)> done);
+    // Adds to `into` those of the keys that the server at `address` has.
+    void fetch(const std::string& address, const std::vector<std::string>& ids, Keyring& into,
+               std::function<void(Status)> done);
     // Now and then: compares the keys that there should be with those that are here, and asks for what is
     // missing, one server at a time.
     void look();
@@ -42,9 +50,14 @@ class KeyExchange {
     void give_to(const std::shared_ptr<Gift>& gift, const std::string& address, bool voter);
     void ask(const std::string& address, std::string_view method, std::shared_ptr<const Message> request,
              ports::ClusterPort::Done done);
-    void fetched(const std::string& address, Result<std::unique_ptr<Message>> answer);
+    void fetched(const std::string& address, const std::vector<std::string>& ids, const Status& status);
+    void learn_start_index();
+
+    static constexpr uint64_t kUnknownIndex = UINT64_MAX;
 
     Core& core_;
+    // The leader's last log index when this server first reached it. Entries up to it may be a replay.
+    std::atomic<uint64_t> start_index_{kUnknownIndex};
     std::mutex mutex_;
     std::condition_variable none_open_;
     bool stopped_ = false, fetching_ = false;

@@ -79,12 +79,18 @@ void KeyKeeper::rotate(const Rotation& rotation, Done done) {
     auto made = term_.core.keyring->make(term_.core.runtime.new_uuid());
     if (!made) return done(std::move(made).error());
     if (!term_.core.key_exchange) return propose_new(rotation, *made, std::move(done));
-    term_.core.key_exchange->give(*made, [this, self = term_.shared_from_this(), rotation, id = *made,
-                                          done = std::move(done)](Status given) {
-        if (given) return propose_new(rotation, id, done);
-        const Result<uint64_t> refused = given.error();
-        settle_later(id, refused, Keyring::Fate::Stays, [refused, done] { done(refused.error()); });
-    });
+    // A rotation can wait for stopped servers. The first key cannot: no variable or identity works without
+    // it.
+    const bool needs_all =
+        term_.core.config.log().engine() == "etcd" && term_.core.store.snapshot()->active_root_key();
+    const auto quorum = needs_all ? KeyExchange::Quorum::All : KeyExchange::Quorum::Majority;
+    term_.core.key_exchange->give(
+        *made, quorum,
+        [this, self = term_.shared_from_this(), rotation, id = *made, done = std::move(done)](Status given) {
+            if (given) return propose_new(rotation, id, done);
+            const Result<uint64_t> refused = given.error();
+            settle_later(id, refused, Keyring::Fate::Stays, [refused, done] { done(refused.error()); });
+        });
 }
 
 void KeyKeeper::propose_new(const Rotation& rotation, const std::string& id, Done done) {

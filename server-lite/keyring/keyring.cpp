@@ -75,7 +75,7 @@ Result<std::unique_ptr<Keyring>> Keyring::open(std::string dir) {
         }
         auto key = read_key(join_path(ring->dir_, name), id);
         if (key)
-            ring->keys_[id] = {std::make_shared<const Key>(*key), pending};
+            ring->keys_[id] = {std::make_shared<const Key>(*key), pending, true};
         else
             log::error("server.keyring", "a root key cannot be read: variables that need it are out of reach",
                        {{"key", id}, {"error", key.error().message()}});
@@ -93,7 +93,7 @@ Status Keyring::store(const std::string& id, const Key& key) {
         DROVER_CHECK(write_key(file(id, true), id, key).context("store a root key"));
     }
     std::lock_guard lock(mutex_);
-    keys_[id] = {std::make_shared<const Key>(key), true};
+    keys_.try_emplace(id, Held{std::make_shared<const Key>(key), true}).first->second.loaded = false;
     return {};
 }
 
@@ -129,6 +129,32 @@ Status Keyring::show(const std::string& id, cluster::RootKeyBytes& to) const {
     to.set_algorithm(std::string(kKeyAlgorithm));
     to.set_key(std::string(key->bytes()));
     return {};
+}
+
+Status Keyring::copy_from(const Keyring& other, const std::string& id) {
+    cluster::RootKeyBytes key;
+    if (!other.show(id, key)) return {};
+    auto taken = take(key);
+    wipe(*key.mutable_key());
+    return taken;
+}
+
+bool Keyring::load(const std::string& id) {
+    const std::lock_guard lock(mutex_);
+    if (keys_.contains(id)) return true;
+    if (dir_.empty() || !is_uuid(id)) return false;
+    for (const bool pending : {false, true})
+        if (const auto key = read_key(file(id, pending), id)) {
+            keys_[id] = {std::make_shared<const Key>(*key), pending, true};
+            return true;
+        }
+    return false;
+}
+
+bool Keyring::was_loaded(const std::string& id) const {
+    const std::lock_guard lock(mutex_);
+    const auto found = keys_.find(id);
+    return found != keys_.end() && found->second.loaded;
 }
 
 Status Keyring::move(const std::string& id, bool pending) {

@@ -40,6 +40,11 @@ class Keyring {
     // From another server, and for one. What is here is never replaced.
     Status take(const cluster::RootKeyBytes& given);
     Status show(const std::string& id, cluster::RootKeyBytes& to) const;
+    Status copy_from(const Keyring& other, const std::string& id);  // does nothing if `other` lacks the key
+    // Like has(), but also finds a file that an operator added after open().
+    bool load(const std::string& id);
+    // Whether the key came from a file that this process did not write.
+    bool was_loaded(const std::string& id) const;
     Status retire(const std::string& id);
     enum class Fate { Stays, Goes };
     void settle(const std::string& id, Fate fate);
@@ -55,6 +60,7 @@ class Keyring {
     struct Held {
         std::shared_ptr<const Key> key;
         bool pending = false;
+        bool loaded = false;
     };
     explicit Keyring(std::string dir) : dir_(std::move(dir)) {}
     Status store(const std::string& id, const Key& key);

@@ -8,13 +8,10 @@
 #include "server-lite/leader/term.h"
 
 namespace drover::server {
-namespace {
 
 std::string about_signing_key(const std::string& id) {
     return pair_key("signing key", id);
 }
-
-}  // namespace
 
 void Signer::begin(const State& /*state*/) {
     term_.post([this] { look(); });

@@ -16,6 +16,9 @@
 
 namespace drover::server {
 
+// The associated data with which root key `id` encrypts its signing key.
+std::string about_signing_key(const std::string& id);
+
 class Signer final : public Duty {
  public:
     using Done = std::function<void(Result<jwt::SigningKey>)>;

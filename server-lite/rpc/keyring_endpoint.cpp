@@ -54,7 +54,7 @@ void register_keyring_endpoints(Endpoints& e) {
     e.answer<RootKeyIds, RootKeysFetched>("RootKeys.Fetch", [&core](auto r, auto done) {
         RootKeysFetched response;
         for (const auto& id : r->key_ids())
-            if (core.keyring->has(id)) (void)core.keyring->show(id, *response.add_keys());
+            if (core.keyring->load(id)) (void)core.keyring->show(id, *response.add_keys());
         done(std::move(response));
     });
     e.write<KeyringRemoveRequest, WriteMeta>("Keyring.Remove", [&core](auto r, auto done) {
