@@ -3,7 +3,7 @@ find_package(ZLIB REQUIRED)
 drover_room(NAME gossip ROOM server-lite PCH FULL SRCS gossip/pool.cpp gossip/pool_tick.cpp
   DEPS base proto LIBS drover_proto_gossip)
 drover_room(NAME etcd ROOM server-lite PCH FULL
-  SRCS etcd/client.cpp etcd/etcd_log.cpp etcd/follow.cpp etcd/lead.cpp etcd/lease.cpp etcd/snapshot.cpp
+  SRCS etcd/applied_index.cpp etcd/client.cpp etcd/etcd_log.cpp etcd/follow.cpp etcd/lead.cpp etcd/lease.cpp etcd/snapshot.cpp
     runtime/log_thread.cpp
   DEPS base proto LIBS drover_proto_etcd)
 drover_room(NAME server-lite PCH FULL SUBS etcd gossip

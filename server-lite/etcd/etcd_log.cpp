@@ -83,6 +83,7 @@ void EtcdLog::end() {
     for (auto& done : std::exchange(reads_, {})) done(why);
     if (transfer_) std::exchange(transfer_, std::nullopt)->done(why);
     end_term(why);
+    store_applied_index(false);
 }
 
 void EtcdLog::work() {
@@ -98,6 +99,7 @@ void EtcdLog::work() {
         if (!status) failed(status.error());
     }
     for (auto& done : std::exchange(reads_, {})) done(Error(Code::Unavailable, "etcd does not answer"));
+    store_applied_index(true);
     if (status) maybe_snapshot();
 }
 

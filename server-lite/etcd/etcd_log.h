@@ -102,6 +102,8 @@ class EtcdLog final : public raft::Consensus {
     };
     Result<Known> recall() const;
     Status remember() const;
+    Status check_applied_index() const;
+    void store_applied_index(bool throttle);
     Status catch_up();
     Status restore(const etcdlog::Snapshot& snapshot, int64_t revision);
     Status read_log(int64_t revision);
@@ -122,7 +124,7 @@ class EtcdLog final : public raft::Consensus {
     void hand_over(const std::string& id, Done done);
     void answer_transfer(uint64_t term);
     void maybe_snapshot();
-    Result<int64_t> write_snapshot(etcdlog::Snapshot& snapshot, int64_t fence, int64_t forget,
+    Result<int64_t> write_snapshot(etcdlog::Snapshot& snapshot, int64_t fence, std::optional<int64_t> forget,
                                    const std::function<Status(const raft::RecordSink&)>& writer);
 
     const EtcdLogOptions options_;
@@ -177,6 +179,10 @@ class EtcdLog final : public raft::Consensus {
     std::optional<Transfer> transfer_;
     bool snapshot_running_ = false;
     uint64_t snapshot_tried_ = 0;
+    std::optional<int64_t> reclaim_at_;  // set when etcd was full: the time of the next attempt at a snapshot
+
+    uint64_t stored_index_ = 0;  // the applied index on this server's disk
+    int64_t next_index_store_ = 0;
 };
 
 }  // namespace drover::server::etcd

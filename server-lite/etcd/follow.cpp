@@ -52,6 +52,7 @@ Status EtcdLog::load() {
     DROVER_TRY(const auto found_there, client_->call(snapshot));
     if (found_there.kvs_size() == 0 && cluster_.empty()) DROVER_CHECK(found());
     DROVER_CHECK(catch_up());
+    DROVER_CHECK(check_applied_index());
     return remember();
 }
 
@@ -113,6 +114,12 @@ Status EtcdLog::catch_up() {
                                             hash(last[0]) == record_hash_;
     const int64_t revision = seen.header().revision();
     if (!goes_on) {
+        // Only a newer snapshot removes a record.
+        if (record_ != 0 && snapshot.record() <= record_)
+            log::error(
+                kEtcdComponent,
+                "etcd was rolled back: this server takes over the older state, and later writes are lost",
+                {{"applied_index", index_}});
         end_term(leadership_lost());
         DROVER_CHECK(restore(snapshot, revision));
     }

@@ -10,8 +10,19 @@
 namespace drover::server::etcd {
 namespace {
 
-constexpr size_t kLogBytesMax = 64u << 20;  // a snapshot is due then, however few entries they are
+constexpr uint64_t kLogBytesPerPiece = 4 * kValueBytesMax;
+constexpr uint64_t kLogBytesMax = 64u << 20;
 constexpr int64_t kAgainNs = 200 * kMillisecond;
+constexpr int64_t kReclaimRetryNs = kSecond;
+
+// The log size at which a snapshot is due. It grows with the state, so a small state fits a small quota.
+uint64_t log_bytes_limit(const etcdlog::Snapshot& last) {
+    return std::clamp(last.pieces() * kLogBytesPerPiece, kLogBytesPerPiece, kLogBytesMax);
+}
+
+bool is_quota_error(const Error& error) {
+    return error.message().find("space exceeded") != std::string::npos;
+}
 
 }  // namespace
 
@@ -128,7 +139,8 @@ Status EtcdLog::write() {
 
 // Etcd has no room, or does not want this. What an earlier attempt may still bring about stays first in line.
 void EtcdLog::refuse(Error why) {
-    if (why.message().find("space exceeded") != std::string::npos)
+    if (is_quota_error(why) && !reclaim_at_) reclaim_at_ = runtime_.mono_now();
+    if (is_quota_error(why))
         why = make_error(Code::ResourceExhausted,
                          "{}: no writes until there is room in etcd again and its alarm is disarmed",
                          why.message());
@@ -156,6 +168,7 @@ void EtcdLog::refuse(Error why) {
 void EtcdLog::answer(const etcdlog::Record& record, std::vector<Status> results) {
     written_ = record.unfinished() ? written_ + record.commands(0).size() : 0;
     pending_.reset();
+    if (refused_ && reclaim_at_) reclaim_at_ = runtime_.mono_now();  // before writes use up the new space
     uncertain_ = refused_ = false;
     std::vector<Done> answered;
     for (size_t i = 0; i < results.size(); ++i, writing_.pop_front()) {
@@ -197,7 +210,9 @@ void EtcdLog::answer_transfer(uint64_t term) {
 }
 
 void EtcdLog::maybe_snapshot() {
-    const bool due = index_ - snapshot_tried_ >= options_.snapshot_threshold || log_bytes_ > kLogBytesMax;
+    const bool due = index_ - snapshot_tried_ >= options_.snapshot_threshold ||
+                     log_bytes_ > log_bytes_limit(snapshot_) ||
+                     (reclaim_at_ && runtime_.mono_now() >= *reclaim_at_);
     if (leading_ == 0 || snapshot_running_ || !partial_.empty() || !due) return;
     snapshot_running_ = true;
     snapshot_tried_ = index_;  // one that failed is not tried again at once
@@ -209,28 +224,39 @@ void EtcdLog::maybe_snapshot() {
     next->set_folder(runtime_.new_uuid());
     next->set_pieces(0);
     next->set_records(0);
-    snapshotter_->post(
-        [this, next, fence = fence_, forget = snapshot_revision_, writer = machine_.capture()] {
-            auto written = write_snapshot(*next, fence, forget, writer);
-            thread_.post([this, next, written = std::move(written)] {
-                snapshot_running_ = false;
-                if (!written && written.error().code() == Code::Cancelled) return;  // the next leader's
-                if (!written)
-                    return log::warn(kEtcdComponent, "failed to write a snapshot",
-                                     {{"error", written.error().message()}});
-                snapshot_ = *next;
-                snapshot_revision_ = *written;
-                publish();
-            });
+    const auto forget = reclaim_at_ ? std::nullopt : std::optional(snapshot_revision_);
+    snapshotter_->post([this, next, fence = fence_, forget, writer = machine_.capture()] {
+        auto written = write_snapshot(*next, fence, forget, writer);
+        thread_.post([this, next, forget, written = std::move(written)] {
+            snapshot_running_ = false;
+            if (!written && (reclaim_at_ || is_quota_error(written.error()))) {
+                reclaim_at_ = runtime_.mono_now() + kReclaimRetryNs;
+                if (is_quota_error(written.error())) return;  // refuse() logs it once
+            }
+            if (!written && written.error().code() == Code::Cancelled) return;  // the next leader's
+            if (!written)
+                return log::warn(kEtcdComponent, "failed to write a snapshot",
+                                 {{"error", written.error().message()}});
+            if (!forget) reclaim_at_.reset();
+            snapshot_ = *next;
+            snapshot_revision_ = *written;
+            publish();
         });
+    });
 }
 
 // It takes the place of the last one and of the entries that it has, in one transaction. History is kept from
-// the last one on: a server that reads it now can finish.
-Result<int64_t> EtcdLog::write_snapshot(etcdlog::Snapshot& snapshot, int64_t fence, int64_t forget,
+// revision `forget` on, so that a server reading the last snapshot can finish. Without it, none is kept.
+Result<int64_t> EtcdLog::write_snapshot(etcdlog::Snapshot& snapshot, int64_t fence,
+                                        std::optional<int64_t> forget,
                                         const std::function<Status(const raft::RecordSink&)>& writer) {
     const auto leads = unchanged(keys_.leader(), fence);
-    DROVER_CHECK(write_pieces(*client_, keys_, leads, snapshot, writer));
+    if (auto written = write_pieces(*client_, keys_, leads, snapshot, writer); !written) {
+        rpc::TxnRequest discard;  // a full etcd still accepts deletes
+        remove(discard, keys_.folder(snapshot.folder()), keys_.folder_end(snapshot.folder()));
+        if (snapshot.pieces() > 0) (void)client_->call(discard);
+        return std::move(written).error();
+    }
     rpc::TxnRequest txn;
     *txn.add_compare() = leads;
     put(txn, keys_.snapshot(), snapshot.SerializeAsString());
@@ -241,7 +267,7 @@ Result<int64_t> EtcdLog::write_snapshot(etcdlog::Snapshot& snapshot, int64_t fen
     DROVER_TRY(const auto done, client_->call(txn));
     if (!done.succeeded()) return leadership_lost();
     rpc::CompactionRequest compaction;
-    compaction.set_revision(forget);
+    compaction.set_revision(forget.value_or(done.header().revision()));
     const auto forgotten = client_->call(compaction);
     if (!forgotten && forgotten.error().code() != Code::OutOfRange)  // it was already
         log::warn(kEtcdComponent, "etcd's history is not compacted",

@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+// Detects an etcd that was rolled back while this server was stopped, by keeping the applied index on disk.
+#include "base/files.h"
+#include "base/log.h"
+#include "base/strings.h"
+#include "server-lite/etcd/errors.h"
+#include "server-lite/etcd/etcd_log.h"
+
+namespace drover::server::etcd {
+namespace {
+
+constexpr int64_t kAppliedIndexEveryNs = kSecond;
+constexpr uint64_t kAppliedIndexBytesMax = 64;
+
+std::string applied_index_file(const std::string& dir) {
+    return join_path(dir, "etcd-applied");
+}
+
+}  // namespace
+
+Status EtcdLog::check_applied_index() const {
+    const auto path = applied_index_file(options_.dir);
+    if (options_.dir.empty() || !path_exists(path)) return {};
+    if (!used(options_.dir)) return remove_tree(path);  // left from another cluster
+    DROVER_TRY(const auto text, read_file(path, kAppliedIndexBytesMax));
+    const auto applied = parse_uint(trim(text));
+    if (!applied) return make_error(Code::DataLoss, "{} is damaged, expected a log index: delete it", path);
+    if (index_ >= *applied) return {};
+    return make_error(
+        Code::FailedPrecondition,
+        "etcd was rolled back: its log ends at index {}, but this server has applied {}. If you "
+        "restored etcd on purpose, delete {} to accept the older state",
+        index_, *applied, path);
+}
+
+void EtcdLog::store_applied_index(bool throttle) {
+    const auto now = runtime_.mono_now();
+    if (options_.dir.empty() || index_ == stored_index_ || (throttle && now < next_index_store_)) return;
+    stored_index_ = index_;
+    next_index_store_ = now + kAppliedIndexEveryNs;
+    snapshotter_->post([path = applied_index_file(options_.dir), index = index_] {
+        if (const auto written = write_file_durable(path, fmt::format("{}\n", index)); !written)
+            log::warn(kEtcdComponent, "failed to store the applied index",
+                      {{"error", written.error().message()}});
+    });
+}
+
+}  // namespace drover::server::etcd
