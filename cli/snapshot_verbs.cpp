@@ -6,9 +6,11 @@
 
 #include "base/clock.h"
 #include "base/files.h"
+#include "base/strings.h"
 #include "cli/support.h"
 #include "cli/verbs.h"
 #include "proto/raft/snapshot.pb.h"
+#include "server-lite/backup/data_key.h"
 #include "server-lite/backup/offline.h"
 
 namespace drover::cli {
@@ -16,13 +18,91 @@ namespace {
 
 constexpr std::string_view kSnapshot = "/v1/operator/snapshot";
 
-Status download_state(api::Client& client, const api::QueryParams& query, int fd) {
+using SnapshotHeaders = std::map<std::string, std::string>;
+
+Result<server::KeyProtection> key_protection(const Invocation& in) {
+    server::KeyProtection protection{in.text("passphrase-file"), in.text("vault-transit-key"), {}};
+    if (in.given("passphrase-file") && in.given("vault-transit-key"))
+        return Error(Code::InvalidArgument, "use -passphrase-file or -vault-transit-key, not both");
+    // An unset variable in a script must not produce a backup without keys.
+    for (const char* flag : {"passphrase-file", "vault-transit-key"})
+        if (in.given(flag) && protection.empty())
+            return make_error(Code::InvalidArgument, "-{} is empty", flag);
+    if (protection.transit_key.empty()) return protection;
+    const auto variable = [](const char* name) {
+        const char* const value = std::getenv(name);
+        return std::string(value ? value : "");
+    };
+    protection.vault = {.address = variable("VAULT_ADDR"),
+                        .token = variable("VAULT_TOKEN"),
+                        .namespace_name = variable("VAULT_NAMESPACE"),
+                        .tls = {.ca_file = variable("VAULT_CACERT"),
+                                .ca_dir = variable("VAULT_CAPATH"),
+                                .cert_file = variable("VAULT_CLIENT_CERT"),
+                                .key_file = variable("VAULT_CLIENT_KEY"),
+                                .server_name = variable("VAULT_TLS_SERVER_NAME")}};
+    if (protection.vault.address.empty() || protection.vault.token.empty())
+        return Error(Code::InvalidArgument, "-vault-transit-key needs VAULT_ADDR and VAULT_TOKEN");
+    return protection;
+}
+
+// Checks the whole file. Returns its wrapped data key, which is empty if it has no root keys.
+Result<std::string> read_wrapped_key(int fd, const std::string& name) {
+    std::map<std::string, server::RecordKind> kinds;
+    cmd::KeyBundle keys;
+    DROVER_CHECK(server::count_records(fd, name, kinds, &keys));
+    return keys.wrapped_key();
+}
+
+// Writes the file and reads it back. Returns its wrapped data key.
+Result<std::string> download_snapshot(const Invocation& in, api::Client& client, int fd,
+                                      const std::string& name) {
+    DROVER_TRY(const auto protection, key_protection(in));
+    SnapshotHeaders headers;
+    if (!protection.empty()) {
+        if (in.on("redact"))
+            return Error(Code::InvalidArgument, "-redact excludes -passphrase-file and -vault-transit-key");
+        DROVER_TRY(const auto data_key, server::new_data_key(protection));
+        headers["x-drover-data-key"] = base64_encode(data_key.key.bytes());
+        headers["x-drover-wrapped-key"] = data_key.wrapped;
+    }
+    api::QueryParams query;
+    if (in.on("stale")) query.emplace_back("stale", "true");
     Status written;
-    auto got = client.stream(kSnapshot, query, [&](std::string_view bytes) {
+    const auto write = [&](std::string_view bytes) {
         written = write_all(fd, bytes);
-        return static_cast<bool>(written);
-    });
-    return got ? std::move(written) : std::move(got);
+        return written.has_value();
+    };
+    const auto too_old = [] {
+        return Error(Code::Unimplemented,
+                     "this agent or its leader is too old to include root keys: upgrade it");
+    };
+    if (auto received = client.stream(kSnapshot, query, write, std::move(headers)); !received)
+        return received.error().code() == Code::Unimplemented && !protection.empty() ? too_old()
+                                                                                     : received.error();
+    DROVER_CHECK(written);
+    if (::fsync(fd) != 0 || ::lseek(fd, 0, SEEK_SET) != 0) return Error::from_errno("write " + name);
+    DROVER_TRY(auto wrapped, read_wrapped_key(fd, name));
+    if (wrapped.empty() && !protection.empty()) return too_old();
+    return wrapped;
+}
+
+Status upload_snapshot(const Invocation& in, api::Client& client, int fd) {
+    DROVER_TRY(const auto protection, key_protection(in));
+    SnapshotHeaders headers;
+    if (!protection.empty()) {
+        DROVER_TRY(const auto wrapped, read_wrapped_key(fd, in.args[0]));
+        if (wrapped.empty()) {
+            in.io.warn_line("The snapshot has no root keys; using those of the servers.");
+        } else {
+            DROVER_TRY(const auto data_key, server::unwrap_data_key(wrapped, protection));
+            headers["x-drover-data-key"] = base64_encode(data_key.bytes());
+        }
+    }
+    api::QueryParams query;
+    if (in.on("force")) query.emplace_back("force", "true");
+    DROVER_CHECK(client.put_file(kSnapshot, in.args[0], query, std::move(headers)));
+    return {};
 }
 
 // Opened for reading; what is wrong is said.
@@ -44,33 +124,44 @@ int snapshot_save(Invocation& in) {
     const auto part = name + ".tmp";
     const UniqueFd file(::open(part.c_str(), O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600));
     if (!file) return fail(in, "Failed to create file: {}", Error::from_errno("open " + part).message());
-    api::QueryParams query;
-    if (in.on("stale")) query.emplace_back("stale", "true");
-    auto done = download_state(*client, query, file.get());
-    if (done && (::fsync(file.get()) != 0 || ::lseek(file.get(), 0, SEEK_SET) != 0))
-        done = Error::from_errno("write " + part);
-    std::map<std::string, server::RecordKind> kinds;
-    if (done)  // a copy that nobody has read is none
-        if (auto whole = server::count_records(file.get(), name, kinds); !whole)
-            done = std::move(whole).error();
-    if (done && ::rename(part.c_str(), name.c_str()) != 0) done = Error::from_errno("rename " + part);
-    if (!done) {
+    auto wrapped = download_snapshot(in, *client, file.get(), name);
+    if (wrapped && ::rename(part.c_str(), name.c_str()) != 0) wrapped = Error::from_errno("rename " + part);
+    if (!wrapped) {
         ::unlink(part.c_str());
-        return fail(in, "Failed to save the state: {}", done.error().message());
+        return fail(in, "Failed to save the state: {}", wrapped.error().message());
     }
     in.io.line(fmt::format("State file written to {}", name));
-    in.io.line(
-        "The root keys that seal variables are not in it: keep the servers' keystore directories too.");
+    if (wrapped->empty()) {
+        in.io.line(
+            "The root keys that seal variables are not in it: keep the servers' keystore directories too.");
+        in.io.line("To include them, save with -passphrase-file or -vault-transit-key.");
+    } else {
+        in.io.line(fmt::format("It includes the root keys, encrypted with {}.",
+                               server::describe_wrapping(*wrapped)));
+    }
     return kExitOk;
 }
 
 int snapshot_restore(Invocation& in) {
-    if (!open_snapshot(in)) return kExitError;
+    const auto file = open_snapshot(in);
+    if (!file) return kExitError;
     auto client = make_client(in);
     if (!client) return kExitError;
-    if (auto reply = client->put_file(kSnapshot, in.args[0]); !reply)
-        return fail(in, "Failed to restore snapshot: {}", reply.error().message());
+    if (const auto restored = upload_snapshot(in, *client, file.get()); !restored)
+        return fail(in, "Failed to restore snapshot: {}", restored.error().message());
     in.io.line("Snapshot Restored");
+    return kExitOk;
+}
+
+int snapshot_verify(Invocation& in) {
+    const auto file = open_snapshot(in);
+    if (!file) return kExitError;
+    const auto protection = key_protection(in);
+    if (!protection) return fail(in, "Failed to verify snapshot: {}", protection.error().message());
+    const auto verified = server::verify_snapshot(file.get(), in.args[0], *protection);
+    if (!verified) return fail(in, "Failed to verify snapshot: {}", verified.error().message());
+    in.io.line(fmt::format("Snapshot is complete: index {}, {} root key(s), {} variable(s) decrypted",
+                           verified->index, verified->root_keys, verified->variables));
     return kExitOk;
 }
 

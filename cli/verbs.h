@@ -130,6 +130,7 @@ int snapshot_inspect(Invocation& in);
 int snapshot_restore(Invocation& in);
 int snapshot_save(Invocation& in);
 int snapshot_state(Invocation& in);
+int snapshot_verify(Invocation& in);
 int status(Invocation& in);
 int system_gc(Invocation& in);
 int system_reconcile(Invocation& in);

@@ -85,14 +85,22 @@ void add_operator_verbs(std::vector<Command>& all) {
     add_raft(all);
     add_autopilot(all);
     add_debug_verb(all);
+    const Flag passphrase{"passphrase-file", kText,
+                          "A file with the passphrase for the snapshot's root keys."};
+    const Flag transit{"vault-transit-key", kText,
+                       "The Vault transit key for the snapshot's root keys, as MOUNT/NAME. Uses VAULT_ADDR "
+                       "and VAULT_TOKEN."};
     all.push_back(
         {.name = "operator snapshot save",
          .synopsis = "Saves the state of the servers to a file",
          .usage = "[options] [<file>]",
          .description =
-             "All that the servers know: jobs, nodes, allocations, variables as they are sealed. The "
-             "root keys that open these are not in it: keep the keystore directories too.",
-         .flags = {kStale, {"redact", kBool, "Accepted for compatibility: there are never keys in it."}},
+             "Saves jobs, nodes, allocations, ACLs and encrypted variables. With -passphrase-file or "
+             "-vault-transit-key it includes the root keys, which a new cluster needs to read the variables.",
+         .flags = {kStale,
+                   passphrase,
+                   transit,
+                   {"redact", kBool, "Leave out the root keys. This is the default."}},
          .args_max = 1,
          .args_error = "This command takes either no arguments or one: <file>",
          .run = snapshot_save});
@@ -108,8 +116,11 @@ void add_operator_verbs(std::vector<Command>& all) {
                        .args_error = "This command takes one argument: <file>",
                        .run = run});
     };
-    with_file("operator snapshot restore", "Makes a saved state that of all servers", General::Api, {},
+    with_file("operator snapshot restore", "Makes a saved state that of all servers", General::Api,
+              {passphrase, transit, {"force", kBool, "Restore even if root keys are missing."}},
               snapshot_restore);
+    with_file("operator snapshot verify", "Checks offline that a snapshot restores everything", General::None,
+              {passphrase, transit}, snapshot_verify);
     with_file("operator snapshot inspect", "Checks a saved state, and shows what it consists of",
               General::None, {kJson}, snapshot_inspect);
     with_file("operator snapshot state", "Prints a saved state as JSON", General::None,

@@ -10,7 +10,7 @@ drover_room(NAME server-lite PCH FULL SUBS etcd gossip
   SRCS
     autopilot.cpp core.cpp server.cpp
     access/callers.cpp access/home.cpp access/judge.cpp access/onlooker.cpp
-    backup/archive.cpp backup/offline.cpp backup/transfers.cpp
+    backup/archive.cpp backup/data_key.cpp backup/key_bundle.cpp backup/offline.cpp backup/save_restore.cpp backup/schedule.cpp backup/transfers.cpp
     broker/batch_queue.cpp broker/blocked_evals.cpp broker/client_updates.cpp broker/eval_broker.cpp broker/plan_check.cpp
     fsm/apply.cpp fsm/apply_access.cpp fsm/apply_allocs.cpp fsm/apply_deployments.cpp fsm/apply_launches.cpp fsm/apply_login.cpp fsm/apply_namespaces.cpp fsm/apply_nodes.cpp fsm/apply_scaling.cpp fsm/apply_services.cpp fsm/apply_variables.cpp fsm/apply_volumes.cpp fsm/fsm.cpp fsm/snapshot.cpp fsm/state_writer.cpp
     keyring/key_keeper.cpp keyring/keyring.cpp keyring/seal.cpp keyring/signer.cpp
@@ -23,7 +23,7 @@ drover_room(NAME server-lite PCH FULL SUBS etcd gossip
     rpc/access_endpoint.cpp rpc/alloc_endpoint.cpp rpc/cluster_endpoint.cpp rpc/connection_counts.cpp rpc/deployment_endpoint.cpp rpc/dispatch_endpoint.cpp rpc/door.cpp rpc/endpoints.cpp rpc/eval_endpoint.cpp rpc/event_endpoint.cpp
     rpc/grpc_listener.cpp rpc/page.cpp rpc/tcp_listener.cpp
     rpc/identity_endpoint.cpp rpc/job_admission.cpp rpc/job_endpoint.cpp rpc/keyring_endpoint.cpp rpc/login_endpoint.cpp rpc/namespace_admission.cpp rpc/namespace_endpoint.cpp rpc/node_endpoint.cpp rpc/operator_endpoint.cpp rpc/pool_endpoint.cpp rpc/replication_endpoint.cpp rpc/scaling_endpoint.cpp rpc/search_endpoint.cpp rpc/servers.cpp rpc/service_endpoint.cpp
-    rpc/variable_admission.cpp rpc/variable_endpoint.cpp
+    rpc/snapshot_endpoint.cpp rpc/variable_admission.cpp rpc/variable_endpoint.cpp
     rpc/driver_configs.cpp rpc/job_plan_endpoint.cpp rpc/job_version_endpoint.cpp rpc/volume_endpoint.cpp
     runtime/awake.cpp runtime/parallel.cpp runtime/system_runtime.cpp
     scheduler/alloc_names.cpp scheduler/assign.cpp scheduler/device_match.cpp scheduler/hardware_offer.cpp scheduler/feasible.cpp scheduler/fit.cpp scheduler/generic.cpp scheduler/place.cpp scheduler/place_explain.cpp scheduler/place_plan.cpp scheduler/quota_room.cpp scheduler/reconcile.cpp
@@ -46,10 +46,13 @@ drover_room(NAME simulation ROOM server-lite PCH FULL
 drover_test(NAME server SRCS core_test.cpp server_canaries_test.cpp server_deployments_test.cpp server_dispatch_test.cpp server_events_test.cpp server_identities_test.cpp server_jobs_test.cpp server_namespaces_test.cpp server_nodes_test.cpp server_reads_test.cpp server_scaling_test.cpp server_services_test.cpp server_variables_test.cpp
   server_test.cpp leader/founder_test.cpp leader/term_test.cpp leader/upgrade_watcher_test.cpp runtime/awake_test.cpp rpc/grpc_listener_test.cpp rpc/door_test.cpp restart_turns_test.cpp DEPS server-lite simulation jobspec PCH FULL)
 drover_test(NAME server_parts PCH FULL DEPS server-lite simulation
-  SRCS autopilot_test.cpp backup/archive_test.cpp broker/eval_broker_test.cpp fsm/fsm_test.cpp fsm/state_writer_test.cpp keyring/keyring_test.cpp login/claims_test.cpp peers_file_test.cpp raft_io/conformance_test.cpp raft_io/log_files_test.cpp raft_io/raft_log_test.cpp raft_io/raft_store_test.cpp rpc/connection_counts_test.cpp rpc/page_test.cpp
+  SRCS autopilot_test.cpp broker/eval_broker_test.cpp fsm/fsm_test.cpp fsm/state_writer_test.cpp keyring/keyring_test.cpp login/claims_test.cpp peers_file_test.cpp raft_io/conformance_test.cpp raft_io/log_files_test.cpp raft_io/raft_log_test.cpp raft_io/raft_store_test.cpp rpc/connection_counts_test.cpp rpc/page_test.cpp
        scheduler/device_match_test.cpp scheduler/feasible_test.cpp scheduler/fit_test.cpp scheduler/multiregion_test.cpp scheduler/roster_test.cpp scheduler/standings_test.cpp scheduler/unmet_test.cpp state/alloc_record_test.cpp state/table_test.cpp state/tables_test.cpp
        broker/turns_test.cpp gossip_io/gossip_test.cpp known_servers_test.cpp scheduler/hardware_offer_test.cpp)
 drover_fuzz(NAME alloc_record PCH FULL SRCS state/alloc_record_fuzz.cpp DEPS server-lite)
+drover_fuzz(NAME snapshot_archive PCH FULL SRCS backup/archive_fuzz.cpp DEPS server-lite SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/snapshot_archive)
+drover_test(NAME server_backup PCH FULL DEPS server-lite simulation jobspec
+  SRCS backup/archive_test.cpp backup/data_key_test.cpp backup/key_bundle_test.cpp backup/schedule_test.cpp backup/transfers_test.cpp)
 drover_test(NAME server_access PCH FULL DEPS server-lite SRCS access/callers_test.cpp)
 drover_test(NAME server_etcd PCH FULL DEPS server-lite http_testing SRCS etcd/etcd_faults_test.cpp etcd/etcd_log_test.cpp)
 drover_test(NAME server_replicas PCH FULL DEPS server-lite simulation jobspec SRCS leader/replicas_test.cpp voters_test.cpp)

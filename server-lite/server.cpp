@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "ports/cluster_tls.h"
 #include "proto/agent/config.pb.h"
+#include "server-lite/backup/schedule.h"
 #include "server-lite/core.h"
 #include "server-lite/gossip_io/gossip.h"
 #include "server-lite/members.h"
@@ -21,6 +22,7 @@ struct Server::Impl {
 
     Core core;
     Voters voters{core};
+    BackupSchedule backups{core};
     std::unique_ptr<Door> door;
     std::unique_ptr<GrpcListener> listener;
     std::unique_ptr<gossip::Gossip> gossip;
@@ -88,6 +90,7 @@ Result<std::unique_ptr<Server>> Server::start(ServerOptions options) {
         impl.core.gossip = impl.gossip.get();
         impl.voters.start();
     }
+    impl.backups.start();
     log::info("server", "server is ready",
               {{"region", impl.core.region},
                {"rpc", impl.listener ? impl.core.bound_address() : "in-process"},
@@ -102,6 +105,7 @@ void Server::stop() {
     impl_->voters.stop();
     if (impl_->door) impl_->door->stop();
     impl_->listener.reset();
+    impl_->backups.stop();
     impl_->core.stop();  // what it has under way may ask who is there
     impl_->core.gossip = nullptr;
     impl_->gossip.reset();

@@ -225,12 +225,10 @@ Result<HttpReply> Client::put(std::string_view path, std::string_view body, cons
     return expect_success(raw(request));
 }
 
-Result<HttpReply> Client::put_file(std::string_view path, const std::string& file, const QueryParams& query) {
-    return expect_success(raw({"PUT",
-                               target_of(path, query, options()),
-                               {{"content-type", "application/octet-stream"}},
-                               "",
-                               file}));
+Result<HttpReply> Client::put_file(std::string_view path, const std::string& file, const QueryParams& query,
+                                   std::map<std::string, std::string> headers) {
+    headers["content-type"] = "application/octet-stream";
+    return expect_success(raw({"PUT", target_of(path, query, options()), std::move(headers), "", file}));
 }
 
 Result<HttpReply> Client::erase(std::string_view path, const QueryParams& query, std::string body) {
@@ -259,9 +257,10 @@ Status Client::put_message(std::string_view path, const google::protobuf::Messag
 }
 
 Status Client::stream(std::string_view path, const QueryParams& query,
-                      const std::function<bool(std::string_view)>& on_data) {
+                      const std::function<bool(std::string_view)>& on_data,
+                      std::map<std::string, std::string> headers) {
     auto reply = raw(
-        {"GET", target_of(path, query, options()), {}, ""},
+        {"GET", target_of(path, query, options()), std::move(headers), ""},
         [](const HttpReply& head) { return head.status >= 200 && head.status < 300; }, on_data);
     auto checked = expect_success(std::move(reply));
     if (!checked) return std::move(checked).error();

@@ -71,7 +71,8 @@ class Client {
     // Nomad's.
     Result<HttpReply> get(std::string_view path, const QueryParams& query = {});
     Result<HttpReply> put(std::string_view path, std::string_view body, const QueryParams& query = {});
-    Result<HttpReply> put_file(std::string_view path, const std::string& file, const QueryParams& query = {});
+    Result<HttpReply> put_file(std::string_view path, const std::string& file, const QueryParams& query = {},
+                               std::map<std::string, std::string> headers = {});
     Result<HttpReply> erase(std::string_view path, const QueryParams& query = {}, std::string body = {});
     // Without a body, with headers of the caller's (names in lower case).
     Result<HttpReply> ask(std::string method, std::string_view path, const QueryParams& query,
@@ -85,7 +86,8 @@ class Client {
     // Hands the body over as it comes; `on_data` returns false to stop. Ok at the end of the body or after a
     // stop.
     Status stream(std::string_view path, const QueryParams& query,
-                  const std::function<bool(std::string_view)>& on_data);
+                  const std::function<bool(std::string_view)>& on_data,
+                  std::map<std::string, std::string> headers = {});
 
     // For what is no exchange of request and answer: a connection to the address, and the target of a request
     // there with region and namespace in it.

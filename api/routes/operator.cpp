@@ -13,6 +13,7 @@ namespace drover::api {
 namespace {
 
 constexpr size_t kUploadPieceBytes = 1u << 20;
+constexpr size_t kDataKeyBytes = 32;
 constexpr int kUploadTries = 3;  // each at the leader that there is by then
 
 void raft_configuration(const ExchangePtr& exchange) {
@@ -93,29 +94,47 @@ void server_health(const ExchangePtr& exchange) {
                                  });
 }
 
+// Leaves `key` empty without the header. Returns false after responding with an error.
+bool read_data_key(const ExchangePtr& exchange, std::string& key) {
+    const auto header = exchange->request.header("x-drover-data-key");
+    key = base64_decode(header).value_or("");
+    if (header.empty() || key.size() == kDataKeyBytes) return true;
+    exchange->fail(400, fmt::format("X-Drover-Data-Key: expected {} bytes in base64", kDataKeyBytes));
+    return false;
+}
+
 // Piece after piece from the server that has made the file.
 void save_snapshot(const ExchangePtr& exchange) {
     cluster::ListRequest request;
     if (!read_query(exchange, *request.mutable_query())) return;
     cluster::ReadPieceRequest next;
     *next.mutable_query() = request.query();
-    ask<cluster::SaveResponse>(
-        exchange, "Operator.Save", std::move(request), [next](const ExchangePtr& on, auto& saved) mutable {
-            auto headers = meta_headers(saved.meta());
-            headers.emplace_back("Digest", "sha-256=" + saved.sha256());
-            next.set_id(saved.id());
-            auto& cluster = on->cluster();
-            send_pieces(
-                on, "application/x-gzip",
-                [&cluster, next,
-                 size = saved.size()](const std::function<void()>&) mutable -> std::optional<Piece> {
-                    auto piece = ports::call_sync<cluster::Piece>(cluster, "Operator.ReadPiece", next);
-                    if (!piece || piece->data().empty()) return Piece{"", false, true};
-                    next.set_offset(next.offset() + piece->data().size());
-                    return Piece{std::move(*piece->mutable_data()), next.offset() >= size, false};
-                },
-                std::move(headers));
-        });
+    auto send = [next](const ExchangePtr& on, auto& saved) mutable {
+        auto headers = meta_headers(saved.meta());
+        headers.emplace_back("Digest", "sha-256=" + saved.sha256());
+        next.set_id(saved.id());
+        auto& cluster = on->cluster();
+        send_pieces(
+            on, "application/x-gzip",
+            [&cluster, next,
+             size = saved.size()](const std::function<void()>&) mutable -> std::optional<Piece> {
+                auto piece = ports::call_sync<cluster::Piece>(cluster, "Operator.ReadPiece", next);
+                if (!piece || piece->data().empty()) return Piece{"", false, true};
+                next.set_offset(next.offset() + piece->data().size());
+                return Piece{std::move(*piece->mutable_data()), next.offset() >= size, false};
+            },
+            std::move(headers));
+    };
+    cluster::SaveWithKeysRequest with_keys;
+    if (!read_data_key(exchange, *with_keys.mutable_data_key())) return;
+    with_keys.set_wrapped_key(valid_utf8(exchange->request.header("x-drover-wrapped-key")));
+    if (with_keys.data_key().empty() != with_keys.wrapped_key().empty())
+        return exchange->fail(400,
+                              "Must specify both X-Drover-Data-Key and X-Drover-Wrapped-Key, or neither");
+    if (with_keys.data_key().empty())
+        return ask<cluster::SaveResponse>(exchange, "Operator.Save", std::move(request), send);
+    *with_keys.mutable_query() = request.query();
+    ask<cluster::SaveResponse>(exchange, "Operator.SaveWithKeys", std::move(with_keys), send);
 }
 
 // All of the file to the leader, which then makes it the state. NotFound: another server leads by now.
@@ -147,6 +166,10 @@ void restore_snapshot(const ExchangePtr& exchange) {
         return exchange->fail(400, "Request body is empty: a saved state is expected");
     exchange->run_stream([exchange] {
         cluster::RestoreRequest request;
+        bool force = false;
+        if (!read_flag(exchange, "force", force) || !read_data_key(exchange, *request.mutable_data_key()))
+            return;
+        request.set_force(force);
         read_write(exchange, *request.mutable_write());
         request.mutable_write()->set_request_id(new_uuid());  // the same each time: it is done once
         Result<cluster::WriteMeta> done = Error(Code::Unavailable, "");

@@ -45,6 +45,9 @@ void check_ranges(std::string& findings, const AgentConfig& c) {
     duration("server: batch_eval_gc_threshold", server.batch_eval_gc_threshold(), 0);
     duration("server: deployment_gc_threshold", server.deployment_gc_threshold(), 0);
     duration("server: node_gc_threshold", server.node_gc_threshold(), 0);
+    if (server.backup().has_interval())
+        duration("server: backup: interval", server.backup().interval(), kSecond);
+    if (server.backup().has_retain()) number("server: backup: retain", server.backup().retain(), 1, 10'000);
     number("autopilot: min_quorum", c.autopilot().min_quorum(), 0, INT32_MAX);
     number("autopilot: max_trailing_logs", c.autopilot().max_trailing_logs(), 0, INT64_MAX);
     duration("autopilot: last_contact_threshold", c.autopilot().last_contact_threshold(), kMillisecond);
@@ -62,6 +65,23 @@ void check_ranges(std::string& findings, const AgentConfig& c) {
     if (!algorithm.empty() && algorithm != "binpack" && algorithm != "spread")
         findings += fmt::format("server: scheduler_algorithm is \"{}\", expected \"binpack\" or \"spread\"\n",
                                 algorithm);
+}
+
+void check_backup(std::string& findings, const AgentConfig& config) {
+    const auto& backup = config.server().backup();
+    if (!backup.directory().starts_with('/'))
+        findings += fmt::format("server: backup: directory is \"{}\", expected an absolute path\n",
+                                backup.directory());
+    const bool transit = !backup.vault_transit_key().empty();
+    if (transit && !backup.passphrase_file().empty())
+        findings += "server: backup: set passphrase_file or vault_transit_key, not both\n";
+    if (transit == backup.vault_token_file().empty())
+        findings += "server: backup: set vault_transit_key and vault_token_file together\n";
+    const auto has_default_address = [](const agentconfig::Vault& vault) {
+        return (vault.name().empty() || vault.name() == "default") && !vault.address().empty();
+    };
+    if (transit && std::none_of(config.vault().begin(), config.vault().end(), has_default_address))
+        findings += "server: backup: vault_transit_key needs an address in the default vault block\n";
 }
 
 void check_limits(std::string& findings, const agentconfig::Limits& limits) {
@@ -129,6 +149,7 @@ Status validate_agent_config(const AgentConfig& c, bool dev) {
         if (!dir.empty() && dir[0] != '/')
             findings += fmt::format("{} must be an absolute path, found \"{}\"\n", name, dir);
     check_ranges(findings, c);
+    if (c.server().has_backup()) check_backup(findings, c);
     if (const auto& url = c.telemetry().otlp_endpoint();
         !url.empty() && !url.starts_with("http://") && !url.starts_with("https://"))
         findings += "telemetry: otlp_endpoint must begin with http:// or https://\n";

@@ -141,6 +141,7 @@ constexpr std::string_view kWorking[] = {
     "server.default_scheduler_config.pause_eval_broker",
     "server.event_buffer_size",
     "server.log",
+    "server.backup",
     "server.plan_rejection_tracker",
     "server.job_default_priority",
     "server.job_max_priority",

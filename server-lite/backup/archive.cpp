@@ -22,7 +22,9 @@ using google::protobuf::io::CodedInputStream;
 using google::protobuf::io::CodedOutputStream;
 
 constexpr uint32_t kBackupFormat = 1;
-constexpr uint64_t kSmallFileBytesMax = 1u << 20;  // meta.json and SHA256SUMS
+// Older versions refuse this format, where they would otherwise restore the state and drop its keys.
+constexpr uint32_t kBackupFormatWithKeys = 2;
+constexpr uint64_t kSmallFileBytesMax = 1u << 20;  // all but state.bin
 constexpr uint32_t kStateRecordBytesMax = 256u << 20;
 constexpr size_t kArchiveBlockBytes = 128u << 10;
 
@@ -201,10 +203,20 @@ Result<cmd::BackupMeta> read_meta(ArchiveReader& in, std::string& sum) {
             "it is a snapshot of Nomad or of another program (meta.json has no DroverFormat): only those "
             "that "
             "`drover operator snapshot save` has made can be read");
-    if (meta.version() != 1 || meta.drover_format() > kBackupFormat)
+    if (meta.version() != 1 || meta.drover_format() > kBackupFormatWithKeys)
         return in.damaged(fmt::format("it has format {}.{}, this version reads 1.{}: use a newer drover",
-                                      meta.version(), meta.drover_format(), kBackupFormat));
+                                      meta.version(), meta.drover_format(), kBackupFormatWithKeys));
     return meta;
+}
+
+Result<cmd::KeyBundle> read_keys_json(ArchiveReader& in, std::string& sum) {
+    DROVER_TRY(const auto text, in.read_small("keys.json"));
+    sum = in.sum();
+    cmd::KeyBundle bundle;
+    if (auto read = model::json::decode(text, bundle); !read)
+        return in.damaged(fmt::format("keys.json: {}", read.error().message()));
+    if (bundle.wrapped_key().empty()) return in.damaged("keys.json has no WrappedKey");
+    return bundle;
 }
 
 Status read_records(ArchiveReader& in, const raft::RecordSink& sink) {
@@ -230,32 +242,39 @@ Status read_records(ArchiveReader& in, const raft::RecordSink& sink) {
 
 }  // namespace
 
-Result<Written> write_archive(int fd, cmd::BackupMeta meta, const StateWriting& state) {
+Result<Written> write_archive(int fd, cmd::BackupMeta meta, const StateWriting& state,
+                              const cmd::KeyBundle* keys) {
     uint64_t size = 0;
     DROVER_CHECK(state([&](std::string_view record) -> Status {
         size += CodedOutputStream::VarintSize32(static_cast<uint32_t>(record.size())) + record.size();
         return {};
     }));
     meta.set_version(1);
-    meta.set_drover_format(kBackupFormat);
+    meta.set_drover_format(keys ? kBackupFormatWithKeys : kBackupFormat);
     meta.set_id(fmt::format("{}-{}-{}", meta.term(), meta.index(), meta.created() / kMillisecond));
     meta.set_size(size);
-    const auto text = model::json::encode(meta) + "\n";
     Output out{fd, {}, 0};
-    Sha256 meta_sum, state_sum;
-    meta_sum.add(text);
+    Sha256 state_sum;
+    std::string sums;
     {
         ArchiveWriter to(out);
-        DROVER_CHECK(to.begin("meta.json", text.size(), meta.created()));
-        DROVER_CHECK(to.add(text));
+        const auto add_json = [&](const char* name, const google::protobuf::Message& message) -> Status {
+            const auto text = model::json::encode(message) + "\n";
+            Sha256 sum;
+            sum.add(text);
+            sums += fmt::format("{}  {}\n", hex(sum.take()), name);
+            DROVER_CHECK(to.begin(name, text.size(), meta.created()));
+            return to.add(text);
+        };
+        DROVER_CHECK(add_json("meta.json", meta));
+        if (keys) DROVER_CHECK(add_json("keys.json", *keys));
         DROVER_CHECK(to.begin("state.bin", size, meta.created()));
         DROVER_CHECK(state([&](std::string_view record) -> Status {
             const auto bytes = framed(record);
             state_sum.add(bytes);
             return to.add(bytes);
         }));
-        const auto sums =
-            fmt::format("{}  meta.json\n{}  state.bin\n", hex(meta_sum.take()), hex(state_sum.take()));
+        sums += fmt::format("{}  state.bin\n", hex(state_sum.take()));
         DROVER_CHECK(to.begin("SHA256SUMS", sums.size(), meta.created()));
         DROVER_CHECK(to.add(sums));
         DROVER_CHECK(to.end());
@@ -263,10 +282,15 @@ Result<Written> write_archive(int fd, cmd::BackupMeta meta, const StateWriting& 
     return Written{out.bytes, out.sum.take()};
 }
 
-Result<cmd::BackupMeta> read_archive(int fd, const std::string& file, const raft::RecordSink& record) {
+Result<cmd::BackupMeta> read_archive(int fd, const std::string& file, const raft::RecordSink& record,
+                                     cmd::KeyBundle* keys) {
     ArchiveReader in(fd, file);
     std::map<std::string, std::string> sums;
     DROVER_TRY(auto meta, read_meta(in, sums["meta.json"]));
+    if (meta.drover_format() == kBackupFormatWithKeys) {
+        DROVER_TRY(auto bundle, read_keys_json(in, sums["keys.json"]));
+        if (keys) *keys = std::move(bundle);
+    }
     DROVER_CHECK(in.next("state.bin"));
     if (in.size() != meta.size())
         return in.damaged(fmt::format("state.bin has {} bytes, meta.json says {}", in.size(), meta.size()));
@@ -281,12 +305,14 @@ Result<cmd::BackupMeta> read_archive(int fd, const std::string& file, const raft
     return meta;
 }
 
-Result<cmd::BackupMeta> read_archive(int fd, const std::string& file, StateReader& state) {
-    return read_archive(fd, file, [&](std::string_view bytes) -> Status {
+Result<cmd::BackupMeta> read_archive(int fd, const std::string& file, StateReader& state,
+                                     cmd::KeyBundle* keys) {
+    const auto add = [&](std::string_view bytes) -> Status {
         if (auto added = state.add(ParsedRecord(bytes)); !added)
             return make_error(Code::InvalidArgument, "{}", added.error().message());
         return {};
-    });
+    };
+    return read_archive(fd, file, add, keys);
 }
 
 }  // namespace drover::server

@@ -117,7 +117,10 @@ TEST(Archive, WhatIsNoneOfDroverIsNamed) {
     says(tar({{"meta.json", R"({"Version":1,"ID":"2-266-1","Index":266,"Term":2,"Peers":"kQ==","Size":4})"},
               {"state.bin", "abcd"}}),
          "it is a snapshot of Nomad");
-    says(tar({{"meta.json", R"({"Version":1,"DroverFormat":2})"}}), "format 1.2, this version reads 1.1");
+    says(tar({{"meta.json", R"({"Version":1,"DroverFormat":3})"}}), "format 1.3, this version reads 1.2");
+    const std::string with_keys = R"({"Version":1,"DroverFormat":2})";
+    says(tar({{"meta.json", with_keys}, {"state.bin", ""}}), "where keys.json is expected");
+    says(tar({{"meta.json", with_keys}, {"keys.json", "{}"}}), "keys.json has no WrappedKey");
     says(tar({{"meta.json", R"({"Version":1,"DroverFormat":1,"Size":5})"}, {"state.bin", "abcd"}}),
          "state.bin has 4 bytes, meta.json says 5");
     says(tar({{"meta.json", R"({"Version":1,"DroverFormat":1,"Size":4})"},

@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/backup/offline.h"
 
+#include <google/protobuf/util/json_util.h>
+
 #include "base/files.h"
 #include "base/strings.h"
 #include "model/filter.h"
 #include "model/json/json.h"
 #include "proto/raft/command.pb.h"
 #include "server-lite/backup/archive.h"
+#include "server-lite/backup/key_bundle.h"
 #include "server-lite/fsm/fsm.h"
 #include "server-lite/raft_io/raft_store.h"
 
@@ -115,7 +118,10 @@ Status read_log(const std::string& data_dir, int indent, const TextSink& text) {
             if (!command.ParseFromString(*entry.command))
                 return make_error(Code::DataLoss, "{}: entry {} cannot be read", dir, entry.index);
             if (command.has_node_upsert()) command.mutable_node_upsert()->mutable_node()->clear_secret_id();
-            what = model::json::encode(command, {.view = model::json::View::Api});
+            // Commands have oneofs and enums, which the API's JSON codec does not support.
+            what.clear();
+            if (!google::protobuf::util::MessageToJsonString(command, &what).ok())
+                return make_error(Code::DataLoss, "{}: entry {} cannot be printed as JSON", dir, entry.index);
         }
         constexpr std::string_view kKinds[] = {"Command", "Noop", "Members"};
         const auto line = fmt::format(R"({{"Index":{},"Term":{},"Type":"{}","Command":{}}})", entry.index,
@@ -157,8 +163,8 @@ Status read_log_state(const std::string& data_dir, uint64_t last_index, const Te
 }
 
 Result<cmd::BackupMeta> count_records(int fd, const std::string& file,
-                                      std::map<std::string, RecordKind>& kinds) {
-    return read_archive(fd, file, [&](std::string_view bytes) -> Status {
+                                      std::map<std::string, RecordKind>& kinds, cmd::KeyBundle* keys) {
+    const auto count = [&](std::string_view bytes) -> Status {
         cmd::SnapshotRecord record;
         if (!record.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) || record.kind_case() == 0)
             return make_error(Code::InvalidArgument, "it cannot be read: use a newer drover");
@@ -166,7 +172,31 @@ Result<cmd::BackupMeta> count_records(int fd, const std::string& file,
         ++kind.count;
         kind.bytes += bytes.size();
         return {};
-    });
+    };
+    return read_archive(fd, file, count, keys);
+}
+
+Result<VerifiedSnapshot> verify_snapshot(int fd, const std::string& file, const KeyProtection& protection) {
+    StateReader reader;
+    cmd::KeyBundle bundle;
+    DROVER_TRY(const auto meta, read_archive(fd, file, reader, &bundle));
+    const auto saved = reader.take();
+    DROVER_TRY(const auto keys, Keyring::open(""));
+    if (!bundle.wrapped_key().empty()) {
+        DROVER_TRY(const auto data_key, unwrap_data_key(bundle.wrapped_key(), protection));
+        DROVER_CHECK(open_key_bundle(bundle, data_key, *keys).context(file));
+    }
+    if (const auto checked = check_root_keys(saved, *keys); !checked)
+        return make_error(Code::FailedPrecondition,
+                          "{} is incomplete: {}. Save a snapshot with -passphrase-file or -vault-transit-key",
+                          file, checked.error().message());
+    VerifiedSnapshot verified{.index = meta.index()};
+    for (const auto& id : root_key_ids(saved)) {
+        if (!keys->has(id)) continue;
+        ++verified.root_keys;
+        verified.variables += saved.variables.in(Variables::ByRootKey, id).size();
+    }
+    return verified;
 }
 
 Status read_saved_state(int fd, const std::string& file, const std::string& filter, const TextSink& text) {

@@ -12,7 +12,8 @@
 
 namespace drover::cmd {
 class BackupMeta;
-}
+class KeyBundle;
+}  // namespace drover::cmd
 
 namespace drover::server {
 
@@ -41,7 +42,17 @@ struct RecordKind {
 };
 // What a saved state consists of.
 Result<cmd::BackupMeta> count_records(int fd, const std::string& file,
-                                      std::map<std::string, RecordKind>& kinds);
+                                      std::map<std::string, RecordKind>& kinds,
+                                      cmd::KeyBundle* keys = nullptr);
+
+struct KeyProtection;
+struct VerifiedSnapshot {
+    uint64_t index = 0;
+    size_t root_keys = 0, variables = 0;  // included in the file, and decrypted with those keys
+};
+// Succeeds if the file alone restores its whole state.
+Result<VerifiedSnapshot> verify_snapshot(int fd, const std::string& file, const KeyProtection& protection);
+
 // As read_log_state; of each table the rows that the expression fits.
 Status read_saved_state(int fd, const std::string& file, const std::string& filter, const TextSink& text);
 

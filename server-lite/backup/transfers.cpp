@@ -2,6 +2,7 @@
 #include "server-lite/backup/transfers.h"
 
 #include <fcntl.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include <filesystem>
@@ -14,6 +15,7 @@ namespace {
 
 constexpr size_t kTransfersMax = 8;
 constexpr int64_t kForgottenNs = 5 * kMinute;
+constexpr int64_t kTransferStalledNs = 30 * kSecond;  // then it gives way when all slots are taken
 constexpr uint64_t kTransferBytesMax = 1ull << 40;
 
 }  // namespace
@@ -27,12 +29,23 @@ Result<UniqueFd> Transfers::make() const {
     return file;
 }
 
-Status Transfers::offer(const std::string& id, UniqueFd file, int64_t now) {
+Result<UniqueFd> Transfers::stage(const std::function<Status(int fd)>& write) const {
+    if (auto file = make(); file && write(file->get())) return file;
+    UniqueFd memory(::memfd_create("transfer", MFD_CLOEXEC));
+    if (!memory) return Error::from_errno("create a snapshot in memory");
+    DROVER_CHECK(write(memory.get()));
+    return memory;
+}
+
+Status Transfers::offer(const std::string& id, UniqueFd file, uint64_t size, int64_t now) {
     const std::lock_guard lock(mutex_);
+    if (files_.size() >= kTransfersMax)
+        std::erase_if(files_,
+                      [&](const auto& other) { return now - other.second.used >= kTransferStalledNs; });
     if (files_.size() >= kTransfersMax)
         return make_error(Code::ResourceExhausted, "{} states are being saved or restored already",
                           kTransfersMax);
-    files_[id] = {std::move(file), 0, now};
+    files_[id] = {std::move(file), size, now};
     return {};
 }
 
@@ -54,13 +67,14 @@ Result<std::string> Transfers::read(const std::string& id, uint64_t offset, int6
     const auto count = ::pread(file->fd.get(), data.data(), data.size(), static_cast<off_t>(offset));
     if (count < 0) return Error::from_errno("read a saved state");
     data.resize(static_cast<size_t>(count));
+    if (offset + data.size() >= file->size) files_.erase(id);
     return data;
 }
 
 Status Transfers::write(const std::string& id, uint64_t offset, std::string_view data, int64_t now) {
     if (offset == 0) {
         DROVER_TRY(auto made, make());
-        DROVER_CHECK(offer(id, std::move(made), now));
+        DROVER_CHECK(offer(id, std::move(made), 0, now));
     }
     const std::lock_guard lock(mutex_);
     DROVER_TRY(auto* file, find(id, now));
@@ -68,7 +82,10 @@ Status Transfers::write(const std::string& id, uint64_t offset, std::string_view
         return make_error(Code::InvalidArgument, "a piece for byte {}, after {} bytes", offset, file->size);
     if (::lseek(file->fd.get(), static_cast<off_t>(offset), SEEK_SET) < 0)
         return Error::from_errno("write a state that is to be restored");
-    DROVER_CHECK(write_all(file->fd.get(), data).context("write a state that is to be restored"));
+    if (auto written = write_all(file->fd.get(), data); !written) {
+        files_.erase(id);
+        return std::move(written).context("write a state that is to be restored");
+    }
     file->size = offset + data.size();
     return {};
 }
@@ -85,9 +102,13 @@ Result<UniqueFd> Transfers::take(const std::string& id, uint64_t size) {
     return out;
 }
 
-void Transfers::forget_old(int64_t now) {
+std::optional<int64_t> Transfers::expire(const std::string& id, int64_t now) {
     const std::lock_guard lock(mutex_);
-    std::erase_if(files_, [&](const auto& file) { return file.second.used < now - kForgottenNs; });
+    const auto found = files_.find(id);
+    if (found == files_.end()) return std::nullopt;
+    if (const auto deadline = found->second.used + kForgottenNs; now < deadline) return deadline;
+    files_.erase(found);
+    return std::nullopt;
 }
 
 }  // namespace drover::server

@@ -65,6 +65,7 @@ Endpoints::Endpoints(Core& core, ports::ClusterPort& cluster) : core_(core), clu
     register_namespace_endpoints(*this);
     register_cluster_endpoints(*this);
     register_operator_endpoints(*this);
+    register_snapshot_endpoints(*this);
 }
 
 void propose_for_index(Core& core, cmd::Command command,

@@ -187,6 +187,7 @@ void register_identity_endpoints(Endpoints& endpoints);
 void register_namespace_endpoints(Endpoints& endpoints);
 void register_cluster_endpoints(Endpoints& endpoints);
 void register_operator_endpoints(Endpoints& endpoints);
+void register_snapshot_endpoints(Endpoints& endpoints);
 
 template <class Options>
 std::string namespace_of(const Options& options) {

@@ -1,16 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Operator service: who keeps the log, what becomes of failed servers, and copies of the whole state.
-#include <unistd.h>
-
+// The Operator service: who keeps the log, and what becomes of failed servers.
 #include "base/clock.h"
-#include "base/files.h"
-#include "base/log.h"
 #include "base/strings.h"
 #include "model/feature_level.h"
 #include "proto/cluster/operator.pb.h"
 #include "proto/raft/command.pb.h"
-#include "server-lite/backup/archive.h"
-#include "server-lite/backup/transfers.h"
 #include "server-lite/leader/term.h"
 #include "server-lite/members.h"
 #include "server-lite/rpc/endpoints.h"
@@ -19,9 +13,6 @@ namespace drover::server {
 namespace {
 
 using cluster::RaftServer;
-
-constexpr std::string_view kBackupComponent = "server.backup";
-constexpr size_t kRestoreBytesAtOnce = 1u << 20;  // of one log entry
 
 // The servers that keep the log, with the names by which gossip knows them.
 cluster::RaftConfiguration raft_configuration(const Core& core) {
@@ -116,82 +107,11 @@ void set_autopilot(Core& core, const cluster::SetAutopilotRequest& r,
     });
 }
 
-Result<cluster::SaveResponse> save(Core& core, Transfers& files) {
-    const auto now = core.runtime.unix_now();
-    const auto state = core.store.snapshot();
-    cmd::BackupMeta meta;
-    meta.set_index(state->index);
-    meta.set_term(core.log->standing().term);
-    meta.set_created(now);
-    DROVER_TRY(auto file, files.make());
-    DROVER_TRY(const auto written,
-               write_archive(file.get(), std::move(meta),
-                             [&](const raft::RecordSink& sink) { return write_state(*state, sink); }));
-    cluster::SaveResponse response;
-    response.set_id(core.runtime.new_uuid());
-    response.set_size(written.bytes);
-    response.set_sha256(base64_encode(written.sha256));
-    response.mutable_meta()->set_index(state->index);
-    response.mutable_meta()->set_known_leader(core.log->standing().leader.has_value());
-    DROVER_CHECK(files.offer(response.id(), std::move(file), core.runtime.mono_now()));
-    return response;
-}
-
-Result<uint64_t> propose_and_wait(Core& core, cmd::Command command) {
-    const auto promise = std::make_shared<std::promise<Result<uint64_t>>>();
-    core.propose(std::move(command),
-                 [promise](Result<uint64_t> index) { promise->set_value(std::move(index)); });
-    return promise->get_future().get();
-}
-
-// The state in the file, through the log. Until the last entry nothing has changed for anybody.
-Result<uint64_t> restore(Core& core, int file, const std::string& request_id) {
-    auto whole = std::make_unique<StateReader>();  // before anything is begun
-    DROVER_TRY(const auto meta, read_archive(file, "the snapshot", *whole));
-    whole.reset();
-    if (::lseek(file, 0, SEEK_SET) != 0) return Error::from_errno("read the snapshot again");
-    const auto id = core.runtime.new_uuid();
-    uint64_t before = 0;
-    size_t bytes = 0;
-    const auto step = [&](cmd::Restore::Step kind) {
-        cmd::Command command;
-        command.mutable_restore()->set_id(id);
-        command.mutable_restore()->set_step(kind);
-        command.mutable_restore()->set_before(before);
-        return command;
-    };
-    DROVER_CHECK(propose_and_wait(core, step(cmd::Restore::BEGIN)));
-    auto next = step(cmd::Restore::RECORDS);
-    const auto flush = [&]() -> Status {
-        const auto count = next.restore().records_size();
-        if (count == 0) return {};
-        DROVER_CHECK(propose_and_wait(core, std::move(next)));
-        before += static_cast<uint64_t>(count);
-        bytes = 0;
-        next = step(cmd::Restore::RECORDS);
-        return {};
-    };
-    DROVER_CHECK(read_archive(file, "the snapshot", [&](std::string_view record) -> Status {
-        next.mutable_restore()->add_records(std::string(record));
-        bytes += record.size();
-        return bytes < kRestoreBytesAtOnce ? Status() : flush();
-    }));
-    DROVER_CHECK(flush());
-    auto last = step(cmd::Restore::END);
-    last.set_request_id(request_id);
-    DROVER_TRY(const auto index, propose_and_wait(core, std::move(last)));
-    log::info(kBackupComponent, "a saved state has taken the place of the former",
-              {{"saved_at_index", meta.index()}, {"index", index}});
-    return index;
-}
-
 }  // namespace
 
 void register_operator_endpoints(Endpoints& e) {
     using namespace cluster;
     auto& core = e.core();
-    const auto files = std::make_shared<Transfers>(
-        core.options.data_dir.empty() ? "" : join_path(core.options.data_dir, "server"));
     e.answer<ListRequest, RaftConfiguration>("Operator.Peers",
                                              [&core](auto, auto done) { done(raft_configuration(core)); });
     e.answer<RemovePeerRequest, WriteMeta>(
@@ -225,36 +145,6 @@ void register_operator_endpoints(Endpoints& e) {
         const auto term = core.term();
         if (!term) return done(Core::not_leading());
         done(term->health.now());
-    });
-    e.inquire<ListRequest, SaveResponse>("Operator.Save", [&core, files](auto, auto done) {
-        files->forget_old(core.runtime.mono_now());
-        done(save(core, *files));
-    });
-    e.inquire<ReadPieceRequest, Piece>("Operator.ReadPiece", [&core, files](auto r, auto done) {
-        auto data = files->read(r->id(), r->offset(), core.runtime.mono_now());
-        if (!data) return done(std::move(data).error());
-        Piece piece;
-        piece.set_data(std::move(*data));
-        done(std::move(piece));
-    });
-    e.inquire<WritePieceRequest, Empty>("Operator.WritePiece", [&core, files](auto r, auto done) {
-        files->forget_old(core.runtime.mono_now());
-        auto written = files->write(r->id(), r->offset(), r->data(), core.runtime.mono_now());
-        if (!written) return done(std::move(written).error());
-        done(Empty());
-    });
-    // Takes as long as the file is large: not on the threads of short writes.
-    e.write<RestoreRequest, WriteMeta>("Operator.Restore", [&core, files](auto r, auto done) {
-        const auto work = [&core, files, r, done] {
-            auto file = files->take(r->id(), r->size());
-            auto index = file ? restore(core, file->get(), r->write().request_id())
-                              : Result<uint64_t>(std::move(file).error());
-            if (!index) return done(std::move(index).error());
-            WriteMeta meta;
-            meta.set_index(*index);
-            done(std::move(meta));
-        };
-        if (!core.reads.post(work)) done(Error(Code::Cancelled, "the server is shutting down"));
     });
 }
 

@@ -69,6 +69,8 @@ void Measures::write(cluster::MetricsResponse& out) const {
     for (size_t i = 0; i < histograms_.size(); ++i) write_histogram(i, out);
     for (size_t i = 0; i < counts_.size(); ++i)
         ports::add_counter(out, kCountNames[i], {}, counts_[i].load());
+    if (const int64_t last = last_backup_; last != 0)
+        ports::add_gauge(out, "nomad.backup.age_seconds", {}, (runtime_.unix_now() - last) / kSecond);
     const std::lock_guard lock(mutex_);
     ports::add_counter(out, "raft.apply", {}, summaries_[static_cast<size_t>(Timer::Commit)].count);
 }

@@ -46,6 +46,7 @@ class Measures {
     void since(Timer timer, int64_t mono);
     void took(Latency latency, int64_t ns);
     void add(Count count, uint64_t more = 1) { counts_[static_cast<size_t>(count)] += more; }
+    void set_last_backup(int64_t unix_ns) { last_backup_ = unix_ns; }
 
     void write(cluster::MetricsResponse& out) const;
 
@@ -72,6 +73,7 @@ class Measures {
     std::array<Summary, static_cast<size_t>(Timer::End)> summaries_;
     std::array<Histogram, static_cast<size_t>(Latency::End)> histograms_;
     std::array<std::atomic<uint64_t>, static_cast<size_t>(Count::End)> counts_{};
+    std::atomic<int64_t> last_backup_{0};  // 0: no backups are scheduled
 };
 
 }  // namespace drover::server

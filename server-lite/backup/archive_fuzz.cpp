@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: Apache-2.0
+// Reads the input as a snapshot, and as the parts of keys.json that checksums and encryption hide from a
+// fuzzer.
+#include <google/protobuf/stubs/logging.h>
+#include <sys/mman.h>
+
+#include <cstdlib>
+
+#include "base/files.h"
+#include "server-lite/backup/archive.h"
+#include "server-lite/backup/key_bundle.h"
+
+extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+    using namespace drover;
+    using namespace drover::server;
+    const google::protobuf::LogSilencer quiet;
+    const std::string bytes(reinterpret_cast<const char*>(data), size);
+    const UniqueFd file(::memfd_create("snapshot", MFD_CLOEXEC));
+    if (!write_all(file.get(), bytes) || ::lseek(file.get(), 0, SEEK_SET) != 0) std::abort();
+    cmd::KeyBundle bundle;
+    const auto skip = [](std::string_view) { return Status(); };
+    (void)read_archive(file.get(), "input", skip, &bundle);
+    (void)describe_wrapping(bundle.wrapped_key());
+    // An empty passphrase is rejected after the wrapped key is parsed, and before the slow derivation.
+    if (unwrap_data_key(bundle.wrapped_key(), {.passphrase_file = "/dev/null"})) std::abort();
+
+    const auto key = Key::from(std::string(Key::kBytes, 'k')).value();
+    const auto keys = Keyring::open("").value();
+    if (open_key_bundle(bundle, key, *keys)) std::abort();
+    bundle.set_root_keys(seal(key, bytes, bundle.wrapped_key()).value());
+    (void)open_key_bundle(bundle, key, *keys);
+    return 0;
+}

@@ -1,0 +1,162 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/backup/data_key.h"
+
+#include <openssl/evp.h>
+
+#include "base/clock.h"
+#include "base/escape.h"
+#include "base/files.h"
+#include "base/strings.h"
+#include "http/client.h"
+#include "model/json/json.h"
+#include "proto/model/value.pb.h"
+
+namespace drover::server {
+namespace {
+
+constexpr std::string_view kScryptPrefix = "scrypt:v1:";
+constexpr std::string_view kTransitPrefix = "transit:";
+// Part of the format. They are not read from the file, so a snapshot cannot choose how much memory it takes.
+constexpr uint64_t kScryptCost = 1u << 15, kScryptBlockSize = 8, kScryptParallelism = 3;
+constexpr uint64_t kScryptBytesMax = 64u << 20;
+constexpr size_t kPassphraseBytesMin = 12;
+constexpr uint64_t kSecretFileBytesMax = 16u << 10;
+constexpr uint64_t kTransitResponseBytesMax = 16u << 10;
+constexpr int64_t kTransitTimeoutNs = 30 * kSecond;
+
+Result<Key> key_from_passphrase(const std::string& path, std::string_view salt) {
+    DROVER_TRY(auto passphrase, read_secret_file(path));
+    if (passphrase.size() < kPassphraseBytesMin)
+        return make_error(Code::InvalidArgument, "{}: the passphrase has {} bytes, expected at least {}",
+                          path, passphrase.size(), kPassphraseBytesMin);
+    std::string bytes(Key::kBytes, '\0');
+    const int derived = EVP_PBE_scrypt(passphrase.data(), passphrase.size(),
+                                       reinterpret_cast<const unsigned char*>(salt.data()), salt.size(),
+                                       kScryptCost, kScryptBlockSize, kScryptParallelism, kScryptBytesMax,
+                                       reinterpret_cast<unsigned char*>(bytes.data()), bytes.size());
+    wipe(passphrase);
+    if (derived != 1) return Error(Code::Internal, "OpenSSL failed to derive a key with scrypt");
+    auto key = Key::from(bytes);
+    wipe(bytes);
+    return key;
+}
+
+const model::Value& json_member(const model::Value& object, const std::string& name) {
+    const auto& fields = object.map_value().fields();
+    const auto found = fields.find(name);
+    return found == fields.end() ? model::Value::default_instance() : found->second;
+}
+
+struct TransitOperation {
+    const char *name, *input, *output;
+};
+constexpr TransitOperation kTransitEncrypt{"encrypt", "plaintext", "ciphertext"};
+constexpr TransitOperation kTransitDecrypt{"decrypt", "ciphertext", "plaintext"};
+
+Result<std::string> call_transit(const KeyProtection& protection, const TransitOperation& operation,
+                                 std::string_view input) {
+    const auto& key = protection.transit_key;
+    const auto& vault = protection.vault;
+    const size_t slash = key.rfind('/');
+    if (slash == std::string::npos || key.starts_with('/') || key.ends_with('/') ||
+        key.find_first_of(":?# ") != std::string::npos)
+        return make_error(Code::InvalidArgument,
+                          "the transit key is \"{}\", expected MOUNT/NAME such as transit/drover", key);
+    http::Request request;
+    request.method = "POST";
+    request.url = fmt::format("{}{}v1/{}/{}{}", vault.address, vault.address.ends_with('/') ? "" : "/",
+                              key.substr(0, slash), operation.name, key.substr(slash));
+    request.headers.emplace_back("X-Vault-Token", vault.token);
+    if (!vault.namespace_name.empty())
+        request.headers.emplace_back("X-Vault-Namespace", vault.namespace_name);
+    request.body = fmt::format(R"({{"{}":)", operation.input);
+    model::json::append_quoted(request.body, input);
+    request.body += '}';
+    request.canceller = vault.canceller;
+    const auto action = fmt::format("{} with Vault transit key {}", operation.name, key);
+    const http::Client client({.tls = vault.tls});
+    DROVER_TRY(const auto response,
+               client.call(std::move(request), kTransitTimeoutNs, kTransitResponseBytesMax).context(action));
+    if (response.status != 200)
+        return make_error(Code::FailedPrecondition, "{}: status {}: {}", action, response.status,
+                          visible(trim(response.body)));
+    DROVER_TRY(const auto body, model::json::parse_value(response.body).context(action));
+    const auto& output = json_member(json_member(body, "data"), operation.output).string_value();
+    if (output.empty())
+        return make_error(Code::FailedPrecondition, "{}: the response has no {}", action, operation.output);
+    return output;
+}
+
+// Splits a wrapped key that starts with `prefix` into its parameter and its ciphertext.
+std::pair<std::string, std::string> split_wrapped(const std::string& wrapped, std::string_view prefix) {
+    const auto rest = wrapped.substr(prefix.size());
+    const size_t colon = rest.find(':');
+    return {rest.substr(0, colon), colon == std::string::npos ? "" : rest.substr(colon + 1)};
+}
+
+Result<std::string> unwrap_bytes(const std::string& wrapped, const KeyProtection& protection) {
+    // The caller names the transit key: a file must not choose where the caller's token is used.
+    if (wrapped.starts_with(kTransitPrefix) && !protection.transit_key.empty()) {
+        DROVER_TRY(const auto text,
+                   call_transit(protection, kTransitDecrypt, split_wrapped(wrapped, kTransitPrefix).second));
+        return base64_decode(text).value_or("");
+    }
+    if (!wrapped.starts_with(kScryptPrefix) || protection.passphrase_file.empty())
+        return make_error(Code::InvalidArgument, "the snapshot's root keys are encrypted with {}",
+                          describe_wrapping(wrapped));
+    const auto [salt, ciphertext] = split_wrapped(wrapped, kScryptPrefix);
+    DROVER_TRY(const auto key,
+               key_from_passphrase(protection.passphrase_file, base64_decode(salt).value_or("")));
+    if (auto bytes = unseal(key, base64_decode(ciphertext).value_or(""), kScryptPrefix)) return bytes;
+    return make_error(Code::InvalidArgument, "{}: wrong passphrase for this snapshot",
+                      protection.passphrase_file);
+}
+
+}  // namespace
+
+Result<DataKey> new_data_key(const KeyProtection& protection) {
+    DROVER_TRY(const auto key, Key::random());
+    if (!protection.transit_key.empty()) {
+        DROVER_TRY(const auto text, call_transit(protection, kTransitEncrypt, base64_encode(key.bytes())));
+        return DataKey{key, fmt::format("{}{}:{}", kTransitPrefix, protection.transit_key, text)};
+    }
+    DROVER_TRY(const auto salt, Key::random());
+    DROVER_TRY(const auto derived, key_from_passphrase(protection.passphrase_file, salt.bytes()));
+    DROVER_TRY(const auto ciphertext, seal(derived, key.bytes(), kScryptPrefix));
+    return DataKey{
+        key, fmt::format("{}{}:{}", kScryptPrefix, base64_encode(salt.bytes()), base64_encode(ciphertext))};
+}
+
+Result<Key> unwrap_data_key(const std::string& wrapped, const KeyProtection& protection) {
+    DROVER_TRY(auto bytes, unwrap_bytes(wrapped, protection));
+    auto key = Key::from(bytes);
+    wipe(bytes);
+    return key;
+}
+
+std::string describe_wrapping(const std::string& wrapped) {
+    if (wrapped.starts_with(kScryptPrefix)) return "a passphrase (-passphrase-file)";
+    if (wrapped.starts_with(kTransitPrefix))
+        return fmt::format("Vault (-vault-transit-key {})",
+                           visible(split_wrapped(wrapped, kTransitPrefix).first));
+    return "a method that this version does not support";
+}
+
+Result<std::string> read_secret_file(const std::string& path) {
+    constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
+    DROVER_TRY(auto text, read_file(path, kSecretFileBytesMax));
+    const size_t start = text.starts_with(kByteOrderMark) ? kByteOrderMark.size() : 0;
+    std::string secret(trim(std::string_view(text).substr(start)));
+    wipe(text);
+    const auto invalid = [&](std::string_view found) {
+        return make_error(Code::InvalidArgument, "{}: found {}, expected one line of UTF-8 text", path,
+                          found);
+    };
+    if (secret.empty()) return invalid("no text");
+    if (secret.find('\0') != std::string::npos || valid_utf8(secret) != secret)
+        return invalid("binary data or another encoding");
+    if (secret.find_first_of("\r\n") != std::string::npos) return invalid("several lines");
+    return secret;
+}
+
+}  // namespace drover::server

@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+// The random key that encrypts the root keys in one snapshot. The snapshot stores it wrapped, as one of:
+//
+//     scrypt:v1:SALT:CIPHERTEXT       AES-256-GCM under a key derived from a passphrase; both in base64
+//     transit:MOUNT/NAME:CIPHERTEXT   by Vault's transit engine
+#pragma once
+#include <string>
+
+#include "base/result.h"
+#include "http/canceller.h"
+#include "http/tls.h"
+#include "server-lite/keyring/seal.h"
+
+namespace drover::server {
+
+struct VaultAccess {
+    std::string address, token, namespace_name;
+    http::TlsOptions tls;
+    http::Canceller* canceller = nullptr;
+};
+
+// At most one of `passphrase_file` and `transit_key` is set.
+struct KeyProtection {
+    std::string passphrase_file;
+    std::string transit_key;  // MOUNT/NAME
+    VaultAccess vault;
+
+    bool empty() const { return passphrase_file.empty() && transit_key.empty(); }
+};
+
+struct DataKey {
+    Key key;
+    std::string wrapped;
+};
+
+// Both block, for the key derivation or for Vault.
+Result<DataKey> new_data_key(const KeyProtection& protection);
+Result<Key> unwrap_data_key(const std::string& wrapped, const KeyProtection& protection);
+
+// Names what unwraps the key, for messages: "a passphrase (-passphrase-file)".
+std::string describe_wrapping(const std::string& wrapped);
+
+// Reads a passphrase or token: one line of UTF-8, without a byte order mark or surrounding white space.
+Result<std::string> read_secret_file(const std::string& path);
+
+}  // namespace drover::server

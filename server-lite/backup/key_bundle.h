@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: Apache-2.0
+// The root keys inside a snapshot, and the check that a keyring can decrypt a state.
+#pragma once
+#include <string>
+#include <vector>
+
+#include "proto/raft/snapshot.pb.h"
+#include "server-lite/backup/data_key.h"
+#include "server-lite/keyring/keyring.h"
+#include "server-lite/state/state.h"
+
+namespace drover::server {
+
+std::vector<std::string> root_key_ids(const State& state);
+
+// Fails unless `keys` has every key that `state` uses, and decrypts its variables and signing keys. Variables
+// whose key an operator removed by force are not checked.
+Status check_root_keys(const State& state, const Keyring& keys);
+
+// Encrypts the keys of `state`. Fails if check_root_keys() does.
+Result<cmd::KeyBundle> seal_key_bundle(const State& state, const Keyring& keys, const DataKey& data_key);
+Status open_key_bundle(const cmd::KeyBundle& bundle, const Key& data_key, Keyring& into);
+
+}  // namespace drover::server

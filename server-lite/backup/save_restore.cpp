@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/backup/save_restore.h"
+
+#include <unistd.h>
+
+#include <future>
+
+#include "base/log.h"
+#include "proto/cluster/operator.pb.h"
+#include "server-lite/backup/key_bundle.h"
+#include "server-lite/keyring/key_exchange.h"
+#include "server-lite/leader/term.h"
+
+namespace drover::server {
+namespace {
+
+constexpr size_t kRestoreEntryBytes = 1u << 20;
+
+// Calls `start` with a callback, and blocks until that gets its result.
+template <class T, class Start>
+T await_callback(const Start& start) {
+    const auto promise = std::make_shared<std::promise<T>>();
+    auto result = promise->get_future();
+    start([promise](T value) { promise->set_value(std::move(value)); });
+    return result.get();
+}
+
+// Adds the keys that `into` lacks from this server's keystore, then from the other servers.
+Status gather_root_keys(Core& core, std::vector<std::string> ids, Keyring& into) {
+    for (const auto& id : ids)
+        if (core.keyring->load(id)) DROVER_CHECK(into.copy_from(*core.keyring, id));
+    const auto own_id = core.log->standing().id;
+    for (const auto& peer : core.log->peers()) {
+        std::erase_if(ids, [&](const std::string& id) { return into.has(id); });
+        if (ids.empty() || peer.id == own_id || !core.key_exchange) continue;
+        // The keys of an unreachable server count as missing.
+        (void)await_callback<Status>(
+            [&](auto done) { core.key_exchange->fetch(peer.address, ids, into, done); });
+    }
+    return {};
+}
+
+// Reads the whole file and changes nothing. Returns the IDs of the state's root keys that are now in `keys`.
+Result<std::vector<std::string>> check_restorable(Core& core, int fd, const cluster::RestoreRequest& request,
+                                                  Keyring& keys) {
+    StateReader reader;
+    cmd::KeyBundle bundle;
+    DROVER_CHECK(read_archive(fd, "the snapshot", reader, &bundle));
+    const auto saved = reader.take();
+    const bool has_keys = !bundle.wrapped_key().empty();
+    if (has_keys && !request.data_key().empty()) {
+        DROVER_TRY(const auto data_key, Key::from(request.data_key()));
+        DROVER_CHECK(open_key_bundle(bundle, data_key, keys));
+    }
+    auto ids = root_key_ids(saved);
+    DROVER_CHECK(gather_root_keys(core, ids, keys));
+    if (const auto checked = check_root_keys(saved, keys); !checked) {
+        const auto& problem = checked.error().message();
+        if (!request.force())
+            return make_error(
+                Code::InvalidArgument, "{}. Nothing was restored. {}, or give up those variables with -force",
+                problem,
+                has_keys ? "Decrypt the snapshot's keys with " + describe_wrapping(bundle.wrapped_key())
+                         : "Copy the key files into <data_dir>/server/keystore on any running server");
+        log::warn("server.backup", "restoring a snapshot by force", {{"error", problem}});
+    }
+    std::erase_if(ids, [&](const std::string& id) { return !keys.has(id); });
+    return ids;
+}
+
+Result<uint64_t> replicate_snapshot(Core& core, int fd, uint64_t term, const std::string& request_id) {
+    if (::lseek(fd, 0, SEEK_SET) != 0) return Error::from_errno("read the snapshot again");
+    const auto id = core.runtime.new_uuid();
+    uint64_t before = 0;
+    size_t bytes = 0;
+    const auto propose = [&](cmd::Command command) {
+        return await_callback<Result<uint64_t>>(
+            [&](auto done) { core.propose(std::move(command), done, term); });
+    };
+    const auto step = [&](cmd::Restore::Step kind) {
+        cmd::Command command;
+        command.mutable_restore()->set_id(id);
+        command.mutable_restore()->set_step(kind);
+        command.mutable_restore()->set_before(before);
+        return command;
+    };
+    DROVER_CHECK(propose(step(cmd::Restore::BEGIN)));
+    auto next = step(cmd::Restore::RECORDS);
+    const auto flush = [&]() -> Status {
+        const auto count = next.restore().records_size();
+        if (count == 0) return {};
+        DROVER_CHECK(propose(std::move(next)));
+        before += static_cast<uint64_t>(count);
+        bytes = 0;
+        next = step(cmd::Restore::RECORDS);
+        return {};
+    };
+    const auto add = [&](std::string_view record) -> Status {
+        next.mutable_restore()->add_records(std::string(record));
+        bytes += record.size();
+        return bytes < kRestoreEntryBytes ? Status() : flush();
+    };
+    DROVER_TRY(const auto meta, read_archive(fd, "the snapshot", add));
+    DROVER_CHECK(flush());
+    auto last = step(cmd::Restore::END);
+    last.set_request_id(request_id);
+    DROVER_TRY(const auto index, propose(std::move(last)));
+    log::info("server.backup", "restored a snapshot", {{"saved_at_index", meta.index()}, {"index", index}});
+    return index;
+}
+
+}  // namespace
+
+Result<Written> save_snapshot(Core& core, const State& state, int fd,
+                              const std::optional<DataKey>& data_key) {
+    cmd::BackupMeta meta;
+    meta.set_index(state.index);
+    meta.set_term(core.log->standing().term);
+    meta.set_created(core.runtime.unix_now());
+    cmd::KeyBundle bundle;
+    if (data_key) {
+        DROVER_TRY(bundle,
+                   seal_key_bundle(state, *core.keyring, *data_key).context("read this server's keystore"));
+    }
+    return write_archive(
+        fd, std::move(meta), [&](const raft::RecordSink& sink) { return write_state(state, sink); },
+        data_key ? &bundle : nullptr);
+}
+
+Result<uint64_t> restore_snapshot(Core& core, int fd, const cluster::RestoreRequest& request) {
+    // A new term discards pending keys, so the restore must finish in the term that stored them.
+    const auto term = core.term();
+    if (!term) return Core::not_leading();
+    DROVER_TRY(const auto keys, Keyring::open(""));
+    DROVER_TRY(const auto ids, check_restorable(core, fd, request, *keys));
+    for (const auto& id : ids) {
+        DROVER_CHECK(core.keyring->copy_from(*keys, id));
+        if (!core.key_exchange) continue;
+        DROVER_CHECK(await_callback<Status>(
+            [&](auto done) { core.key_exchange->give(id, KeyExchange::Quorum::Majority, done); }));
+    }
+    DROVER_TRY(const auto index, replicate_snapshot(core, fd, term->number(), request.write().request_id()));
+    // The former state may have removed one of the keys while the records were replicated.
+    const auto restored = core.store.snapshot();
+    for (const auto& id : ids)
+        if (restored->root_keys.find(id)) DROVER_CHECK(core.keyring->copy_from(*keys, id));
+    return index;
+}
+
+}  // namespace drover::server

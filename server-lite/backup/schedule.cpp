@@ -1,0 +1,151 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/backup/schedule.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <map>
+
+#include "base/clock.h"
+#include "base/files.h"
+#include "base/log.h"
+#include "base/strings.h"
+#include "proto/agent/config.pb.h"
+#include "server-lite/backup/save_restore.h"
+#include "server-lite/core.h"
+
+namespace drover::server {
+namespace {
+
+constexpr int64_t kDefaultBackupIntervalNs = kHour;
+constexpr int64_t kDefaultBackupsRetained = 24;
+constexpr int64_t kBackupPollNs = 10 * kSecond;
+constexpr int64_t kBackupRetryNs = kMinute;
+
+// "20261121T100000Z.snap"
+std::string backup_suffix(int64_t time) {
+    return replace_all(replace_all(format_rfc3339(time - time % kSecond), "-", ""), ":", "") + ".snap";
+}
+
+// Returns paths by time. Files from the future, left by a wrong clock, must not delay or displace new ones.
+Result<std::map<int64_t, std::string>> list_backups(const std::string& directory, const std::string& prefix,
+                                                    int64_t now) {
+    DROVER_TRY(const auto names, list_dir(directory));
+    std::map<int64_t, std::string> backups;
+    for (const auto& name : names) {
+        if (!name.starts_with(prefix) || name.size() != prefix.size() + backup_suffix(now).size()) continue;
+        const auto text = name.substr(prefix.size());
+        const auto time =
+            parse_rfc3339(fmt::format("{}-{}-{}:{}:{}", text.substr(0, 4), text.substr(4, 2),
+                                      text.substr(6, 5), text.substr(11, 2), text.substr(13, 3)));
+        if (time && *time <= now && text == backup_suffix(*time)) backups[*time] = join_path(directory, name);
+    }
+    return backups;
+}
+
+VaultAccess default_vault(const agentconfig::AgentConfig& config) {
+    VaultAccess access;
+    for (const auto& vault : config.vault()) {
+        if (!vault.name().empty() && vault.name() != "default") continue;
+        access.address = vault.address();
+        access.namespace_name = vault.namespace_();
+        access.tls = {.ca_file = vault.ca_file(),
+                      .ca_dir = vault.ca_path(),
+                      .cert_file = vault.cert_file(),
+                      .key_file = vault.key_file(),
+                      .server_name = vault.tls_server_name(),
+                      .skip_verify = vault.tls_skip_verify()};
+    }
+    return access;
+}
+
+}  // namespace
+
+void BackupSchedule::start() {
+    if (!core_.config.has_backup()) return;
+    if (core_.config.backup().passphrase_file().empty() && core_.config.backup().vault_transit_key().empty())
+        log::warn(
+            "server.backup",
+            "scheduled backups will not include the root keys: set passphrase_file or vault_transit_key");
+    core_.measures.set_last_backup(core_.runtime.unix_now());
+    thread_ = core_.runtime.pool(1);
+    thread_->post([this] { poll(); });
+}
+
+void BackupSchedule::stop() {
+    canceller_.cancel();
+    if (thread_) thread_->stop();
+}
+
+void BackupSchedule::poll() {
+    const auto& config = core_.config.backup();
+    const auto interval = config.has_interval() ? config.interval() : kDefaultBackupIntervalNs;
+    const auto status = save_if_due(interval);
+    if (canceller_.cancelled()) return;
+    if (!status)
+        log::error("server.backup", "scheduled backup failed", {{"error", status.error().message()}});
+    core_.timers.schedule(
+        core_.runtime.mono_now() + std::min(interval, status ? kBackupPollNs : kBackupRetryNs),
+        [this] { thread_->post([this] { poll(); }); });
+}
+
+Status BackupSchedule::save_if_due(int64_t interval) {
+    const auto& config = core_.config.backup();
+    const auto standing = core_.log->standing();
+    const auto current = core_.store.snapshot();
+    // A server that is cut off, or has only just reconnected, would pass off old state as a new backup.
+    const bool connected = std::exchange(had_leader_, standing.leader.has_value()) && standing.leader;
+    if (current->cluster_id.empty()) return {};
+
+    // The IDs keep the empty cluster that replaces a lost one from pruning the backups that it needs.
+    const auto prefix = fmt::format("drover-{:.8}-{:.8}-", current->cluster_id, standing.id);
+    const auto now = core_.runtime.unix_now();
+    DROVER_CHECK(make_dirs(config.directory()));
+    DROVER_TRY(auto backups, list_backups(config.directory(), prefix, now));
+    if (!backups.empty()) core_.measures.set_last_backup(backups.rbegin()->first);
+    if (!connected || (!backups.empty() && now - backups.rbegin()->first < interval)) return {};
+
+    const auto temporary = join_path(config.directory(), prefix + "partial");
+    const auto path = join_path(config.directory(), prefix + backup_suffix(now));
+    if (auto saved = save(*current, temporary, path); !saved) {
+        ::unlink(temporary.c_str());
+        return std::move(saved).context(path);
+    }
+    core_.measures.set_last_backup(now);
+    log::info("server.backup", "saved a scheduled backup", {{"file", path}, {"index", current->index}});
+    const auto retain = config.has_retain() ? config.retain() : kDefaultBackupsRetained;
+    for (; std::ssize(backups) >= retain; backups.erase(backups.begin()))
+        if (const auto& oldest = backups.begin()->second; ::unlink(oldest.c_str()) != 0)
+            return Error::from_errno("remove " + oldest);
+    return {};
+}
+
+// On success the file is durable and has been read back, so an older one can be removed.
+Status BackupSchedule::save(const State& state, const std::string& temporary, const std::string& path) {
+    DROVER_TRY(const auto key, data_key());
+    ::unlink(temporary.c_str());  // left by a crash
+    const UniqueFd file(::open(temporary.c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+    if (!file) return Error::from_errno("create");
+    DROVER_CHECK(save_snapshot(core_, state, file.get(), key));
+    if (::fsync(file.get()) != 0 || ::lseek(file.get(), 0, SEEK_SET) != 0) return Error::from_errno("write");
+    DROVER_CHECK(read_archive(file.get(), temporary, [](std::string_view) { return Status(); }));
+    if (::rename(temporary.c_str(), path.c_str()) != 0) return Error::from_errno("rename");
+    const UniqueFd directory(::open(core_.config.backup().directory().c_str(), O_RDONLY | O_CLOEXEC));
+    if (!directory || ::fsync(directory.get()) != 0) return Error::from_errno("sync its directory");
+    return {};
+}
+
+Result<std::optional<DataKey>> BackupSchedule::data_key() {
+    const auto& config = core_.config.backup();
+    KeyProtection protection{config.passphrase_file(), config.vault_transit_key(),
+                             default_vault(*core_.options.config)};
+    if (protection.empty()) return std::optional<DataKey>();
+    if (!protection.transit_key.empty()) {
+        DROVER_TRY(protection.vault.token, read_secret_file(config.vault_token_file()));
+        protection.vault.canceller = &canceller_;
+    }
+    DROVER_TRY(auto key, new_data_key(protection));
+    return std::optional<DataKey>(std::move(key));
+}
+
+}  // namespace drover::server

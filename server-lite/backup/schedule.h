@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+// Saves snapshots as `server { backup { } }` configures. The file names are the only record of past backups,
+// so a restart keeps the schedule. Owned by Server.
+#pragma once
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "server-lite/backup/data_key.h"
+#include "server-lite/runtime/runtime.h"
+
+namespace drover::server {
+
+struct Core;
+struct State;
+
+class BackupSchedule {
+ public:
+    explicit BackupSchedule(Core& core) : core_(core) {}
+
+    void start();  // does nothing without a backup block
+    void stop();   // before the core stops; waits for a snapshot that is being written
+
+ private:
+    void poll();
+    Status save_if_due(int64_t interval);
+    Status save(const State& state, const std::string& temporary, const std::string& path);
+    Result<std::optional<DataKey>> data_key();
+
+    Core& core_;
+    http::Canceller canceller_;
+    std::unique_ptr<WorkPool> thread_;
+    bool had_leader_ = false;  // at the previous poll
+};
+
+}  // namespace drover::server
