@@ -2,63 +2,25 @@
 # SPDX-License-Identifier: Apache-2.0
 """Servers whose state is in etcd: any of them may die, etcd may be away, and a server's own log can go there."""
 import contextlib
-import json
 import os
 import shutil
-import signal
 import subprocess
 import sys
-import tempfile
 import unittest
 from typing import Iterator
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import Agent, ApiError, free_ports, job, process_start, task, wait_for  # noqa: E402
+from drover import Agent, ApiError, job, process_start, task, wait_for  # noqa: E402
+from etcd_server import Etcd as Etcd  # noqa: E402
 from servers import Server, agree, wait_voters  # noqa: E402
-
-
-class Etcd:
-    """One of its own on this machine, with so many members."""
-
-    def __init__(self, members: int = 1) -> None:
-        self.dir = tempfile.mkdtemp(prefix="drover-etcd-")
-        ports = [f"http://127.0.0.1:{port}" for port in free_ports(2 * members)]
-        self.endpoints, self.peers = ports[:members], ports[members:]
-        self.processes: dict[int, "subprocess.Popen[bytes]"] = {}
-
-    def start(self, member: int = 0) -> None:
-        endpoint, peer = self.endpoints[member], self.peers[member]
-        everybody = ",".join(f"m{number}={url}" for number, url in enumerate(self.peers))
-        with open(f"{self.dir}/log", "ab") as log:
-            self.processes[member] = subprocess.Popen(
-                ["etcd", f"--name=m{member}", f"--data-dir={self.dir}/data{member}", f"--listen-client-urls={endpoint}",
-                 f"--advertise-client-urls={endpoint}", f"--listen-peer-urls={peer}",
-                 f"--initial-advertise-peer-urls={peer}", f"--initial-cluster={everybody}"],
-                stdout=log, stderr=log, stdin=subprocess.DEVNULL)
-
-    def kill9(self, member: int = 0) -> None:
-        process = self.processes.pop(member)
-        process.send_signal(signal.SIGKILL)
-        process.wait()
-
-    def __enter__(self) -> "Etcd":
-        for member in range(len(self.endpoints)):
-            self.start(member)
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        for member in list(self.processes):
-            self.kill9(member)
-        shutil.rmtree(self.dir)
 
 
 def keep_in(etcd: Etcd, server: Server) -> None:
     """What its configuration says from the next start on."""
     with open(server.config) as file:
         text = file.read()
-    block = f'  log {{\n    engine = "etcd"\n    endpoints = {json.dumps(etcd.endpoints)}\n  }}\n'
     with open(server.config, "w") as file:
-        file.write(text.replace("bootstrap_expect = 1\n", "bootstrap_expect = 1\n" + block))
+        file.write(text.replace("bootstrap_expect = 1\n", "bootstrap_expect = 1\n" + etcd.log_block()))
 
 
 @contextlib.contextmanager
