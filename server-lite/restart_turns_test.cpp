@@ -48,7 +48,23 @@ class RestartTurnsTest : public ::testing::Test {
         task.set_failed(what == "failed");
         task.add_events()->set_type("Started");
         task.add_events()->set_type(what);
+        const int64_t client_now = runtime().unix_now() - kHour;  // its clock is wrong
+        if (what == "Started" || !started_.contains(id)) started_[id] = client_now;
+        task.set_started_at(started_[id]);
+        task.mutable_events(1)->set_time(client_now);
         return call_rpc<NodeUpdateAllocsResponse>(server_->port(), "Node.UpdateAllocs", request).has_value();
+    }
+    void report_check(const std::string& id, const std::string& status) {
+        NodeUpdateServicesRequest request;
+        request.set_node_id(node_->id());
+        request.set_secret_id(node_->secret_id());
+        auto& service = *request.add_services();
+        service.set_id(fmt::format("_nomad-task-{}-group-g-web-http", id));
+        service.set_service_name("web");
+        service.set_alloc_id(id);
+        service.set_status(status);
+        service.add_checks()->set_status(status);
+        ASSERT_TRUE(call_rpc<NodeUpdateServicesResponse>(server_->port(), "Node.UpdateServices", request));
     }
     bool soon(const std::string& id) {
         return eventually([&] { return take(id).empty(); });
@@ -68,6 +84,7 @@ class RestartTurnsTest : public ::testing::Test {
     std::unique_ptr<FakeClient> client_;
     std::optional<model::Node> node_;
     std::vector<std::string> ids_;
+    std::map<std::string, int64_t> started_;
 };
 
 TEST_F(RestartTurnsTest, TheNextMayRestartWhenTheOneBeforeIsHealthy) {
@@ -114,6 +131,53 @@ TEST_F(RestartTurnsTest, OneThatFailsKeepsTheOthersAsTheyAreUntilItsReplacementI
     EXPECT_EQ(take(ids_[1]), replacement);
     ASSERT_TRUE(say(replacement, "Started"));
     EXPECT_TRUE(soon(ids_[1]));
+}
+
+TEST_F(RestartTurnsTest, AllocationsWithFailingChecksNeedNoTurn) {
+    run_healthy(3, 1);
+    report_check(ids_[0], "critical");
+    report_check(ids_[1], "critical");
+    advance(3 * kSecond);
+    EXPECT_NE(take(ids_[2]), "") << "the last one that serves must wait";
+    EXPECT_EQ(take(ids_[0]), "");
+    EXPECT_EQ(take(ids_[1]), "");
+}
+
+TEST_F(RestartTurnsTest, FrequentTaskEventsDoNotBlockTheGroup) {
+    run_healthy(2, 1, 3 * kSecond);
+    const auto signal_for = [&](int seconds) {
+        for (int i = 0; i < seconds; ++i) {
+            advance(kSecond);
+            for (const auto& id : ids_) ASSERT_TRUE(say(id, "Signaling"));
+        }
+    };
+    signal_for(5);
+    ASSERT_EQ(take(ids_[0]), "");
+    EXPECT_EQ(take(ids_[1]), ids_[0]) << "the restart is not reported yet";
+    begin();
+    EXPECT_EQ(take(ids_[1]), ids_[0]) << "also for a new leader";
+    signal_for(4);
+    ASSERT_TRUE(say(ids_[0], "Started"));
+    signal_for(2);
+    EXPECT_EQ(take(ids_[1]), ids_[0]);
+    signal_for(2);
+    EXPECT_EQ(take(ids_[1]), "");
+}
+
+TEST_F(RestartTurnsTest, AFailedAllocationThatNeedsNoReplacementDoesNotBlock) {
+    FakeClient other(server_->port());
+    ASSERT_TRUE(other.register_node());
+    auto logs = testing::job("logs", "system", 1);
+    logs.mutable_task_groups(0)->mutable_update()->set_max_parallel(1);
+    run(*server_, logs);
+    ASSERT_TRUE(client_->report(client_->wait_for_allocs(1), "running"));
+    ASSERT_TRUE(other.report(other.wait_for_allocs(1), "failed"));
+    const auto id = client_->allocs().front().id();
+    EXPECT_EQ(take(id), other.allocs().front().id());
+    NodeDeregisterRequest purge;
+    purge.add_node_ids(other.node.id());
+    ask<NodeUpdateResponse>(server_->port(), "Node.Deregister", purge);
+    EXPECT_EQ(take(id), "");
 }
 
 TEST_F(RestartTurnsTest, OnlyItsOwnNodeAsksForAnAllocation) {

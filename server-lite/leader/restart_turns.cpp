@@ -30,35 +30,76 @@ bool runs_well(const model::TaskGroup& group, const model::Allocation& alloc) {
     });
 }
 
-// An agent tells of every change of its tasks. Healthy is what runs well and has had no news for
-// min_healthy_time, by the servers' clock.
-bool is_down(const State& state, const model::TaskGroup& group, const model::Allocation& alloc, int64_t now) {
-    const bool over = model::server_terminal(alloc) || alloc.client_status() == model::kAllocClientComplete;
-    if (over || !alloc.next_allocation().empty()) return false;  // its replacement counts
-    if (alloc.client_status() != model::kAllocClientRunning || !runs_well(group, alloc)) return true;
-    if (now - alloc.modify_time() < std::max(group.update().min_healthy_time(), kReportedNs)) return true;
-    if (group.update().health_check() != "checks") return false;
-    const auto services = state.services.in(Services::ByAlloc, alloc.id());
-    return std::any_of(services.begin(), services.end(), [](const ServicePtr& service) {
-        return !service->status().empty() && service->status() != model::kServicePassing;
-    });
+bool is_serving(const State& state, const model::TaskGroup& group, const model::Allocation& alloc) {
+    if (alloc.client_status() != model::kAllocClientRunning || !runs_well(group, alloc)) return false;
+    if (group.update().health_check() != "checks") return true;
+    return std::ranges::all_of(
+        state.services.in(Services::ByAlloc, alloc.id()), [](const ServicePtr& service) {
+            return service->status().empty() || service->status() == model::kServicePassing;
+        });
 }
 
-// The allocation that has to be healthy before; empty: none.
-std::string who_is_before(const State& state, const model::Allocation& alloc, int64_t now) {
-    const auto job = state.job(alloc.namespace_(), alloc.job_id());
-    const auto* group = job ? model::find_group(*job, alloc.task_group()) : nullptr;
-    if (!group) return "";
-    auto free = group->update().max_parallel();
-    for (const auto& other : state.job_allocs(alloc.namespace_(), alloc.job_id())) {
-        const bool counts = other->alloc->task_group() == group->name() && other->alloc->id() != alloc.id();
-        if (free > 0 && counts && is_down(state, *group, *other->alloc, now) && --free == 0)
-            return other->alloc->id();
+// A lower bound on the time since the last task started. It never compares the client's clock with the
+// server's.
+int64_t min_uptime(const model::Allocation& alloc, int64_t now) {
+    int64_t started = 0, last_event = 0;
+    for (const auto& [name, task] : alloc.task_states()) {
+        started = std::max(started, task.started_at());
+        for (const auto& event : task.events()) last_event = std::max(last_event, event.time());
     }
-    return "";
+    return std::max<int64_t>(0, last_event - started) + (now - alloc.modify_time());
+}
+
+int64_t settle_time(const model::TaskGroup& group) {
+    return std::max(group.update().min_healthy_time(), kReportedNs);
+}
+
+// The group's live allocations, and the failed ones that it still lacks a replacement for.
+std::vector<AllocPtr> restart_peers(const State& state, const model::Job& job,
+                                    const model::TaskGroup& group) {
+    auto peers = state.job_allocs(job.namespace_(), job.id());
+    std::erase_if(peers, [&](const AllocPtr& record) {
+        return record->brief.server_terminal || record->brief.client_status == model::kAllocClientComplete ||
+               record->alloc->task_group() != group.name() || !record->alloc->next_allocation().empty();
+    });
+    const auto live = std::ranges::count_if(peers, [](const AllocPtr& record) {
+        return !record->brief.client_terminal && !record->alloc->deployment_status().canary();
+    });
+    std::erase_if(peers, [&](const AllocPtr& record) {
+        if (!record->brief.client_terminal) return false;
+        if (!model::runs_on_every_node(job.type())) return live >= group.count();
+        const auto node = state.node(record->alloc->node_id());
+        return !node || !node_ready(*node);
+    });
+    return peers;
 }
 
 }  // namespace
+
+void RestartTurns::begin(const State& /*state*/) {
+    const std::lock_guard lock(mutex_);
+    term_start_ = term_.core.runtime.unix_now();
+}
+
+bool RestartTurns::is_down(const State& state, const model::TaskGroup& group, const model::Allocation& alloc,
+                           int64_t now) const {
+    // A change before this term may have been a turn that the previous leader granted.
+    const int64_t stable_for =
+        std::min(min_uptime(alloc, now), now - std::min(alloc.modify_time(), term_start_));
+    return settling_.contains(alloc.id()) || stable_for < settle_time(group) ||
+           !is_serving(state, group, alloc);
+}
+
+std::string RestartTurns::blocker(const State& state, const model::Job& job, const model::TaskGroup& group,
+                                  const model::Allocation& alloc, int64_t now) const {
+    // Restarting an allocation that is not serving costs no capacity, and may be what repairs it.
+    if (alloc.client_status() != model::kAllocClientUnknown && !is_serving(state, group, alloc)) return "";
+    auto free = group.update().max_parallel();
+    for (const auto& other : restart_peers(state, job, group))
+        if (other->alloc->id() != alloc.id() && is_down(state, group, *other->alloc, now) && --free == 0)
+            return other->alloc->id();
+    return "";
+}
 
 void RestartTurns::take(const std::string& alloc_id, const Done& done) {
     std::unique_lock lock(mutex_);
@@ -67,9 +108,15 @@ void RestartTurns::take(const std::string& alloc_id, const Done& done) {
     if (!record) return done(make_error(Code::NotFound, "alloc not found"));
     const auto& alloc = *record->alloc;
     const auto group = pair_key(job_key(alloc.namespace_(), alloc.job_id()), alloc.task_group());
-    const auto given = given_.find(group);
-    auto before =
-        given == given_.end() ? who_is_before(*state, alloc, term_.core.runtime.unix_now()) : given->second;
+    const auto job = state->job(alloc.namespace_(), alloc.job_id());
+    const auto* spec = job ? model::find_group(*job, alloc.task_group()) : nullptr;
+    const int64_t now = term_.core.runtime.unix_now();
+    std::erase_if(settling_, [&](const auto& turn) { return turn.second <= now; });
+    std::string before;
+    if (const auto given = given_.find(group); given != given_.end())
+        before = given->second;
+    else if (spec)
+        before = blocker(*state, *job, *spec, alloc, now);
     if (!before.empty()) {
         cluster::TakeTurnResponse response;
         response.mutable_meta()->set_index(state->index);
@@ -80,10 +127,12 @@ void RestartTurns::take(const std::string& alloc_id, const Done& done) {
     lock.unlock();
     cmd::Command command;  // nothing but news of it: from now on it has to get healthy anew
     (*command.mutable_alloc_transition()->mutable_transitions())[alloc.id()];
-    term_.propose(std::move(command), [this, group, done](const Result<uint64_t>& index) {
+    const int64_t settle = spec ? settle_time(*spec) : 0;
+    term_.propose(std::move(command), [this, group, alloc_id, settle, done](const Result<uint64_t>& index) {
         {
             const std::lock_guard again(mutex_);
             given_.erase(group);
+            if (index) settling_[alloc_id] = term_.core.runtime.unix_now() + settle;
         }
         if (!index) return done(index.error());
         cluster::TakeTurnResponse response;

@@ -9,6 +9,7 @@
 #include <string>
 
 #include "base/result.h"
+#include "model/fwd.h"
 #include "proto/cluster/restart.pb.h"
 #include "server-lite/leader/duty.h"
 
@@ -17,12 +18,20 @@ namespace drover::server {
 class RestartTurns final : public Duty {
  public:
     using Duty::Duty;
-    void begin(const State&) override {}
+    void begin(const State& state) override;
     using Done = std::function<void(Result<cluster::TakeTurnResponse>)>;
     void take(const std::string& alloc_id, const Done& done);
 
  private:
+    bool is_down(const State& state, const model::TaskGroup& group, const model::Allocation& alloc,
+                 int64_t now) const;
+    // The ID of an allocation that must be healthy before `alloc` restarts, or empty.
+    std::string blocker(const State& state, const model::Job& job, const model::TaskGroup& group,
+                        const model::Allocation& alloc, int64_t now) const;
+
     std::mutex mutex_;
+    int64_t term_start_ = INT64_MAX;            // unix ns
+    std::map<std::string, int64_t> settling_;   // by allocation: until when its last turn counts as downtime
     std::map<std::string, std::string> given_;  // by group: a turn on its way into the state
 };
 
