@@ -7,6 +7,7 @@
 #include "server-lite/leader/term.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/rollout.h"
+#include "server-lite/scheduler/volume_match.h"
 
 namespace drover::server {
 namespace {
@@ -46,6 +47,20 @@ struct Collector {
     std::set<std::string> allocs, evals;
     std::map<std::string, uint64_t> kept_from =
         {};  // by periodic job: the create index of the oldest run that stays
+    std::map<const model::VolumeRequest*, StaticClaims> claims = {};
+
+    // Whether the allocation records which node has a sticky volume's data. It stays as long as its job.
+    bool is_volume_claim(const AllocPtr& record, const JobPtr& job) {
+        const auto* group = job ? model::find_group(*job, record->alloc.task_group()) : nullptr;
+        if (!group) return false;
+        for (const auto& [block, request] : group->volumes()) {
+            const auto [cached, fresh] = claims.try_emplace(&request);
+            if (fresh) cached->second = static_claims(state, *job, *group, request);
+            const auto claim = cached->second.find(std::string(record->brief.name));
+            if (claim != cached->second.end() && claim->second == record) return true;
+        }
+        return false;
+    }
 
     // True when the evaluation and all its allocations may go; those that may are noted either way.
     bool eval(const model::Evaluation& e, int64_t cutoff) {
@@ -56,7 +71,7 @@ struct Collector {
         bool all = true;
         for (const auto& record : state.eval_allocs(e.id())) {
             const bool old = job && record->job->job_modify_index() < job->job_modify_index();
-            if ((keep && !old) || !alloc_collectible(*record, job, cutoff))
+            if ((keep && !old) || !alloc_collectible(*record, job, cutoff) || is_volume_claim(record, job))
                 all = false;
             else
                 allocs.emplace(record->brief.id);

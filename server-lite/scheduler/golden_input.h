@@ -76,6 +76,7 @@ inline void fill_node(model::Node& n, const std::string& name, Args& args) {
         address.set_alias("default");
         address.set_address("192.0.2.1");
     }
+    if (args.contains("host_volume")) (*n.mutable_host_volumes())[args["host_volume"]].set_path("/srv");
     if (args.contains("class")) n.set_node_class(args["class"]);
     if (args.contains("reserved"))
         n.mutable_reserved_resources()->mutable_networks()->set_reserved_host_ports(args["reserved"]);

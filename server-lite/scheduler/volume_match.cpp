@@ -2,6 +2,7 @@
 #include "server-lite/scheduler/volume_match.h"
 
 #include "model/csi.h"
+#include "model/status.h"
 #include "model/volumes.h"
 
 namespace drover::server {
@@ -16,11 +17,42 @@ bool is_matched_late(const State& state, const model::Job& job, const model::Vol
     return made || request.per_alloc();
 }
 
+StaticClaims static_claims(const State& state, const model::Job& job, const model::TaskGroup& group,
+                           const model::VolumeRequest& request) {
+    StaticClaims claims;
+    if (!request.sticky() || model::runs_on_every_node(job.type())) return claims;
+    // The name of the allocation's volume block for this source, or null.
+    const auto block_of = [&](const AllocRecord& record) -> const std::string* {
+        if (const auto* own = model::find_group(*record.job, group.name()))
+            for (const auto& [block, other] : own->volumes())
+                if (other.type() != model::kCsiVolume && other.source() == request.source() &&
+                    !other.per_alloc())
+                    return &block;
+        return nullptr;
+    };
+    const auto rank = [](const AllocRecord& record) {
+        return std::tuple(!record.brief.terminal(), !record.alloc->deployment_status().canary(),
+                          record.brief.create_index);
+    };
+    for (const auto& record : state.job_allocs(job.namespace_(), job.id())) {
+        if (record->alloc.task_group() != group.name() || record->job->create_index() != job.create_index() ||
+            !block_of(*record))
+            continue;
+        auto& last = claims[record->alloc->name()];
+        if (!last || rank(*last) < rank(*record)) last = record;
+    }
+    std::erase_if(claims, [&](const auto& claim) {  // allocations list only their dynamic volumes
+        return claim.second->alloc->volumes().contains(*block_of(*claim.second));
+    });
+    return claims;
+}
+
 VolumeMatch::VolumeMatch(const State& state, const model::Job& job, const model::TaskGroup& group)
     : state_(&state), job_(&job), group_(&group) {
     for (const auto& [block, request] : group.volumes())
-        if (is_matched_late(state, job, request))
-            requests_.push_back({block, &request, request.source(), nullptr});
+        if (request.sticky() || is_matched_late(state, job, request))
+            requests_.push_back(
+                {block, &request, request.source(), nullptr, static_claims(state, job, group, request)});
     std::ranges::sort(requests_, {}, &Request::block);
 }
 
@@ -42,6 +74,12 @@ void VolumeMatch::set_name(const std::string& alloc_name) {
              state_->volumes.in(Volumes::ByName, pair_key(job_->namespace_(), request.source)))
             for (const auto& claim : volume->claims())
                 if (is_of_group(claim) && claim.alloc_name() == alloc_name) request.claimed = volume;
+        request.claimed_node.clear();
+        if (request.claimed)
+            request.claimed_node = request.claimed->node_id();
+        else if (const auto last = request.static_claims.find(alloc_name);
+                 last != request.static_claims.end())
+            request.claimed_node = last->second->alloc->node_id();
     }
 }
 
@@ -49,7 +87,7 @@ void VolumeMatch::set_name(const std::string& alloc_name) {
 std::string VolumeMatch::give(const Request& request, const model::Node& node, const NodeUsage& usage,
                               Given& out) const {
     const auto& asked = *request.asked;
-    if (request.claimed && request.claimed->node_id() != node.id()) return "claimed on another node";
+    if (!request.claimed_node.empty() && request.claimed_node != node.id()) return "claimed on another node";
     if (const auto own = node.host_volumes().find(request.source); own != node.host_volumes().end())
         return own->second.read_only() && !asked.read_only() ? "only for reading" : "";
     RowPtr<Volumes> volume;

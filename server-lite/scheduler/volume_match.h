@@ -18,6 +18,12 @@ inline constexpr char kNoCsiVolumes[] = "missing compatible CSI volumes";
 // Whether VolumeMatch answers for the request; GroupFeasibility does for all others.
 bool is_matched_late(const State& state, const model::Job& job, const model::VolumeRequest& request);
 
+// A host volume from a client's configuration stores no claims. For a sticky request, the last allocation of
+// each name that mounted one serves as the claim on its node. Returns these allocations by name.
+using StaticClaims = std::map<std::string, AllocPtr>;
+StaticClaims static_claims(const State& state, const model::Job& job, const model::TaskGroup& group,
+                           const model::VolumeRequest& request);
+
 class VolumeMatch {
  public:
     using Given = std::map<std::string, model::AllocVolume>;  // by the names of the group's blocks
@@ -40,6 +46,8 @@ class VolumeMatch {
         const model::VolumeRequest* asked;
         std::string source;
         RowPtr<Volumes> claimed;  // by this allocation's name: then no other will do
+        StaticClaims static_claims;
+        std::string claimed_node = {};  // by either kind of claim
     };
     std::string give(const Request& request, const model::Node& node, const NodeUsage& usage,
                      Given& out) const;
