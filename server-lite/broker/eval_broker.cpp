@@ -79,6 +79,14 @@ void EvalBroker::enqueue(EvalPtr eval, Now now) {
     announce(lock);
 }
 
+void EvalBroker::drop_delayed(const std::string& eval_id) {
+    const std::lock_guard lock(mutex_);
+    // One that awaits redelivery holds its job's slot, which only a worker releases.
+    if (!known_.contains(eval_id) || deliveries_.contains(eval_id)) return;
+    if (std::erase_if(delayed_, [&](const auto& entry) { return entry.second->id() == eval_id; }) > 0)
+        known_.erase(eval_id);
+}
+
 void EvalBroker::enqueue_locked(EvalPtr eval, Now) {
     auto [slot, free] = in_flight_.try_emplace(job_of(eval), eval->id());
     if (!free && slot->second != eval->id()) {

@@ -56,6 +56,8 @@ class EvalBroker {
     bool enabled() const;
     // A known id is ignored unless it is out for work: then it comes in after its ack. WaitUntil is honoured.
     void enqueue(EvalPtr eval, Now now);
+    // Drops an evaluation that waits for its WaitUntil, so that it cannot supersede a live one later.
+    void drop_delayed(const std::string& eval_id);
     // Waits for an evaluation of one of the types; empty when the broker was stopped.
     std::optional<Delivery> dequeue(const std::vector<std::string>& types, const std::function<Now()>& now);
     std::optional<Delivery> try_dequeue(const std::vector<std::string>& types, Now now);

@@ -67,6 +67,8 @@ void Evaluations::changed(const Effects& effects) {
     for (const auto& eval : effects.evals) {
         if (eval->status() == model::kEvalStatusBlocked) block(eval, state);
         if (model::eval_terminal(eval->status())) batch.finished(eval->id());
+        if (eval->status() == model::kEvalStatusCancelled && eval->wait_until() != 0)
+            broker.drop_delayed(eval->id());
         if (eval->status() == model::kEvalStatusComplete && eval->failed_tg_allocs().empty())
             untrack({eval->namespace_(), eval->job_id()});
     }

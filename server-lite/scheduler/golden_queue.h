@@ -12,7 +12,7 @@ class Queue {
     Queue() { broker_.set_enabled(true); }
 
     // `enqueue ID job=JOB priority=N after=TIME`, `dequeue`, `ack ID`, `nack ID`; `submit PLAN priority=N`,
-    // `take COUNT`. Nothing for other verbs.
+    // `take COUNT`; `drop ID` for a delayed evaluation. Nothing for other verbs.
     std::optional<std::string> act(const std::string& verb, const std::string& id, Args& args, int64_t time) {
         const Now now{time, time};
         broker_.tick(now);
@@ -35,6 +35,8 @@ class Queue {
         } else if (verb == "ack" || verb == "nack") {
             if (!(verb == "ack" ? broker_.ack(id, tokens_[id], now) : broker_.nack(id, tokens_[id], now)))
                 out = "refused\n";
+        } else if (verb == "drop") {
+            broker_.drop_delayed(id);
         } else if (verb == "submit") {
             plans_.add(number(args, "priority", 50), id);
         } else if (verb == "take") {

@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "model/status.h"
+#include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/shortage.h"
 
@@ -197,6 +198,31 @@ void keep_only_deployment(Work& work) {
     work.out.more = false;
 }
 
+// Cancels the follow-up evaluations that no allocation waits for any more. They would keep a finished job
+// pending.
+void cancel_obsolete_follow_ups(Work& work) {
+    auto& plan = work.out.plan;
+    std::map<std::string, EvalPtr> obsolete;
+    for (const auto& eval : work.state.job_evals(plan.namespace_(), plan.job_id()))
+        if (eval->status() == model::kEvalStatusPending && eval->wait_until() > work.now &&
+            eval->id() != work.eval.id() && eval->triggered_by() != model::kTriggerFailedFollowUp)
+            obsolete.emplace(eval->id(), eval);
+    if (obsolete.empty()) return;
+    std::set<std::string_view> stopping;
+    for (const auto& stop : plan.stops()) stopping.insert(stop.alloc_id());
+    if (work.job && !work.job->stop())
+        for (const auto& record : work.state.job_allocs(plan.namespace_(), plan.job_id())) {
+            const bool stopped = record->brief.server_terminal || stopping.contains(record->brief.id);
+            if (!stopped || stopped_by_client_at(*record, work.now) > work.now)
+                obsolete.erase(record->alloc->followup_eval_id());
+        }
+    for (const auto& [id, eval] : obsolete) {
+        auto& cancelled = *plan.add_final_evals() = *eval;
+        cancelled.set_status(std::string(model::kEvalStatusCancelled));
+        cancelled.set_status_description("canceled because no allocation is waiting for it");
+    }
+}
+
 void finish(Work& work) {
     auto& plan = work.out.plan;
     model::Evaluation eval = work.eval;
@@ -241,6 +267,7 @@ void finish(Work& work) {
     if (!work.out.more) {
         *plan.add_final_evals() = eval;
         if (work.out.blocked) *plan.add_final_evals() = *work.out.blocked;
+        cancel_obsolete_follow_ups(work);
     }
     work.out.eval = std::move(eval);
 }

@@ -38,7 +38,7 @@ struct ScheduleInput {
 };
 
 struct Decision {
-    cmd::Plan plan;                            // its final_evals are `eval` and `blocked`
+    cmd::Plan plan;                            // final_evals: `eval`, `blocked`, cancelled follow-ups
     model::Evaluation eval;                    // as it will be when the plan is done in full
     std::optional<model::Evaluation> blocked;  // waits for room, for what could not be placed
     bool more = false;                         // placements_max was reached: to be asked again once this is done
