@@ -112,6 +112,32 @@ TEST_F(Canaries, AreTheFirstStepWhereTheyPromoteThemselves) {
     ASSERT_TRUE(client_.wait_until([&](const auto&) { return old_running() == 0; }));
 }
 
+TEST_F(Canaries, AreSkippedByAnAutomaticRevert) {
+    rules().set_auto_revert(true);
+    rules().set_progress_deadline(0);
+    JobRegisterRequest with_source;
+    *with_source.mutable_job() = job_;
+    with_source.mutable_submission()->set_source("the stable file");
+    ask<JobRegisterResponse>(server_->port(), "Job.Register", with_source);
+    begin();
+    ASSERT_TRUE(client_.report_healthy({update()}));
+    ASSERT_TRUE(promote());
+    ASSERT_TRUE(client_.report_healthy(of_version(client_, 1), false));
+    for (const size_t replaced : {1U, 2U}) {
+        const auto reverted = of_version(client_, 2);
+        EXPECT_EQ(reverted.size(), replaced);
+        ASSERT_TRUE(client_.report_healthy(reverted));
+    }
+    EXPECT_EQ(latest().job_version(), 2U);
+    EXPECT_EQ(latest().status(), "successful");
+
+    JobSubmissionRequest source;
+    source.set_job_id("web");
+    source.set_version(2);
+    EXPECT_EQ(ask<JobSubmissionResponse>(server_->port(), "Job.Submission", source).submission().source(),
+              "the stable file");
+}
+
 // Back to the version before, where its allocations never stopped; and only once.
 TEST_F(Canaries, ThatFailLeaveTheJobAsItWas) {
     rules().set_auto_revert(true);

@@ -177,6 +177,8 @@ cmd::DeploymentUpdate failure_of(const Core& core, const State& state, const mod
         } else {
             description += fmt::format(" - rolling back to job version {}", stable->version());
             *update.mutable_revert()->mutable_job() = *stable;
+            if (const auto submission = state.submission(job->namespace_(), job->id(), stable->version()))
+                *update.mutable_revert()->mutable_submission() = *submission;
             update.mutable_revert()->set_versions_kept(
                 static_cast<uint32_t>(core.config.job_tracked_versions()));
             update.mutable_revert()->set_enforce_index(true);

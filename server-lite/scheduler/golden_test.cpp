@@ -52,6 +52,7 @@ class Story {
         if (verb == "force") return force(name);
         if (verb == "drain") return drain(name);
         if (verb == "drained") return drained(name);
+        if (verb == "eligible" || verb == "ineligible") return set_eligibility(name, verb);
         if (verb == "forget") return forget(name);
         if (verb == "fail" || verb == "pause" || verb == "resume") return decide(verb, name);
         if (verb == "promote") return promote(name, args);
@@ -269,6 +270,14 @@ class Story {
         cmd::Command command;
         command.mutable_node_drain()->set_node_id(node);
         command.mutable_node_drain()->set_completed(true);
+        apply(std::move(command));
+        return "";
+    }
+
+    std::string set_eligibility(const std::string& node, const std::string& eligibility) {
+        cmd::Command command;
+        command.mutable_node_eligibility()->set_node_id(node);
+        command.mutable_node_eligibility()->set_eligibility(eligibility);
         apply(std::move(command));
         return "";
     }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/reconcile.h"
 
-#include "base/clock.h"
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "server-lite/scheduler/alloc_names.h"
@@ -9,8 +8,6 @@
 
 namespace drover::server {
 namespace {
-
-constexpr int64_t kRescheduleWindow = kSecond;  // what is due this soon is due now
 
 bool ran_successfully(const model::Allocation& alloc) {
     return alloc.client_status() == model::kAllocClientComplete &&
@@ -20,7 +17,7 @@ bool ran_successfully(const model::Allocation& alloc) {
 class Reconciler {
  public:
     Reconciler(const ReconcileInput& in, Seeded& seeded)
-        : in_(in), rollout_(in.eval, in.job, in.deployment, seeded) {
+        : in_(in), rollout_(in.state, in.eval, in.job, in.deployment, seeded) {
         batch_ = in.job && in.job->type() == model::kJobTypeBatch;
     }
 
@@ -154,7 +151,9 @@ class Reconciler {
         std::optional<int64_t> at;
         if (end && !replaced) at = replace_time(alloc, group, cut_off_since(alloc, in_.now));
         const bool due = at && *at - in_.now <= kRescheduleWindow;
-        if (!replaced) (due ? s.absent : s.away).emplace(alloc.id(), record);
+        // A node that has reconnected is about to report the allocation, which most likely still runs.
+        const bool replace = due && is_cut_off(in_.state.node(alloc.node_id()).get());
+        if (!replaced) (replace ? s.absent : s.away).emplace(alloc.id(), record);
         if (end)
             look_again(record, at && !due ? std::min(*at, *end) : *end, model::kTriggerMaxDisconnectTimeout);
     }
@@ -237,17 +236,36 @@ class Reconciler {
         }
         sort(out);
         Sorted& s = out.sorted;
+        out.count = count_until_promotion(out);
+        out.names = {in_.job->id(), group.name(), out.count};
         for (const auto* set : {&s.keep, &s.migrate, &s.again, &s.lost, &s.away, &s.absent})
             for (const auto& [id, record] : *set) out.names.take(record->alloc->name());
         auto& desired = out_.desired[group.name()];
         if (rollout_.promoted(group.name())) stop_succeeded(s, out.names, desired);
-        stop_excess(count, s, out.names, desired);
+        stop_excess(out.count, s, out.names, desired);
         for (const auto* migrating : {&s.migrate, &out.canaries.migrate})
             for (const auto& [id, record] : *migrating)
                 stop(record, why::kMigrating);  // also without room for the next one
         for (const auto& [id, record] : out.canaries.lost)
             stop(record, why::kLost, std::string(model::kAllocClientLost));
         return out;
+    }
+
+    // A lower count takes effect only after the canaries of its version are promoted.
+    int64_t count_until_promotion(const Group& of) const {
+        if (rollout_.canaries(of.group, true) == 0) return of.count;
+        const int64_t before = rollout_.previous_count(of.group, of.allocs);
+        if (before <= of.count) return of.count;
+        std::vector<AllocPtr> live;
+        for (const auto& [id, record] : of.sorted.keep) {
+            if (runs_this_version(*record)) continue;
+            if (model::group_update(*record->job, *in_.job, of.group.name()) ==
+                model::GroupUpdate::Destructive)
+                return before;
+            if (!record->brief.terminal()) live.push_back(record);
+        }
+        const bool replaces = in_.staying(of.group, live).size() < live.size();
+        return rollout_.canaries(of.group, replaces) > 0 ? before : of.count;
     }
 
     // True when nothing is left to do for it.
@@ -283,7 +301,7 @@ class Reconciler {
 
         const int64_t changed =
             missing + replaced + static_cast<int64_t>(destructive.size() + desired.in_place_update());
-        rollout_.want(group, std::min(count, changed),
+        rollout_.want(group, std::min(group.count(), changed),
                       desired.destructive_update() + desired.in_place_update() + desired.canary(), allocs,
                       tried);
         const bool settled = destructive.empty() && desired.in_place_update() == 0 && missing == 0 &&
@@ -472,19 +490,6 @@ class Reconciler {
 };
 
 }  // namespace
-
-bool lacks_successor(const model::Allocation& alloc) {
-    if (!model::server_terminal(alloc) || !alloc.next_allocation().empty()) return false;
-    const auto& description = alloc.desired_description();
-    return description == why::kMigrating || description == why::kLost || description == why::kUpdating ||
-           description == why::kRescheduled || alloc.desired_status() == model::kAllocDesiredEvict;
-}
-
-bool lacks_follow_up(const State& state, const model::Allocation& alloc, int64_t now) {
-    const auto followup = state.eval(alloc.followup_eval_id());
-    return !followup || model::eval_terminal(followup->status()) ||
-           followup->wait_until() <= now + kRescheduleWindow;
-}
 
 Reconciled reconcile(const ReconcileInput& input, Seeded& seeded) {
     return Reconciler(input, seeded).run();

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "base/clock.h"
 #include "server-lite/scheduler/rollout.h"
 
 namespace drover::server {
@@ -20,6 +21,8 @@ inline constexpr std::string_view kInPlace = "alloc updating in-place";
 inline constexpr std::string_view kReconnected = "alloc not needed due to disconnected client reconnect";
 inline constexpr std::string_view kNodeTainted = "alloc not needed as node is tainted";
 }  // namespace why
+
+inline constexpr int64_t kRescheduleWindow = kSecond;  // what is due this soon is due now
 
 struct StopWish {
     AllocPtr alloc;

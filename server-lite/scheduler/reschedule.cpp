@@ -23,6 +23,19 @@ int64_t delay_of(const model::RescheduleEvent& event, const model::ReschedulePol
 
 }  // namespace
 
+bool lacks_successor(const model::Allocation& alloc) {
+    if (!model::server_terminal(alloc) || !alloc.next_allocation().empty()) return false;
+    const auto& description = alloc.desired_description();
+    return description == why::kMigrating || description == why::kLost || description == why::kUpdating ||
+           description == why::kRescheduled || alloc.desired_status() == model::kAllocDesiredEvict;
+}
+
+bool lacks_follow_up(const State& state, const model::Allocation& alloc, int64_t now) {
+    const auto followup = state.eval(alloc.followup_eval_id());
+    return !followup || model::eval_terminal(followup->status()) ||
+           followup->wait_until() <= now + kRescheduleWindow;
+}
+
 int64_t reschedule_delay(const model::Allocation& alloc, const model::ReschedulePolicy& policy,
                          int64_t fail_time) {
     const auto& events = alloc.reschedule_tracker().events();

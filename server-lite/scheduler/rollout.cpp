@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/scheduler/rollout.h"
 
+#include "model/job_compare.h"
 #include "model/status.h"
 #include "server-lite/state/canaries.h"
 
@@ -12,16 +13,30 @@ bool rolls(const model::TaskGroup& group) {
     return group.has_update() && group.update().max_parallel() > 0;
 }
 
+// Whether `job` is the stable version that auto_revert restored when `latest` failed.
+bool is_auto_revert(const State& state, const model::Job& job, const model::Deployment& latest) {
+    const auto& groups = latest.task_groups();
+    if (latest.status() != model::kDeploymentFailed || latest.job_version() + 1 != job.version() ||
+        std::none_of(groups.begin(), groups.end(),
+                     [](const auto& group) { return group.second.auto_revert(); }))
+        return false;
+    return std::ranges::any_of(state.job_versions(job.namespace_(), job.id()), [&](const JobPtr& version) {
+        return version->stable() && !model::spec_changed(*version, job);
+    });
+}
+
 }  // namespace
 
 bool is_of_version(const model::Deployment& deployment, const model::Job& job) {
     return deployment.job_create_index() == job.create_index() && deployment.job_version() == job.version();
 }
 
-Rollout::Rollout(const model::Evaluation& eval, JobPtr job, const DeploymentPtr& latest, Seeded& seeded)
+Rollout::Rollout(const State& state, const model::Evaluation& eval, JobPtr job, const DeploymentPtr& latest,
+                 Seeded& seeded)
     : eval_(eval), job_(std::move(job)), seeded_(seeded) {
     if (!latest) return;
     const bool stopped = !job_ || job_->stop();
+    auto_revert_ = !stopped && is_auto_revert(state, *job_, *latest);
     if (!stopped && is_of_version(*latest, *job_))
         deployment_ = latest;
     else if (model::deployment_active(latest->status()))
@@ -43,6 +58,10 @@ bool Rollout::active() const {
 
 bool Rollout::failed() const {
     return deployment_ && deployment_->status() == model::kDeploymentFailed;
+}
+
+bool Rollout::succeeded() const {
+    return deployment_ && deployment_->status() == model::kDeploymentSuccessful;
 }
 
 bool Rollout::held() const {
@@ -75,7 +94,19 @@ bool Rollout::tries(const model::Allocation& alloc) const {
 int64_t Rollout::canaries(const model::TaskGroup& group, bool replaces) const {
     if (const auto* part = part_of(group.name()))
         return awaits_promotion(*part) ? part->desired_canaries() : 0;
-    return !deployment_ && replaces && rolls(group) ? group.update().canary() : 0;
+    return !deployment_ && !auto_revert_ && replaces && rolls(group) ? group.update().canary() : 0;
+}
+
+int64_t Rollout::previous_count(const model::TaskGroup& group, const AllocSet& allocs) const {
+    int64_t count = 0;
+    for (const auto& [id, record] : allocs) {
+        if (record->brief.server_terminal || record->alloc->deployment_status().canary() ||
+            record->job->create_index() != job_->create_index())
+            continue;
+        if (const auto* previous = model::find_group(*record->job, group.name()))
+            count = std::max(count, previous->count());
+    }
+    return count;
 }
 
 bool Rollout::promoted(const std::string& group) const {

@@ -26,11 +26,13 @@ bool is_of_version(const model::Deployment& deployment, const model::Job& job);
 class Rollout {
  public:
     // `job`: null when it is gone. `latest`: its newest deployment, of whatever version.
-    Rollout(const model::Evaluation& eval, JobPtr job, const DeploymentPtr& latest, Seeded& seeded);
+    Rollout(const State& state, const model::Evaluation& eval, JobPtr job, const DeploymentPtr& latest,
+            Seeded& seeded);
 
     // The group's part in the deployment of this version; null when it has none or the deployment was
     // successful.
     const model::DeploymentState* part_of(const std::string& group) const;
+    bool succeeded() const;
     bool held() const;         // paused, failed, or awaits its turn
     bool awaits_turn() const;  // among several regions
     // Whether it is for the deployment to say what becomes of an allocation that failed. One that was healthy
@@ -41,8 +43,10 @@ class Rollout {
     bool tries(const model::Allocation& alloc) const;
     // How many canaries the group has beside its old allocations, which stay as they are until these are
     // promoted, also when the rollout has failed. 0: it has none, or they were promoted. `replaces`: there is
-    // something to replace.
+    // something to replace. An automatic revert has none, because its version was stable before.
     int64_t canaries(const model::TaskGroup& group, bool replaces) const;
+    // The group's highest count in the job versions that its allocations, other than canaries, belong to.
+    int64_t previous_count(const model::TaskGroup& group, const AllocSet& allocs) const;
     bool promoted(const std::string& group) const;  // its canaries, in a deployment that goes on
     // How many allocations may be replaced now; `kept`: those that stay as they are.
     int64_t room(const model::TaskGroup& group, const AllocSet& kept) const;
@@ -69,6 +73,7 @@ class Rollout {
     const model::Evaluation& eval_;
     JobPtr job_;
     DeploymentPtr deployment_;  // of this version, whatever its status
+    bool auto_revert_ = false;
     Seeded& seeded_;
     DeploymentPlan out_;
 };

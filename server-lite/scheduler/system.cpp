@@ -50,7 +50,7 @@ void settle(Work& work, const model::TaskGroup& group, const AllocPtr& record, S
         sorted.keep.emplace(alloc.id(), record);
         return;
     }
-    if (!node_ready(*node) || !work.placer->suits(group, *node)) return stop(why::kNotNeeded);
+    if (!work.placer->suits(group, *node)) return stop(why::kNotNeeded);
     if (model::group_update(*record->job, *work.job, group.name()) == model::GroupUpdate::InPlace)
         sorted.in_place.push_back(record);
     else
@@ -68,6 +68,15 @@ void check_in_place(Work& work, const model::TaskGroup& group, Sorted& sorted) {
     });
     auto& desired = work.desired[group.name()];
     desired.set_in_place_update(desired.in_place_update() + sorted.in_place.size());
+}
+
+// A node that accepts no placements keeps the old version. Becoming eligible evaluates the job again.
+void defer_ineligible(Work& work, const model::TaskGroup& group, Sorted& sorted) {
+    const size_t deferred = std::erase_if(sorted.replace, [&](const PlaceWish& wish) {
+        return !node_ready(*work.state.node(wish.previous->alloc->node_id()));
+    });
+    auto& desired = work.desired[group.name()];
+    desired.set_ignore(desired.ignore() + deferred);
 }
 
 enum class Placing { Done, NoRoom, Unfit };  // Unfit: the node can never take it
@@ -117,7 +126,9 @@ void replace(Work& work, const model::TaskGroup& group, const std::vector<PlaceW
 int64_t replace_in_steps(Work& work, const Rollout& rollout, const model::TaskGroup& group, Sorted& sorted) {
     int64_t wanted = rollout.canaries(group, !sorted.replace.empty());
     if (wanted == 0) {
-        replace(work, group, sorted.replace, rollout.room(group, sorted.keep));
+        // After the deployment, nothing would trigger a next step for nodes that it has skipped.
+        replace(work, group, sorted.replace,
+                rollout.succeeded() ? INT64_MAX : rollout.room(group, sorted.keep));
         return 0;
     }
     if (!rollout.part_of(group.name()))
@@ -152,6 +163,7 @@ bool do_group(Work& work, Rollout& rollout, const model::TaskGroup& group, const
         if (!newest || newest->alloc->create_index() < alloc.create_index()) newest = record;
     }
     check_in_place(work, group, sorted);
+    defer_ineligible(work, group, sorted);
     add_follow_ups(work, std::move(sorted.later));
     const int64_t canaries = replace_in_steps(work, rollout, group, sorted);
     int64_t placed = 0;
@@ -209,8 +221,8 @@ void schedule_system(Work& work) {
                 work.desired[name].set_stop(work.desired[name].stop() + 1);
             }
     }
-    Rollout rollout(eval, work.job, work.state.latest_deployment(eval.namespace_(), eval.job_id()),
-                    work.seeded);
+    Rollout rollout(work.state, eval, work.job,
+                    work.state.latest_deployment(eval.namespace_(), eval.job_id()), work.seeded);
     std::vector<AllocPtr> in_place;
     bool complete = true;
     if (work.job)
