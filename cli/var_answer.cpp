@@ -67,8 +67,8 @@ std::string variable_path(std::string_view path) {
     return out;
 }
 
-Written write_variable(Invocation& in, api::Client& client, std::string_view method,
-                       model::Variable& variable, const api::QueryParams& query, std::string_view lead) {
+Result<Written> try_write_variable(api::Client& client, std::string_view method, model::Variable& variable,
+                                   const api::QueryParams& query) {
     const auto body = method == "PUT" ? model::json::encode(variable) : "";
     auto reply =
         client.raw({std::string(method), client.target(variable_path(variable.path()), query), {}, body});
@@ -79,10 +79,18 @@ Written write_variable(Invocation& in, api::Client& client, std::string_view met
     else if (reply->status == 200 || conflict)
         variable.Clear(), status = model::json::decode(reply->body, variable);
     else if (reply->status != 204)
-        status =
-            make_error(Code::Unknown, "Unexpected response code: {} ({})", reply->status, trim(reply->body));
+        status = make_error(
+            reply->status >= 500 || reply->status == 429 ? Code::Unavailable : Code::InvalidArgument,
+            "Unexpected response code: {} ({})", reply->status, trim(reply->body));
     if (status) return conflict ? Written::InTheWay : Written::Yes;
-    fail(in, "{}: {}", lead, status.error().message());
+    return std::move(status).error();
+}
+
+Written write_variable(Invocation& in, api::Client& client, std::string_view method,
+                       model::Variable& variable, const api::QueryParams& query, std::string_view lead) {
+    const auto written = try_write_variable(client, method, variable, query);
+    if (written) return *written;
+    fail(in, "{}: {}", lead, written.error().message());
     return Written::No;
 }
 

@@ -18,6 +18,9 @@ enum class Written { Yes, No, InTheWay };
 // `variable` becomes what the API answered. A failure is said, `lead` first; InTheWay is not.
 Written write_variable(Invocation& in, api::Client& client, std::string_view method,
                        model::Variable& variable, const api::QueryParams& query, std::string_view lead);
+// The same, but returns a failure instead of printing it.
+Result<Written> try_write_variable(api::Client& client, std::string_view method, model::Variable& variable,
+                                   const api::QueryParams& query);
 // What is in the way of a write with `index`.
 int say_conflict(Invocation& in, const model::Variable& current, uint64_t index);
 

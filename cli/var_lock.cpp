@@ -25,42 +25,69 @@ void say(Invocation& in, std::string_view text) {
     if (in.on("verbose")) in.io.err(fmt::format("{}\n", text));
 }
 
-// False after an error, which is said.
-bool acquire(Invocation& in, api::Client& client, model::Variable& variable) {
+api::Client with_timeout(const api::Client& client, int64_t timeout_ms) {
+    auto options = client.options();
+    options.connect_timeout_ms = std::min(options.connect_timeout_ms, timeout_ms);
+    options.read_timeout_ms = timeout_ms;
+    return std::move(*api::Client::create(std::move(options)));
+}
+
+// Sleeps before a retry. Returns false if the request was rejected, so that a retry cannot help.
+bool pause_for_retry(Invocation& in, const Error& error) {
+    for (const Code code :
+         {Code::InvalidArgument, Code::Unauthenticated, Code::PermissionDenied, Code::FailedPrecondition})
+        if (error.code() == code) return false;
+    say(in, fmt::format("The servers are unavailable, trying again: {}", error.message()));
+    std::this_thread::sleep_for(std::chrono::seconds(1));
+    return true;
+}
+
+// Returns when the successful request was sent, or nothing after printing an error. The first request is not
+// retried, so that a wrong address is reported.
+std::optional<int64_t> acquire(Invocation& in, const api::Client& base, model::Variable& variable) {
     const auto wanted = variable;
-    const int64_t backoff = in.number("backoff");
-    for (;;) {
-        switch (write_variable(in, client, "PUT", variable, {{"lock-acquire", ""}},
-                               "Error locking the variable")) {
-            case Written::Yes:
-                return true;
-            case Written::No:
-                return false;
-            case Written::InTheWay:
-                break;
+    const int64_t wait = in.number("backoff") > 0 ? in.number("backoff") : kMinute;
+    auto client = with_timeout(base, (wait + kMinute) / kMillisecond);
+    for (bool waiting = false;; waiting = true) {
+        variable = wanted;
+        const int64_t sent = mono_now();
+        const auto written = try_write_variable(client, "PUT", variable, {{"lock-acquire", ""}});
+        if (!written) {
+            if (waiting && pause_for_retry(in, written.error())) continue;
+            fail(in, "Error locking the variable: {}", written.error().message());
+            return std::nullopt;
         }
+        if (*written == Written::Yes) return sent;
         if (in.on("early-return")) {
             say_conflict(in, variable, 0);
-            return false;
+            return std::nullopt;
         }
         say(in, fmt::format("The variable {} is locked: waiting", quoted(wanted.path())));
         // Until it changes, which it does when the lock ends.
-        const auto wait = format_duration(backoff > 0 ? backoff : kMinute);
-        auto changed = client.get(variable_path(wanted.path()),
-                                  {{"index", std::to_string(variable.modify_index())}, {"wait", wait}});
-        if (!changed && changed.error().code() != Code::NotFound) {
+        auto changed =
+            client.get(variable_path(wanted.path()),
+                       {{"index", std::to_string(variable.modify_index())}, {"wait", format_duration(wait)}});
+        if (!changed && changed.error().code() != Code::NotFound && !pause_for_retry(in, changed.error())) {
             fail(in, "Error waiting for the lock: {}", changed.error().message());
-            return false;
+            return std::nullopt;
         }
-        variable = wanted;
     }
+}
+
+// An outage can begin a whole interval after the last renewal, so the holder retries for the TTL plus one
+// interval. That interval, the last request and the command's end must all fit into the lock's delay.
+int64_t renewal_interval(const model::Variable& variable) {
+    constexpr int64_t kMargin = 2 * kSecond;
+    const int64_t spare =
+        variable.lock().lock_delay() - kAnswerTimeoutMs * kMillisecond - kKillAfter - kMargin;
+    return std::max(kSecond, std::min(variable.lock().ttl() / 3, spare));
 }
 
 // The command, from its start to its end or that of the lock.
 class Guarded {
  public:
-    Guarded(Invocation& in, api::Client client, model::Variable variable)
-        : in_(in), client_(std::move(client)), variable_(std::move(variable)), renewed_(mono_now()) {}
+    Guarded(Invocation& in, api::Client client, model::Variable variable, int64_t acquired)
+        : in_(in), client_(std::move(client)), variable_(std::move(variable)), renewed_(acquired) {}
 
     int run(const std::vector<std::string>& command) {
         // From here on they are for the command, and the lock must be released after it.
@@ -121,15 +148,16 @@ class Guarded {
         if (reply) {
             renewed_ = asked;
             failures_ = 0;
-            next_ = asked + ttl / 3;
+            next_ = asked + renewal_interval(variable_);
             return;
         }
         ++failures_;
         const bool conflict = reply.error().code() == Code::Aborted;
-        if (!conflict && failures_ <= in_.number("max-retry") &&
-            mono_now() - renewed_ < ttl - kAnswerTimeoutMs * kMillisecond) {
+        const bool exhausted = in_.given("max-retry") && failures_ > in_.number("max-retry");
+        const int64_t deadline = renewed_ + ttl + renewal_interval(variable_);
+        if (!conflict && !exhausted && mono_now() < deadline) {
             say(in_, fmt::format("The lock could not be renewed, trying again: {}", reply.error().message()));
-            next_ = mono_now() + ttl / 10;
+            next_ = std::min(deadline, mono_now() + ttl / 10);
             return;
         }
         lost_ = true;
@@ -150,7 +178,7 @@ class Guarded {
     api::Client client_;
     const model::Variable variable_;
     int64_t renewed_;  // since then the lock is ours for its TTL
-    int64_t next_ = renewed_ + variable_.lock().ttl() / 3;
+    int64_t next_ = renewed_ + renewal_interval(variable_);
     int64_t failures_ = 0;
     bool lost_ = false;
     pid_t pid_ = 0;
@@ -186,13 +214,12 @@ int var_lock(Invocation& in) {
     if (in.given("delay") || lock.lock_delay() == 0) lock.set_lock_delay(in.number("delay"));
 
     auto client = make_client(in);
-    if (!client || !acquire(in, *client, variable)) return kExitError;
+    const auto acquired = client ? acquire(in, *client, variable) : std::nullopt;
+    if (!acquired) return kExitError;
     say(in, fmt::format("The lock of {} is held", quoted(variable.path())));
     print_variable(in, *client, variable, format);
     // Whoever waits too long for an answer does not notice that the lock is over.
-    auto options = client->options();
-    options.connect_timeout_ms = options.read_timeout_ms = kAnswerTimeoutMs;
-    return Guarded(in, std::move(*api::Client::create(std::move(options))), std::move(variable)).run(command);
+    return Guarded(in, with_timeout(*client, kAnswerTimeoutMs), std::move(variable), *acquired).run(command);
 }
 
 }  // namespace drover::cli

@@ -95,7 +95,7 @@ void add_variable_verbs(std::vector<Command>& all) {
                    {"shell", kBool, "Run the command by $SHELL -c, or /bin/sh. Default: true.", "true"},
                    {"early-return", kBool, "Do not wait when somebody else has the lock."},
                    {"backoff", kDuration, "Try again after this time even if the lock seems to be held."},
-                   {"max-retry", kInt, "How many renewals in a row may fail. Default: 5.", "5"},
+                   {"max-retry", kInt, "How many renewals in a row may fail. Default: retry for -ttl."},
                    {"out", kText, "How to print the variable first: hcl, json, none or table.", "none"},
                    {"verbose", kBool, "Say on standard error what is done."}},
          .args_min = 2,

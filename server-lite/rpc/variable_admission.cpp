@@ -68,6 +68,8 @@ Status admit_variable(const State& state, VariableWriteRequest& request) {
     if (!state.namespaces.get(variable.namespace_()))
         return make_error(Code::InvalidArgument, "nonexistent namespace \"{}\"", variable.namespace_());
     DROVER_CHECK(check_path(variable.path()));
+    // Nomad's Go client renews a lock by sending the whole variable back.
+    if (request.action() == VariableWriteRequest::RENEW) variable.clear_items();
     DROVER_CHECK(check_items(variable));
     switch (request.action()) {
         case VariableWriteRequest::PUT:
@@ -86,8 +88,7 @@ Status admit_variable(const State& state, VariableWriteRequest& request) {
         case VariableWriteRequest::RENEW:
         case VariableWriteRequest::UNLOCK:
             if (!variable.items().empty())
-                return make_error(Code::InvalidArgument,
-                                  "items cannot be written while a lock is renewed or released");
+                return make_error(Code::InvalidArgument, "items cannot be written while a lock is released");
             if (variable.lock().id().empty())
                 return make_error(Code::InvalidArgument,
                                   "Lock.ID is missing: it came with the answer to lock-acquire");

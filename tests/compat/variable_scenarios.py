@@ -32,6 +32,13 @@ class Variables(Scenario):
         self.cli("var", "purge", "app/db")
         self.assertEqual(self.agent.status("GET", "/v1/var/app/db"), 404)
 
+    def test_lock_renewal_ignores_items(self) -> None:
+        path, lock = "/v1/var/leader", {"TTL": "1h", "LockDelay": "15s"}
+        held = self.agent.put(f"{path}?lock-acquire", {"Items": {"owner": "ann"}, "Lock": lock})
+        self.assertEqual(self.agent.status("PUT", f"{path}?lock-renew", {**held, "Items": {"owner": "bob"}}), 200)
+        self.assertEqual(self.agent.get(path)["Items"], {"owner": "ann"})
+        self.assertEqual(self.agent.status("PUT", f"{path}?lock-release", held), 400)
+
     def test_template_restarts_task_when_variable_changes(self) -> None:
         self.cli("var", "put", "nomad/jobs/web", "color=red")
         self.submit(jobspec("web", f"echo $COLOR; {SLEEP}", task=TEMPLATE))
