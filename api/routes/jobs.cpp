@@ -19,9 +19,10 @@ using cluster::JobRegisterResponse;
 
 void list_jobs(const ExchangePtr& exchange) {
     cluster::ListRequest request;
-    if (!read_query(exchange, *request.mutable_query())) return;
-    answer_list<cluster::JobListResponse>(exchange, "Job.List", std::move(request),
-                                          &cluster::JobListResponse::jobs);
+    bool health = false;
+    if (!read_flag(exchange, "health", health) || !read_query(exchange, *request.mutable_query())) return;
+    answer_list<cluster::JobListResponse>(exchange, health ? "Job.ListWithHealth" : "Job.List",
+                                          std::move(request), &cluster::JobListResponse::jobs);
 }
 
 // Jobs that the body names bring their own namespaces.

@@ -10,6 +10,7 @@
 #include "server-lite/rpc/endpoints.h"
 #include "server-lite/rpc/job_admission.h"
 #include "server-lite/rpc/namespace_admission.h"
+#include "server-lite/state/job_health.h"
 
 namespace drover::server {
 namespace {
@@ -182,8 +183,10 @@ void job_revert(Core& core, const cluster::JobRevertRequest& request,
     *upsert.mutable_job() = *wanted;
     upsert.mutable_job()->set_stop(false);
     if (wants_eval(*wanted)) *upsert.mutable_eval() = core.new_eval(*wanted, model::kTriggerJobRegister);
-    if (auto submission = state->submission(ns, request.job_id(), request.job_version()))
-        *upsert.mutable_submission() = *submission;
+    auto submission = state->submission(ns, request.job_id(), wanted->version());
+    if (!submission && wanted->stop() && wanted->version() > 0)  // stopping creates a version without one
+        submission = state->submission(ns, request.job_id(), wanted->version() - 1);
+    if (submission) *upsert.mutable_submission() = *submission;
     upsert.set_enforce_index(true);
     upsert.set_job_modify_index(current->job_modify_index());
     put_job(core, std::move(upsert), request.write().request_id(), "", std::move(done));
@@ -237,6 +240,14 @@ Status job_list(const cluster::ListRequest& request, const State& state, const S
     };
     each_by_key(state.jobs, sight.everywhere() ? "" : job_key(sight.asked(), query.prefix()), next,
                 query.reverse(), add);
+    return {};
+}
+
+Status job_list_with_health(const cluster::ListRequest& request, const State& state, const Sight& sight,
+                            cluster::JobListResponse& response) {
+    DROVER_CHECK(job_list(request, state, sight, response));
+    for (auto& stub : *response.mutable_jobs())
+        *stub.mutable_health() = job_health(state, *state.job(stub.namespace_(), stub.id()));
     return {};
 }
 
@@ -322,6 +333,10 @@ void register_job_endpoints(Endpoints& e) {
             return job->modify_index();
         });
     e.list<ListRequest, JobListResponse>("Job.List", {TableId::Jobs, TableId::Summaries}, job_list);
+    e.list<ListRequest, JobListResponse>(
+        "Job.ListWithHealth",
+        {TableId::Jobs, TableId::Summaries, TableId::Allocs, TableId::Evals, TableId::Deployments},
+        job_list_with_health);
     e.read<JobVersionsRequest, JobVersionsResponse>(
         "Job.Versions",
         [](const auto& r) { return Endpoints::Keys{watch::group<Versions>(Versions::ByJob, key_of(r))}; },

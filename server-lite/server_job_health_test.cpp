@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+// Job health (state/job_health.h), as the job list reports it.
+#include <gtest/gtest.h>
+
+#include "server-lite/server_fixture.h"
+
+namespace drover::server {
+namespace {
+
+using namespace cluster;
+using namespace testing;
+
+class JobHealthTest : public ::testing::Test {
+ protected:
+    JobHealthTest() : server_(start()), client_(server_->port()) { EXPECT_TRUE(client_.register_node()); }
+
+    static model::Job without_rescheduling(model::Job job) {
+        auto& policy = *job.mutable_task_groups(0)->mutable_reschedule_policy();
+        policy.set_attempts(0);
+        policy.set_unlimited(false);
+        return job;
+    }
+    std::vector<model::Allocation> submit(model::Job job, uint64_t version = 0) {
+        (*job.mutable_task_groups(0)->mutable_tasks(0)->mutable_env())["VERSION"] = std::to_string(version);
+        run(*server_, job);
+        return of_version(client_, version);
+    }
+    JobListResponse list() {
+        return ask<JobListResponse>(server_->port(), "Job.ListWithHealth", ListRequest());
+    }
+    std::string health() {
+        const auto found = list().jobs(0).health();
+        return fmt::format("{} {}/{}, {} failed", found.status(), found.running() + found.complete(),
+                           found.desired(), found.failed());
+    }
+
+    std::unique_ptr<Server> server_;
+    FakeClient client_;
+};
+
+TEST_F(JobHealthTest, ServiceWithFailedAllocationsIsDegraded) {
+    const auto allocs = submit(without_rescheduling(service_job("web", 4)));
+    ASSERT_TRUE(client_.report_healthy(allocs));
+    EXPECT_EQ(health(), "running 4/4, 0 failed");
+    ASSERT_TRUE(client_.report({allocs.begin() + 1, allocs.end()}, "failed"));
+    EXPECT_EQ(health(), "degraded 1/4, 3 failed");
+    EXPECT_FALSE(ask<JobListResponse>(server_->port(), "Job.List", ListRequest()).jobs(0).has_health());
+}
+
+TEST_F(JobHealthTest, OnlyTheCurrentAllocationsCount) {
+    const auto job = without_rescheduling(service_job("web", 1));
+    const auto first = submit(job);
+    ASSERT_TRUE(client_.report_healthy(first));
+    const auto second = submit(job, 1);
+    ASSERT_TRUE(client_.report(first, "complete"));
+    ASSERT_TRUE(client_.report(second, "failed"));
+    EXPECT_EQ(health(), "failed 0/1, 1 failed");
+    ASSERT_TRUE(client_.report_healthy(submit(job, 2)));
+    EXPECT_EQ(health(), "running 1/1, 0 failed");
+}
+
+TEST_F(JobHealthTest, BatchJobIsCompleteOnlyIfAllAllocationsSucceed) {
+    const auto job = without_rescheduling(batch_job("sum", 5));
+    const auto allocs = submit(job);
+    EXPECT_EQ(health(), "starting 0/5, 0 failed");
+    ASSERT_TRUE(client_.report({allocs.front()}, "complete"));
+    ASSERT_TRUE(client_.report({allocs.begin() + 1, allocs.end()}, "failed"));
+    EXPECT_EQ(health(), "degraded 1/5, 4 failed");
+    ASSERT_TRUE(client_.report(submit(job, 1), "complete"));
+    EXPECT_EQ(health(), "complete 5/5, 0 failed");
+}
+
+TEST_F(JobHealthTest, SystemJobNeedsOneAllocationPerNode) {
+    FakeClient other(server_->port());
+    ASSERT_TRUE(other.register_node());
+    ASSERT_TRUE(client_.report_healthy(submit(testing::job("logs", "system", 1))));
+    ASSERT_TRUE(other.report(other.wait_for_allocs(1), "failed"));
+    EXPECT_EQ(health(), "degraded 1/2, 1 failed");
+}
+
+TEST_F(JobHealthTest, UnpromotedCanaryIsDeploying) {
+    auto job = service_job("web", 1);
+    job.mutable_task_groups(0)->mutable_update()->set_canary(1);
+    ASSERT_TRUE(client_.report_healthy(submit(job)));
+    job.mutable_task_groups(0)->set_count(3);
+    ASSERT_TRUE(client_.report_healthy(submit(job, 1)));
+    EXPECT_EQ(health(), "deploying 2/3, 0 failed");
+}
+
+TEST_F(JobHealthTest, ServiceWithCountZeroIsScaledDown) {
+    run(*server_, service_job("web", 0));
+    EXPECT_EQ(health(), "scaled down 0/0, 0 failed");
+}
+
+TEST(JobHealthBeforeScheduling, IsPending) {
+    const auto server = start(options("", [](auto& config) {
+        config.mutable_server()->mutable_default_scheduler_config()->set_pause_eval_broker(true);
+    }));
+    run(*server, service_job("web", 1));
+    const auto list = ask<JobListResponse>(server->port(), "Job.ListWithHealth", ListRequest());
+    EXPECT_EQ(list.jobs(0).health().status(), "pending");
+}
+
+}  // namespace
+}  // namespace drover::server
