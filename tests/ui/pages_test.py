@@ -162,6 +162,8 @@ class Pages(PageTest):
         page = self.visit("/ui/clients")
         page.click("alpha")
         page.see("NUMA node 0", HTML)
+        version = self.agent.get(f"/v1/node/{self.web['NodeID']}")["Attributes"]["drover.version"]
+        page.see(f"Version\n{version}", within=".facts")
         page.see("web.g[0]", "free", within="table[aria-label=Devices]")
         page.see("web.g[0]", within=".device")
         self.assertGreater(page.count(".thread"), 0)
@@ -180,6 +182,7 @@ class Pages(PageTest):
     def test_servers_plugins_services_and_variables(self) -> None:
         page = self.visit("/ui/servers")
         page.see("alpha", "leader", within="tbody")
+        page.see(self.agent.get("/v1/agent/members")["Members"][0]["Tags"]["drover"], within="tbody")
         page.click("Plugins")
         page.see("raw_exec", "healthy", "mock", within="table[aria-label=Plugins]")
         page.click("Tokens")

@@ -4,6 +4,7 @@ export const entries = (map) => Object.entries(map ?? {}).sort(([a], [b]) => com
 export const sum = (list, of) => list.reduce((total, item) => total + (of(item) ?? 0), 0);
 export const compare = new Intl.Collator('en', { numeric: true }).compare;
 export const short = (id) => id?.slice(0, 8);
+export const versionText = (version, revision) => (revision ? `${version} (${short(revision)})` : version);
 
 const NUMBER = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });
 export const number = (value) => NUMBER.format(value ?? 0);
@@ -63,26 +64,6 @@ export function nodeState(node) {
   if (node.Status !== 'ready') return node.Status;
   if (node.Drain) return 'draining';
   return node.SchedulingEligibility === 'eligible' ? 'ready' : 'ineligible';
-}
-
-export function jobCounts(job) {
-  const groups = Object.values(job.JobSummary?.Summary ?? {});
-  const of = (field) => [field.toLowerCase(), sum(groups, (group) => group[field])];
-  return Object.fromEntries(['Running', 'Starting', 'Queued', 'Unknown', 'Failed', 'Lost', 'Complete'].map(of));
-}
-
-// Failed and lost are counts of all time: they say something only when nothing runs in their place.
-export function jobHealth(job) {
-  const now = jobCounts(job);
-  if (job.Stop) return 'stopped';
-  if (job.Periodic) return 'scheduled';
-  if (job.ParameterizedJob) return 'on demand';
-  if (now.queued || now.unknown) return now.running ? 'degraded' : 'waiting';
-  if (now.starting) return 'starting';
-  const broken = (group) => !group.Running && !group.Complete && group.Failed + group.Lost > 0;
-  if (Object.values(job.JobSummary?.Summary ?? {}).some(broken)) return now.running ? 'degraded' : 'failed';
-  if (now.running) return 'running';
-  return job.Status === 'dead' ? 'complete' : job.Status;
 }
 
 export const tasksOf = (alloc) => Object.values(alloc.AllocatedResources?.Tasks ?? {});

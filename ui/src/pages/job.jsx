@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // One job: its groups, what keeps it from running, and its past.
+import { useState } from 'preact/hooks';
 import { put, remove, v1 } from '../data/api.js';
-import { ofJob, useAllocs, useQuery } from '../data/live.js';
-import { entries, groupBy, holding, jobHealth, megabytes, megahertz, sum } from '../data/model.js';
+import { jobHealth, jobJson, submissionOf, useJobs } from '../data/jobs.js';
+import { ofJob, useAllocs, useLinked, useQuery } from '../data/live.js';
+import { entries, groupBy, holding, megabytes, megahertz, sum } from '../data/model.js';
 import { go, to, useParam } from '../data/route.js';
 import { Action, Field } from '../parts/action.jsx';
 import { AllocTable } from '../parts/allocs.jsx';
@@ -30,12 +32,22 @@ function useJobAllocs(job) {
   );
 }
 
+function explainConflict(error) {
+  if (!/enforcing (job modify index|version)/i.test(error.message)) throw error;
+  throw new Error('The job has been changed meanwhile. Review it and try again.');
+}
+
 function Group({ job, group, allocs, queued }) {
   const counted = job.Type.endsWith('batch') ? allocs : allocs.filter(holding);
   const counts = Object.fromEntries(
     [...groupBy(counted, (alloc) => alloc.ClientStatus)].map(([s, l]) => [s, l.length]),
   );
-  const scale = ({ count }) => put(pathOf(job, '/scale'), { Count: Number(count), Target: { Group: group.Name } });
+  const scale = ({ count }) =>
+    put(pathOf(job, '/scale'), {
+      Count: Number(count),
+      Target: { Group: group.Name },
+      JobModifyIndex: job.JobModifyIndex,
+    }).catch(explainConflict);
   const asked = (field) => sum(group.Tasks, (task) => task.Resources?.[field]);
   const devices = group.Tasks.flatMap((task) => task.Resources?.Devices ?? []);
   return (
@@ -72,7 +84,7 @@ function Group({ job, group, allocs, queued }) {
 }
 
 function Runs({ job }) {
-  const query = useQuery(v1`jobs?namespace=${job.Namespace}&prefix=${`${job.ID}/`}`);
+  const query = useJobs(v1`jobs?namespace=${job.Namespace}&prefix=${`${job.ID}/`}`);
   return (
     <Card title="Runs" kind="flush">
       <JobTable jobs={query.data ?? []} order="-Submitted" empty="None yet." />
@@ -136,7 +148,9 @@ function Overview({ job, summary }) {
 function Versions({ job }) {
   const query = useQuery(`${pathOf(job, '/versions')}&diffs=true`, ofJob(job.ID, job.Namespace, 'Job', 'Deployment'));
   const revert = (to) =>
-    put(pathOf(job, '/revert'), { JobID: job.ID, JobVersion: to, EnforcePriorVersion: job.Version });
+    put(pathOf(job, '/revert'), { JobID: job.ID, JobVersion: to, EnforcePriorVersion: job.Version }).catch(
+      explainConflict,
+    );
   return (
     <Loaded query={query} what="versions">
       {({ Versions: all, Diffs }) =>
@@ -166,6 +180,37 @@ function Versions({ job }) {
   );
 }
 
+function Definition({ job }) {
+  const [query, setQuery] = useState({});
+  const [asJson, setAsJson] = useState(false);
+  useLinked(
+    () =>
+      submissionOf(job).then(
+        (data) => setQuery({ data }),
+        (error) => setQuery({ error }),
+      ),
+    [],
+  );
+  return (
+    <Loaded query={query} what="the job file">
+      {(file) => (
+        <>
+          {file?.Source && (
+            <div class="row">
+              <button aria-pressed={asJson} onClick={() => setAsJson(!asJson)}>
+                Full definition as JSON
+              </button>
+            </div>
+          )}
+          <pre class="text" tabIndex={0}>
+            {(!asJson && file?.Source) || jobJson(job)}
+          </pre>
+        </>
+      )}
+    </Loaded>
+  );
+}
+
 const PARTS = {
   '': Overview,
   versions: Versions,
@@ -186,17 +231,18 @@ const PARTS = {
       {(list) => <EvalTable evals={list ?? []} />}
     </Loaded>
   ),
-  definition: ({ job }) => (
-    <pre class="text" tabIndex={0}>
-      {JSON.stringify(job, (_, value) => value ?? undefined, 2)}
-    </pre>
-  ),
+  definition: ({ job }) => <Definition key={job.JobModifyIndex} job={job} />,
 };
 
 function Buttons({ job }) {
   const purge = () => remove(`${pathOf(job)}&purge=true`).then(() => go('/ui/jobs'));
-  const start = () =>
-    put(pathOf(job), { Job: { ...job, Stop: false }, EnforceIndex: true, JobModifyIndex: job.JobModifyIndex });
+  const start = async () =>
+    put(pathOf(job), {
+      Job: { ...job, Stop: false },
+      Submission: await submissionOf(job),
+      EnforceIndex: true,
+      JobModifyIndex: job.JobModifyIndex,
+    });
   return (
     <>
       <a class="button" href={to.edit(job.ID, job.Namespace)}>
@@ -213,11 +259,11 @@ function Buttons({ job }) {
         </Action>
       )}
       {job.Stop ? (
-        <Action kind="danger" ask={`Forget ${job.ID} with all its versions?`} run={purge} done="Purged.">
+        <Action key="purge" kind="danger" ask={`Forget ${job.ID} with all its versions?`} run={purge} done="Purged.">
           Purge
         </Action>
       ) : (
-        <Action kind="danger" ask={`Stop ${job.ID}?`} run={() => remove(pathOf(job))} done="Stopped.">
+        <Action key="stop" kind="danger" ask={`Stop ${job.ID}?`} run={() => remove(pathOf(job))} done="Stopped.">
           Stop
         </Action>
       )}
@@ -230,10 +276,12 @@ export function Job({ id, namespace, tab }) {
   const query = usePart(name, '');
   const summary = usePart(name, '/summary', 'Allocation', 'Evaluation').data;
   const job = query.data;
-  const health =
-    job &&
-    summary &&
-    jobHealth({ ...job, JobSummary: summary, ...(job.ParentID && { Periodic: null, ParameterizedJob: null }) });
+  // The job itself sorts first among those with its ID as prefix.
+  const listed = useJobs(
+    v1`jobs?namespace=${namespace}&prefix=${id}&per_page=1`,
+    ofJob(id, namespace, 'Job', 'Allocation', 'Evaluation', 'Deployment'),
+  ).data?.[0];
+  const health = job && listed?.ID === id ? jobHealth(listed) : undefined;
   const Part = PARTS[tab];
   return (
     <>

@@ -1,24 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 // All jobs that the token may see, each with its health.
-import { useQuery } from '../data/live.js';
-import { groupBy, jobCounts, jobHealth, matcher, tone } from '../data/model.js';
+import { jobHealth, useJobs } from '../data/jobs.js';
+import { groupBy, matcher, tone } from '../data/model.js';
 import { to, useParam } from '../data/route.js';
 import { Ago, Counts, Head, Loaded, Search, Status } from '../parts/basics.jsx';
 import { Table } from '../parts/table.jsx';
 
-// Of a job that is meant to run on, those that have ended are history.
 function Allocs({ job }) {
-  const { failed, lost, complete, ...now } = jobCounts(job);
   const { Running, Pending, Dead } = job.JobSummary?.Children ?? {};
   if (job.Periodic || job.ParameterizedJob) return <Counts of={{ running: Running, pending: Pending, ended: Dead }} />;
-  const history = job.Type.endsWith('batch') || jobHealth(job) === 'failed';
-  return <Counts of={history ? { ...now, failed, lost, complete } : now} />;
+  if (!job.Health) return null;
+  const counts = ['Running', 'Starting', 'Queued', 'Unknown', 'Failed', 'Complete'].map((name) => [
+    name.toLowerCase(),
+    job.Health[name],
+  ]);
+  return <Counts of={Object.fromEntries(counts)} whole={job.Health.Desired} />;
 }
 
 const COLUMNS = [
   { name: 'Job', by: (job) => job.ID, width: '24%' },
   { name: 'Health', by: jobHealth, cell: (job) => <Status of={jobHealth(job)} /> },
-  { name: 'Allocations', by: (job) => jobCounts(job).running, cell: (job) => <Allocs job={job} />, width: '30%' },
+  { name: 'Allocations', by: (job) => job.Health?.Running, cell: (job) => <Allocs job={job} />, width: '30%' },
   { name: 'Type', by: (job) => job.Type },
   { name: 'Namespace', by: (job) => job.Namespace },
   { name: 'Submitted', by: (job) => job.SubmitTime, cell: (job) => <Ago time={job.SubmitTime} /> },
@@ -37,7 +39,7 @@ export const JobTable = ({ jobs, ...more }) => (
 
 // By a blocking query: no event tells of a job's summary, or that an old job has been forgotten.
 export function Jobs() {
-  const query = useQuery('/v1/jobs?namespace=*');
+  const query = useJobs('/v1/jobs?namespace=*');
   const [search, setSearch] = useParam('q');
   const [health, setHealth] = useParam('health');
   const fits = matcher(search);

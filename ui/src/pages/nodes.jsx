@@ -20,6 +20,7 @@ import {
   percent,
   shareText,
   short,
+  versionText,
 } from '../data/model.js';
 import { load, useLoadedNodes } from '../data/nodes.js';
 import { to, useParam } from '../data/route.js';
@@ -207,6 +208,7 @@ function Details({ node: plain, allocs }) {
           Pool: node.NodePool,
           Class: node.NodeClass,
           Address: node.HTTPAddr,
+          Version: versionText(has?.['drover.version'], has?.['drover.revision']),
           Kernel: has?.['kernel.version'],
           Processor: has?.['cpu.modelname'],
           'Last drain': LastDrain && !node.DrainStrategy && (

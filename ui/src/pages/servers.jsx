@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The servers as their leader sees them. Their health is not part of the cluster's state and has no events.
 import { never, useQuery } from '../data/live.js';
-import { count } from '../data/model.js';
+import { count, versionText } from '../data/model.js';
 import { Ago, Facts, Head, Loaded, Status, Tags } from '../parts/basics.jsx';
 import { Table } from '../parts/table.jsx';
 
@@ -13,7 +13,13 @@ function reason(server, leader) {
   return `last heard ${server.LastContact} ago, ${(leader?.LastIndex ?? 0) - server.LastIndex} entries behind`;
 }
 
-function Health({ of }) {
+// The health response has only the Nomad version that a server is compatible with.
+function versionOf(server, members) {
+  const tags = members?.find((member) => member.Tags?.id === server.ID)?.Tags;
+  return versionText(tags?.drover, tags?.drover_revision);
+}
+
+function Health({ of, members }) {
   const leader = of.Servers?.find((server) => server.Leader);
   const columns = [
     { name: 'Server', by: (server) => server.Name, width: '20%' },
@@ -21,7 +27,7 @@ function Health({ of }) {
     { name: 'State', cell: (server) => <Status of={server.Healthy ? 'healthy' : 'unhealthy'} /> },
     { name: 'Reason', cell: (server) => reason(server, leader), width: '24%' },
     { name: 'Address', by: (server) => server.Address, width: '15%' },
-    { name: 'Version', by: (server) => server.Version },
+    { name: 'Version', by: (server) => versionOf(server, members), width: '14%' },
     { name: 'Since', cell: (server) => <Ago time={server.StableSince} /> },
   ];
   return (
@@ -36,10 +42,15 @@ function Health({ of }) {
 
 export function Servers() {
   const query = useQuery('/v1/operator/autopilot/health', never, { also: UNHEALTHY });
+  const members = useQuery('/v1/agent/members', never);
+  const reload = () => {
+    query.reload();
+    members.reload();
+  };
   return (
     <>
       <Head title="Servers" status={query.data && (query.data.Healthy ? 'healthy' : 'unhealthy')}>
-        <button onClick={query.reload}>Refresh</button>
+        <button onClick={reload}>Refresh</button>
       </Head>
       {query.data && query.error && (
         <p class="notice bad" role="alert">
@@ -47,7 +58,7 @@ export function Servers() {
         </p>
       )}
       <Loaded query={query} what="servers">
-        {(health) => <Health of={health} />}
+        {(health) => <Health of={health} members={members.data?.Members} />}
       </Loaded>
     </>
   );

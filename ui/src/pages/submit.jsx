@@ -3,6 +3,7 @@
 // job that somebody else has changed meanwhile is refused.
 import { useRef, useState } from 'preact/hooks';
 import { json, put, token, v1 } from '../data/api.js';
+import { jobJson, submissionOf } from '../data/jobs.js';
 import { entries } from '../data/model.js';
 import { go, to } from '../data/route.js';
 import { useWork } from '../data/signal.js';
@@ -52,15 +53,14 @@ const assignment = ([name, value]) =>
 // The file that the job was submitted as; where there is none, the job as JSON.
 async function sourceOf(id, namespace) {
   const job = await json(v1`job/${id}?namespace=${namespace}`);
-  const file = await json(v1`job/${id}/submission?namespace=${namespace}&version=${job.Version}`).catch((error) => {
-    if (error.status !== 404) throw error;
-  });
+  const file = await submissionOf(job);
   const flags = entries(file?.VariableFlags);
   const lines = (file?.Variables ?? '')
     .split('\n')
     .filter((line) => !flags.some(([name]) => line.split('=')[0].trim() === name));
   return {
-    text: file?.Source || JSON.stringify(job, (_, value) => value ?? undefined, 2),
+    job,
+    text: file?.Source || jobJson(job),
     variables: [...lines, ...flags.map(assignment)].join('\n').trim(),
   };
 }
@@ -112,6 +112,10 @@ const Plan = ({ job, answer }) => (
   </>
 );
 
+// Whether the planned job is the one that the editor opened, and has been changed since.
+const isOutdated = (opened, { job, answer }) =>
+  opened?.ID === job.ID && opened.Namespace === job.Namespace && opened.JobModifyIndex !== answer.JobModifyIndex;
+
 function Desk({ source, namespace }) {
   const [file, setFile] = useState(source);
   const [result, setResult] = useState();
@@ -130,7 +134,13 @@ function Desk({ source, namespace }) {
       <Action run={plan} kind={ready ? '' : 'primary'}>
         Plan
       </Action>
-      <Action kind={ready ? 'primary' : ''} disabled={!ready} run={() => run(result)} done="Submitted.">
+      <Action
+        kind={ready ? 'primary' : ''}
+        disabled={!ready}
+        ask={ready && isOutdated(source.job, result) && 'The job has been changed since you opened it. Overwrite it?'}
+        run={() => run(result)}
+        done="Submitted."
+      >
         Run
       </Action>
     </>

@@ -59,15 +59,16 @@ export function Long({ text }) {
   );
 }
 
-// `run` gets the values of `fields`, which are inputs shown with the question `ask`.
+// `run` gets the values of `fields`, which are inputs shown with the question `ask`. An open dialog keeps the
+// props it was opened with, so live updates change neither its target nor the index that it checks.
 export function Action({ run, ask, fields, done, disabled, kind = '', children }) {
-  const [asking, setAsking] = useState(false);
+  const [opened, setOpened] = useState(null);
   const [busy, setBusy] = useState(false);
-  const perform = async (values) => {
+  const perform = async (action, values) => {
     if (busy) return;
     setBusy(true);
     try {
-      await run(values);
+      await action(values);
       if (done) say(done);
     } catch (error) {
       say(error.status === 403 ? 'Your token may not do that.' : error.message, 'bad');
@@ -77,18 +78,19 @@ export function Action({ run, ask, fields, done, disabled, kind = '', children }
   const close = (event) => event.target.closest('dialog').close();
   const submit = (event) => {
     event.preventDefault();
-    perform(Object.fromEntries(new FormData(event.target)));
+    perform(opened.run, Object.fromEntries(new FormData(event.target)));
     close(event);
   };
+  const click = () => (ask ? setOpened({ run, ask, fields }) : perform(run));
   return (
     <>
-      <button class={kind} disabled={disabled} aria-busy={busy} onClick={() => (ask ? setAsking(true) : perform())}>
+      <button class={kind} disabled={disabled} aria-busy={busy} onClick={click}>
         {children}
       </button>
-      {asking && (
-        <Dialog title={ask} onClose={() => setAsking(false)}>
+      {opened && (
+        <Dialog title={opened.ask} onClose={() => setOpened(null)}>
           <form onSubmit={submit}>
-            {fields}
+            {opened.fields}
             <div class="row end">
               <button type="button" onClick={close}>
                 Cancel

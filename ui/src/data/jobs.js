@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+// Requests shared by the job pages: job lists with health, and a job's source file.
+import { json, v1 } from './api.js';
+import { useQuery } from './live.js';
+
+const NOT_FOUND = 404;
+const NOT_IMPLEMENTED = 501;
+
+// `path` is a query of /v1/jobs. During a rolling upgrade the leader may not support health yet.
+export function useJobs(path, when) {
+  const withHealth = useQuery(`${path}&health=true`, when);
+  const unsupported = withHealth.error?.status === NOT_IMPLEMENTED;
+  const plain = useQuery(unsupported ? path : null, when);
+  return unsupported ? plain : withHealth;
+}
+
+export const jobHealth = (job) => job.Health?.Status ?? job.Status;
+
+export const jobJson = (job) => JSON.stringify(job, (_, value) => value ?? undefined, 2);
+
+// The file that the job was submitted as, or null. Stopping a job creates a version without one.
+export async function submissionOf(job) {
+  const read = (version) =>
+    json(v1`job/${job.ID}/submission?namespace=${job.Namespace}&version=${version}`).catch((error) => {
+      if (error.status !== NOT_FOUND) throw error;
+      return null;
+    });
+  return (await read(job.Version)) ?? (job.Stop && job.Version > 0 ? read(job.Version - 1) : null);
+}
