@@ -42,6 +42,8 @@ class LifeHook {
     // Only an allocation's: one of its tasks is to start. An error names what prestart() made and is there no
     // more.
     virtual void check(Done done) { done({}); }
+    // Only an allocation's: a restarted agent has reattached to all tasks that still run.
+    virtual void recovered() {}
 };
 
 }  // namespace drover::agent

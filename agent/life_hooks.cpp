@@ -98,6 +98,10 @@ void LifeHooks::exited() {
     tell(&LifeHook::exited, "exited");
 }
 
+void LifeHooks::recovered() {
+    tell(&LifeHook::recovered, "recovered");
+}
+
 void LifeHooks::tell(void (LifeHook::*turn)(), const char* name) {
     for (size_t row = 0; row < hooks_.size(); ++row) {
         if (!hooks_[row]) continue;

@@ -40,6 +40,7 @@ class LifeHooks : public std::enable_shared_from_this<LifeHooks> {
     void updated();
     void before_kill();
     void exited();
+    void recovered();
     // The same, and `done` when all have answered: with the first error. That of a check() during which a
     // prestart() has made things anew tells nothing, so it is asked again.
     void stop(Done done);

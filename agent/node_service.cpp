@@ -105,8 +105,8 @@ Result<std::unique_ptr<ports::FrameStream>> NodeService::stream_file(const std::
     return follow_file(found->dir(), path, origin, offset, follow ? &watches_ : nullptr);
 }
 
-Result<ports::NodePort::Pieces> NodeService::pack_disk(const std::string& alloc_id,
-                                                       const std::string& token) {
+Result<ports::NodePort::Pieces> NodeService::pack_disk(const std::string& alloc_id, const std::string& token,
+                                                       bool) {
     const auto right = model::disk_token(sources_.node_secret, alloc_id);
     if (token.size() != right.size() || CRYPTO_memcmp(token.data(), right.data(), right.size()) != 0)
         return Error(Code::PermissionDenied, "Permission denied");

@@ -47,7 +47,7 @@ class NodeService : public ports::NodePort {
                                                             const std::string& origin, int64_t offset,
                                                             bool follow) override;
     Result<std::unique_ptr<ports::FrameStream>> stream_logs(const ports::LogRequest& request) override;
-    Result<Pieces> pack_disk(const std::string& alloc_id, const std::string& token) override;
+    Result<Pieces> pack_disk(const std::string& alloc_id, const std::string& token, bool hard_links) override;
     Result<model::AllocResourceUsage> alloc_stats(const std::string& alloc_id,
                                                   const std::string& task) override;
     Result<model::AllocChecks> alloc_checks(const std::string& alloc_id) override;

@@ -245,8 +245,9 @@ void send_disk(const ExchangePtr& exchange) {
     auto* node = exchange->services.options.node;
     if (!node) return exchange->fail(403, "Permission denied");
     exchange->run_blocking([exchange, node] {
-        auto pieces = node->pack_disk(exchange->args[0],
-                                      std::string(exchange->request.header(model::kDiskTokenHeader)));
+        auto pieces =
+            node->pack_disk(exchange->args[0], std::string(exchange->request.header(model::kDiskTokenHeader)),
+                            exchange->request.param_or("hard_links", "") == "true");
         if (!pieces && pieces.error().code() == Code::Unavailable)
             return exchange->fail(409, pieces.error().message());
         if (!pieces) return fail_client(exchange, pieces.error());

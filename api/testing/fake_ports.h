@@ -236,7 +236,7 @@ class FakeNode final : public ports::NodePort {
         return Error(Code::PermissionDenied, "the allocation takes no files");
     }
     Status collect_alloc(const std::string&) override { return {}; }
-    Result<Pieces> pack_disk(const std::string&, const std::string&) override {
+    Result<Pieces> pack_disk(const std::string&, const std::string&, bool) override {
         return Error(Code::PermissionDenied, "Permission denied");
     }
     Status collect_all() override { return {}; }

@@ -78,8 +78,10 @@ class NodePort {
     virtual Result<std::unique_ptr<FrameStream>> stream_logs(const LogRequest& request) = 0;
     // What an allocation hands to its successor on another node, as a tar archive: each call gives more, and
     // nothing at the end. PermissionDenied for a wrong token, Unavailable while its tasks run.
+    // `hard_links`: the receiver understands hard link entries; otherwise each link is sent as a copy.
     using Pieces = std::function<Result<std::string>()>;
-    virtual Result<Pieces> pack_disk(const std::string& alloc_id, const std::string& token) = 0;
+    virtual Result<Pieces> pack_disk(const std::string& alloc_id, const std::string& token,
+                                     bool hard_links) = 0;
 
     virtual Result<model::AllocResourceUsage> alloc_stats(const std::string& alloc_id,
                                                           const std::string& task) = 0;
