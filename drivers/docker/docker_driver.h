@@ -102,6 +102,7 @@ class DockerDriver final : public sdk::Driver {
     void set_ended(Core& core, const TaskPtr& task, sdk::ExitResult result, int64_t finished_ns);
     void on_event(Core& core, const std::string& task_id, const std::string& action);
     int64_t chores(Core& core);
+    void warn_of_nomad(Core& core);
     void remove_dangling(Core& core, const DockerDangling& how);
     void remove_dangling_network(Core& core, const ContainerSummary& container, const DockerDangling& how);
     void tell(const std::string& task_id, const std::string& alloc_id, const std::string& task_name,
@@ -138,6 +139,7 @@ struct DockerDriver::Core {
     std::string owner;
     int64_t opened_ns = 0;  // monotonic
     int64_t dangling_at = 0;
+    int64_t nomad_check_at = 0;  // monotonic
     ImageStore images;
     LogCollector logs;
     std::mutex volumes_mutex;  // of the tasks' notes about new volumes, and of what they say

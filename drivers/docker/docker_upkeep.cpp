@@ -16,6 +16,14 @@ namespace {
 // How long an exit waits for the end of its log. A reader that has gone must not hold it for ever.
 constexpr int64_t kDrainNs = 10 * kSecond;
 constexpr int64_t kStateSettleNs = 2 * kSecond;  // between a die event and the state that follows
+constexpr int64_t kNomadCheckNs = kMinute;
+constexpr const char* kNomadAdvice =
+    "set gc { dangling_containers { enabled = false } } in Nomad's docker plugin";
+
+std::string removed_externally(const std::string& container) {
+    return fmt::format("container {:.12} was removed from outside drover; if Nomad uses this daemon, {}",
+                       container, kNomadAdvice);
+}
 
 }  // namespace
 
@@ -44,13 +52,13 @@ void DockerDriver::look(Core& core, const TaskPtr& task) {
         if (found) info = std::move(*found);
     }
     if (!info) {
-        return set_ended(core, task,
-                         {.exit_code = -1,
-                          .signal = 0,
-                          .oom_killed = false,
-                          .error = fmt::format("the task's end was not seen: its container {} is gone",
-                                               task->container().id)},
-                         unix_now());
+        return set_ended(
+            core, task,
+            {.exit_code = -1,
+             .signal = 0,
+             .oom_killed = false,
+             .error = "the task's end was not seen: its " + removed_externally(task->container().id)},
+            unix_now());
     }
     task->seen(*info);
     if (first) follow(core, task);
@@ -62,7 +70,9 @@ void DockerDriver::look(Core& core, const TaskPtr& task) {
                           .oom_killed = false,
                           .error = fmt::format("its container {} was made but never started", info->id)},
                          unix_now());
-    set_ended(core, task, exit_of(*info), info->finished_ns ? info->finished_ns : unix_now());
+    sdk::ExitResult result = exit_of(*info);
+    if (info->status == "removing" && result.exit_code != 0) result.error = removed_externally(info->id);
+    set_ended(core, task, std::move(result), info->finished_ns ? info->finished_ns : unix_now());
 }
 
 void DockerDriver::set_ended(Core& core, const TaskPtr& task, sdk::ExitResult result, int64_t finished_ns) {
@@ -117,6 +127,8 @@ int64_t DockerDriver::chores(Core& core) {
         task->publish();
     }
     next = std::min(next, core.images.collect(plugin));
+    if (mono_now() >= core.nomad_check_at) warn_of_nomad(core);
+    next = std::min(next, core.nomad_check_at);
     const DockerDangling dangling = plugin.dangling();
     if (!dangling.enabled) return next;
     if (mono_now() >= core.dangling_at) {
@@ -124,6 +136,20 @@ int64_t DockerDriver::chores(Core& core) {
         core.dangling_at = mono_now() + dangling.period.count();
     }
     return std::min(next, core.dangling_at);
+}
+
+// Nomad removes unknown containers that have its allocation label. Ours need that label for log shippers.
+void DockerDriver::warn_of_nomad(Core& core) {
+    core.nomad_check_at = mono_now() + kNomadCheckNs;
+    const auto containers = core.engine->list({kAllocLabel});
+    if (!containers) return;
+    for (const ContainerSummary& container : *containers) {
+        if (container.labels.contains(kOwnerLabel)) continue;
+        log::warn(name(), "Nomad uses this Docker daemon, and by default removes drover's containers",
+                  {{"container", container.id}, {"advice", kNomadAdvice}});
+        core.nomad_check_at = http::kForever;  // once is enough
+        return;
+    }
 }
 
 // Ours by their label, known to nobody: a start that was cut off and never asked for again. A host that comes

@@ -106,6 +106,19 @@ plugin "mock" {
         alloc = self.agent.wait_running(job_id, 1)[0]["ID"]
         return self.daemon.api("GET", f"/containers/t-{alloc}/json")
 
+    def test_nomad_on_the_same_daemon_is_reported(self) -> None:
+        foreign = self.daemon.api("POST", "/containers/create", {
+            "Image": IMAGE, "Cmd": ["/bin/true"], "Labels": {"com.hashicorp.nomad.alloc_id": "of-nomad"}})["Id"]
+        try:
+            self.agent.cli("plugin", "restart", "docker")  # it checks at its first task, then once a minute
+            self.agent.run_job(job("reaped", [docker_task(args=["-c", "sleep 3600"])], **ONCE))
+            self.daemon.api("DELETE", f"/containers/{self.inspect('reaped')['Id']}?force=1")
+            [alloc] = self.agent.wait_status("reaped", "failed")
+            self.assertRegex(" ".join(events(self.agent, alloc["ID"])), "removed from outside.*dangling_containers")
+            wait_for("the warning", lambda: "Nomad uses this Docker daemon" in self.agent.log())
+        finally:
+            self.daemon.api("DELETE", f"/containers/{foreign}")
+
     # -- images --------------------------------------------------------------------------------------------------------
 
     def test_auth_soft_fail(self):
