@@ -106,7 +106,7 @@ Result<std::unique_ptr<ports::FrameStream>> NodeService::stream_file(const std::
 }
 
 Result<ports::NodePort::Pieces> NodeService::pack_disk(const std::string& alloc_id, const std::string& token,
-                                                       bool) {
+                                                       bool hard_links) {
     const auto right = model::disk_token(sources_.node_secret, alloc_id);
     if (token.size() != right.size() || CRYPTO_memcmp(token.data(), right.data(), right.size()) != 0)
         return Error(Code::PermissionDenied, "Permission denied");
@@ -114,7 +114,7 @@ Result<ports::NodePort::Pieces> NodeService::pack_disk(const std::string& alloc_
     if (!found->over()) return make_error(Code::Unavailable, "allocation {:?} has not ended", alloc_id);
     DROVER_TRY(auto names, list_dir(found->dir().path()));
     std::erase(names, "alloc");
-    return agent::pack_disk(found->dir().path(), disk_parts(names));
+    return agent::pack_disk(found->dir().path(), disk_parts(names), hard_links);
 }
 
 Result<std::unique_ptr<ports::FrameStream>> NodeService::stream_logs(const ports::LogRequest& request) {

@@ -7,6 +7,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <map>
+
 #include "base/fd.h"
 #include "base/files.h"
 #include "base/strings.h"
@@ -15,6 +17,8 @@ namespace drover::agent {
 namespace {
 
 constexpr size_t kDiskPieceBytes = 256 << 10;
+constexpr size_t kDiskBlockBytes = 4096;
+constexpr size_t kLinkNameBytesMax = 32 << 20;  // remembered per part; further files are sent as copies
 
 using Archive = std::unique_ptr<archive, int (*)(archive*)>;
 using ArchiveEntry = std::unique_ptr<archive_entry, void (*)(archive_entry*)>;
@@ -31,7 +35,8 @@ bool is_real_directory(const std::string& path) {
 
 class Packer {
  public:
-    Packer(std::string root, DiskParts parts) : root_(std::move(root)), left_(std::move(parts)) {}
+    Packer(std::string root, DiskParts parts, bool hard_links)
+        : root_(std::move(root)), hard_links_(hard_links), left_(std::move(parts)) {}
     ~Packer() { archive_write_fail(tar_.get()); }  // else it would pad the file that it is in the middle of
 
     Status open() {
@@ -66,13 +71,28 @@ class Packer {
         if (kind != AE_IFDIR && kind != AE_IFREG && kind != AE_IFLNK) return {};
         const std::string name = std::string(archive_entry_pathname(entry.get())).substr(root_.size() + 1);
         archive_entry_copy_pathname(entry.get(), name.c_str());
+        if (hard_links_ && kind == AE_IFREG && archive_entry_nlink(entry.get()) > 1)
+            link_to_first_name(entry.get(), name);
         if (archive_write_header(tar_.get(), entry.get()) < ARCHIVE_WARN)
             return archive_error(tar_.get(), name);
         in_file_ = kind == AE_IFREG && archive_entry_size(entry.get()) > 0;
         return {};
     }
 
+    void link_to_first_name(archive_entry* entry, const std::string& name) {
+        const Inode inode{archive_entry_dev(entry), archive_entry_ino64(entry)};
+        if (const auto first = first_names_.find(inode); first != first_names_.end()) {
+            archive_entry_copy_hardlink(entry, first->second.c_str());
+            archive_entry_set_size(entry, 0);
+        } else if (name_bytes_ < kLinkNameBytesMax) {
+            first_names_.emplace(inode, name);
+            name_bytes_ += name.size();
+        }
+    }
+
     Status open_part() {
+        first_names_.clear();  // the receiver may skip a part, so no link leads into another
+        name_bytes_ = 0;
         if (left_.empty()) {
             closed_ = true;
             return archive_write_close(tar_.get()) == ARCHIVE_OK
@@ -103,8 +123,13 @@ class Packer {
         return {};
     }
 
+    using Inode = std::pair<dev_t, int64_t>;
+
     const std::string root_;
+    const bool hard_links_;
     DiskParts left_;
+    std::map<Inode, std::string> first_names_;
+    size_t name_bytes_ = 0;
     std::string out_, buffer_;
     const Archive tar_{archive_write_new(), archive_write_free};
     Archive disk_{nullptr, archive_read_free};
@@ -113,6 +138,9 @@ class Packer {
 
 // The directory that holds the last of the names; missing ones are made.
 Result<UniqueFd> enter_parent(const std::string& root, const std::vector<std::string>& names) {
+    if (names.empty() ||
+        std::ranges::any_of(names, [](const auto& name) { return name.empty() || name == ".."; }))
+        return make_error(Code::InvalidArgument, "{:?} is no path inside the disk", join(names, "/"));
     UniqueFd dir(::open(root.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     for (size_t i = 0; dir && i + 1 < names.size(); ++i) {
         ::mkdirat(dir.get(), names[i].c_str(), 0700);  // opening it tells what came of that
@@ -123,12 +151,35 @@ Result<UniqueFd> enter_parent(const std::string& root, const std::vector<std::st
     return dir;
 }
 
+// Writes the current entry's data, and seeks over blocks of zeros.
+Status unpack_sparse(archive* tar, int file, const std::string& path) {
+    static constexpr char kZeros[kDiskBlockBytes] = {};
+    char buffer[kDiskBlockBytes];
+    for (off_t size = 0;;) {
+        const auto got = archive_read_data(tar, buffer, sizeof buffer);
+        if (got < 0) return archive_error(tar, path);
+        if (got == 0) return ::ftruncate(file, size) == 0 ? Status() : Error::from_errno("resize " + path);
+        size += got;
+        const std::string_view block(buffer, static_cast<size_t>(got));
+        if (block != std::string_view(kZeros, block.size())) {
+            DROVER_CHECK(write_all(file, block).context(path));
+        } else if (::lseek(file, size, SEEK_SET) < 0) {
+            return Error::from_errno("seek in " + path);
+        }
+    }
+}
+
 Status unpack_entry(archive* tar, archive_entry* entry, const std::string& root, const std::string& path) {
     const auto names = split(path, '/');
-    if (std::ranges::any_of(names, [](const auto& name) { return name.empty() || name == ".."; }))
-        return make_error(Code::InvalidArgument, "{:?} is no path inside the disk", path);
     DROVER_TRY(const UniqueFd dir, enter_parent(root, names));
     const char* name = names.back().c_str();
+    if (const char* first = archive_entry_hardlink(entry)) {
+        const auto first_names = split(first, '/');
+        DROVER_TRY(const UniqueFd first_dir, enter_parent(root, first_names));
+        if (::linkat(first_dir.get(), first_names.back().c_str(), dir.get(), name, 0) != 0)
+            return Error::from_errno("make the hard link " + path);
+        return {};
+    }
     const auto kind = archive_entry_filetype(entry);
     UniqueFd made;
     if (kind == AE_IFLNK) {
@@ -140,8 +191,7 @@ Status unpack_entry(archive* tar, archive_entry* entry, const std::string& root,
         const int how = kind == AE_IFDIR ? O_RDONLY | O_DIRECTORY : O_WRONLY | O_CREAT | O_EXCL;
         made = UniqueFd(::openat(dir.get(), name, how | O_NOFOLLOW | O_CLOEXEC, 0600));
         if (!made) return Error::from_errno("make " + path);
-        if (kind == AE_IFREG && archive_read_data_into_fd(tar, made.get()) != ARCHIVE_OK)
-            return archive_error(tar, path);
+        if (kind == AE_IFREG) DROVER_CHECK(unpack_sparse(tar, made.get(), path));
     } else {
         return {};
     }
@@ -151,8 +201,9 @@ Status unpack_entry(archive* tar, archive_entry* entry, const std::string& root,
         return Error::from_errno("chown " + path);
     if (!made) return {};
     const timespec times[] = {{0, UTIME_OMIT}, {archive_entry_mtime(entry), 0}};
-    // Without set-user-id and set-group-id: another node does not get to make such programs here.
-    if (::fchmod(made.get(), archive_entry_perm(entry) & 01777) != 0 || ::futimens(made.get(), times) != 0)
+    // Another node must not create setuid or setgid programs here. Setgid on a directory is harmless.
+    const mode_t allowed = kind == AE_IFDIR ? 03777 : 01777;
+    if (::fchmod(made.get(), archive_entry_perm(entry) & allowed) != 0 || ::futimens(made.get(), times) != 0)
         return Error::from_errno("set mode and time of " + path);
     return {};
 }
@@ -163,6 +214,15 @@ DiskParts disk_parts(const std::vector<std::string>& tasks) {
     DiskParts parts = {"alloc/data"};
     for (const auto& task : tasks) parts.push_back(task + "/local");
     return parts;
+}
+
+bool disk_has_data(const std::string& alloc_dir, const DiskParts& parts) {
+    return std::ranges::any_of(parts, [&](const std::string& part) {
+        const auto path = join_path(alloc_dir, part);
+        if (!is_real_directory(path)) return false;
+        const auto names = list_dir(path);
+        return !names || !names->empty();
+    });
 }
 
 Status move_disk(const std::string& from, const std::string& to, const DiskParts& parts) {
@@ -176,8 +236,8 @@ Status move_disk(const std::string& from, const std::string& to, const DiskParts
     return {};
 }
 
-Result<DiskPieces> pack_disk(const std::string& alloc_dir, DiskParts parts) {
-    auto packer = std::make_shared<Packer>(alloc_dir, std::move(parts));
+Result<DiskPieces> pack_disk(const std::string& alloc_dir, DiskParts parts, bool hard_links) {
+    auto packer = std::make_shared<Packer>(alloc_dir, std::move(parts), hard_links);
     DROVER_CHECK(packer->open());
     return DiskPieces([packer] { return packer->next(); });
 }

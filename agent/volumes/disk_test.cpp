@@ -27,11 +27,16 @@ class DiskTest : public ::testing::Test {
     std::string text(const std::string& path) const {
         return read_file(at(path), 1 << 24).value_or("missing");
     }
-    std::string packed(const DiskParts& parts) const {
+    std::string packed(const DiskParts& parts, bool hard_links = true) const {
         std::string all;
-        const auto pieces = pack_disk(at("old"), parts);
+        const auto pieces = pack_disk(at("old"), parts, hard_links);
         for (std::string piece; !(piece = (*pieces)().value()).empty();) all += piece;
         return all;
+    }
+    struct stat status(const std::string& path) const {
+        struct stat found {};
+        EXPECT_EQ(::lstat(at(path).c_str(), &found), 0) << path;
+        return found;
     }
     Result<uint64_t> unpack(std::string archive) const {
         return unpack_disk([&]() -> Result<std::string> { return std::exchange(archive, {}); }, at("new"),
@@ -62,6 +67,40 @@ TEST_F(DiskTest, ArrivesWithModesAndLinksButWithoutSecretsPipesOrSetuid) {
     EXPECT_TRUE(S_ISLNK(found.st_mode));
     EXPECT_TRUE(path_exists(at("new/alloc/data/empty")));
     EXPECT_FALSE(path_exists(at("new/web/local/pipe")));
+}
+
+TEST_F(DiskTest, OnlyDirectoriesKeepSetgid) {
+    for (const char* path : {"old/alloc/data/empty", "old/alloc/data/large"})
+        ASSERT_EQ(::chmod(at(path).c_str(), 02770), 0);
+    ASSERT_TRUE(unpack(packed(parts_)));
+    EXPECT_EQ(status("new/alloc/data/empty").st_mode & 07777, 02770u);
+    EXPECT_EQ(status("new/alloc/data/large").st_mode & 07777, 0770u);
+}
+
+TEST_F(DiskTest, HardLinksAreKeptIfTheReceiverAsksForThem) {
+    ASSERT_EQ(::link(at("old/alloc/data/large").c_str(), at("old/alloc/data/" + odd_name_).c_str()), 0);
+    for (const bool hard_links : {true, false}) {
+        ASSERT_TRUE(remove_tree(at("new/alloc")));
+        ASSERT_TRUE(unpack(packed({"alloc/data"}, hard_links)));
+        EXPECT_EQ(status("new/alloc/data/large").st_nlink, hard_links ? 2u : 1u);
+        EXPECT_TRUE(text("new/alloc/data/large") == large_);
+        EXPECT_TRUE(text("new/alloc/data/" + odd_name_) == large_);
+    }
+}
+
+TEST_F(DiskTest, AFileLinkedFromARemovedTaskArrives) {
+    ASSERT_TRUE(make_dirs(at("old/removed/local")));
+    ASSERT_EQ(::link(at("old/alloc/data/large").c_str(), at("old/removed/local/large").c_str()), 0);
+    ASSERT_TRUE(unpack(packed(disk_parts({"removed"}))));
+    EXPECT_TRUE(text("new/alloc/data/large") == large_);
+}
+
+TEST_F(DiskTest, ZerosBecomeHoles) {
+    const std::string hole(3'000'000, '\0'), image = hole + "data" + hole;
+    ASSERT_TRUE(write_file(at("old/alloc/data/image"), image));
+    ASSERT_TRUE(unpack(packed(parts_)));
+    EXPECT_TRUE(text("new/alloc/data/image") == image);
+    EXPECT_LT(status("new/alloc/data/image").st_blocks * 512, 1'000'000);
 }
 
 TEST_F(DiskTest, APartThatATaskMadeALinkDoesNotTravel) {
