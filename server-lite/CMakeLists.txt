@@ -35,7 +35,7 @@ drover_room(NAME server-lite PCH FULL SUBS etcd gossip
     etcd/open.cpp members.cpp open_log.cpp peers_file.cpp voters.cpp keyring/key_exchange.cpp
     scheduler/gang_ranks.cpp scheduler/hardware.cpp scheduler/locality.cpp
     leader/journeys.cpp telemetry/journey.cpp telemetry/measures.cpp telemetry/trace_sender.cpp
-    rpc/client_allocs.cpp rpc/job_status_endpoint.cpp rpc/node_eval_endpoint.cpp
+    handover.cpp rpc/client_allocs.cpp rpc/job_status_endpoint.cpp rpc/node_eval_endpoint.cpp
     broker/rejections.cpp broker/turns.cpp fsm/apply_csi.cpp fsm/proposals.cpp leader/csi_attacher.cpp leader/csi_calls.cpp state/csi_plugins.cpp
     rpc/csi_controller_endpoint.cpp rpc/csi_endpoint.cpp rpc/csi_node_endpoint.cpp
   DEPS base proto model acl http jwt ports sqlite
@@ -50,6 +50,7 @@ drover_test(NAME server_parts PCH FULL DEPS server-lite simulation
        scheduler/device_match_test.cpp scheduler/feasible_test.cpp scheduler/fit_test.cpp scheduler/multiregion_test.cpp scheduler/roster_test.cpp scheduler/standings_test.cpp scheduler/unmet_test.cpp state/alloc_record_test.cpp state/table_test.cpp state/tables_test.cpp
        broker/turns_test.cpp gossip_io/gossip_test.cpp known_servers_test.cpp scheduler/hardware_offer_test.cpp)
 drover_fuzz(NAME alloc_record PCH FULL SRCS state/alloc_record_fuzz.cpp DEPS server-lite)
+drover_test(NAME server_handover PCH FULL DEPS server-lite SRCS handover_test.cpp)
 drover_test(NAME server_access PCH FULL DEPS server-lite SRCS access/callers_test.cpp)
 drover_test(NAME server_etcd PCH FULL DEPS server-lite http_testing SRCS etcd/etcd_faults_test.cpp etcd/etcd_log_test.cpp)
 drover_test(NAME server_replicas PCH FULL DEPS server-lite simulation jobspec SRCS leader/replicas_test.cpp voters_test.cpp)

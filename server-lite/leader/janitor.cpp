@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
+#include "server-lite/handover.h"
 #include "server-lite/leader/term.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/rollout.h"
@@ -56,7 +57,8 @@ struct Collector {
         bool all = true;
         for (const auto& record : state.eval_allocs(e.id())) {
             const bool old = job && record->job->job_modify_index() < job->job_modify_index();
-            if ((keep && !old) || !alloc_collectible(*record, job, cutoff))
+            if ((keep && !old) || !alloc_collectible(*record, job, cutoff) ||
+                needed_for_handover(state, *record))
                 all = false;
             else
                 allocs.emplace(record->brief.id);

@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/handover.h"
+
+#include "model/status.h"
+#include "model/volumes.h"
+#include "model/wire_fields.h"
+#include "server-lite/scheduler/reconcile.h"
+
+namespace drover::server {
+namespace {
+
+constexpr int kChainLengthMax = 32;  // allocations in a row that never started
+constexpr int kPreviousLink = model::Allocation::kPreviousAllocationFieldNumber;
+constexpr int kNextLink = model::Allocation::kNextAllocationFieldNumber;
+
+AllocPtr linked_alloc(const State& state, const AllocRecord& record, int link) {
+    const auto id = model::wire_text(record.alloc.bytes(), link);
+    return id.empty() ? nullptr : state.alloc(id);
+}
+
+// An allocation that has started a task has finished its own handover, so chains end there.
+bool has_started_task(const AllocRecord& record) {
+    if (!record.brief.has_task_states) return false;
+    const auto alloc = record.alloc.without(kAllocMetrics | kAllocResources);
+    return std::ranges::any_of(alloc.task_states(),
+                               [](const auto& task) { return task.second.started_at() != 0; });
+}
+
+const model::EphemeralDisk& disk_block(const AllocRecord& record) {
+    const auto* group = record.job ? model::find_group(*record.job, record.alloc.task_group()) : nullptr;
+    return group ? group->ephemeral_disk() : model::EphemeralDisk::default_instance();
+}
+
+bool has_sticky_disk(const AllocRecord& record) {
+    return disk_block(record).sticky() || disk_block(record).migrate();
+}
+
+model::Handover::Predecessor describe_predecessor(const State& state, const AllocRecord& previous,
+                                                  const AllocRecord& replacement) {
+    model::Handover::Predecessor out;
+    out.set_alloc_id(std::string(previous.brief.id));
+    if (previous.brief.node_id == replacement.brief.node_id) return out;  // the client orders these itself
+    const auto node = state.node(previous.brief.node_id);
+    const bool reachable = !is_cut_off(node.get());
+    // A `disconnect` replacement has a predecessor that was not told to stop.
+    out.set_stopping(reachable && previous.brief.server_terminal && !previous.brief.client_terminal);
+    if (!disk_block(replacement).migrate()) {
+        out.set_disk_error("it is on another node, and ephemeral_disk.migrate is not set");
+    } else if (!reachable) {
+        out.set_disk_error("its node is down or disconnected");
+    } else if (!previous.brief.terminal()) {
+        out.set_disk_error("it is still in use");
+    } else {
+        auto& source = *out.mutable_disk();
+        source.set_http_address(node->http_addr());
+        source.set_tls(node->tls_enabled());
+        source.set_token(model::disk_token(node->secret_id(), previous.brief.id));
+    }
+    return out;
+}
+
+// Returns the end of the chain that begins at `record`, or null if a successor has started a task.
+const AllocRecord* unstarted_chain_end(const State& state, const AllocRecord& record) {
+    const AllocRecord* last = &record;
+    for (int length = 0; length <= kChainLengthMax; ++length) {
+        const auto next = linked_alloc(state, *last, kNextLink);
+        if (!next) return last;
+        if (has_started_task(*next)) break;
+        last = next.get();
+    }
+    return nullptr;
+}
+
+bool expects_replacement(const State& state, const AllocRecord& record) {
+    const auto job = state.job(record.brief.ns, record.brief.job_id);
+    if (!job || job->stop() || model::runs_on_every_node(job->type())) return false;
+    if (model::runs_to_completion(job->type()) && job->status() == model::kJobStatusDead) return false;
+    if (record.brief.server_terminal) return lacks_successor(*record.alloc);
+    return record.brief.client_status == model::kAllocClientFailed && record.alloc->next_allocation().empty();
+}
+
+}  // namespace
+
+model::Handover handover_of(const State& state, const AllocRecord& record) {
+    model::Handover out;
+    auto previous = record.brief.client_terminal ? nullptr : linked_alloc(state, record, kPreviousLink);
+    while (previous && out.predecessors_size() < kChainLengthMax) {
+        *out.add_predecessors() = describe_predecessor(state, *previous, record);
+        previous = has_started_task(*previous) ? nullptr : linked_alloc(state, *previous, kPreviousLink);
+    }
+    const auto* last = record.brief.terminal() ? unstarted_chain_end(state, record) : nullptr;
+    if (!last || !has_sticky_disk(*last)) return out;
+    const bool placed = !last->brief.terminal();
+    out.set_keep_disk(placed || expects_replacement(state, *last));
+    out.set_disk_in_transit(placed && disk_block(*last).migrate() &&
+                            last->brief.node_id != record.brief.node_id);
+    return out;
+}
+
+bool needed_for_handover(const State& state, const AllocRecord& record) {
+    const auto* last = unstarted_chain_end(state, record);
+    if (!last || last == &record) return false;
+    if (!has_sticky_disk(*last)) return !last->brief.terminal() && !has_started_task(record);
+    return !last->brief.terminal() || expects_replacement(state, *last);
+}
+
+}  // namespace drover::server
