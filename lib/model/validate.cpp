@@ -247,7 +247,7 @@ bool has_shutdown_delay(const TaskGroup& group) {
     return any;
 }
 
-void warn_group(const TaskGroup& group, std::vector<std::string>& out) {
+void warn_group(const Job& job, const TaskGroup& group, std::vector<std::string>& out) {
     auto add = [&]<class... Args>(fmt::format_string<Args...> format, Args&&... args) {
         out.push_back(fmt::format(format, std::forward<Args>(args)...));
     };
@@ -259,6 +259,11 @@ void warn_group(const TaskGroup& group, std::vector<std::string>& out) {
         add("group \"{}\": max_parallel ({}) is more than count ({}), so that an update may replace all "
             "allocations at once",
             group.name(), group.update().max_parallel(), group.count());
+    if (!runs_on_every_node(job.type()) && group.update().canary() > 0 &&
+        (group.ephemeral_disk().sticky() || group.ephemeral_disk().migrate()))
+        add("group \"{}\" has canaries and a sticky ephemeral_disk: a canary starts with an empty disk, and "
+            "its promotion discards the old one; set canary = 0 or use a volume",
+            group.name());
     if (group.has_stop_after_client_disconnect())
         add("Group \"{}\": stop_after_client_disconnect is deprecated and ignored, use "
             "disconnect.stop_on_client_after",
@@ -299,7 +304,7 @@ std::vector<std::string> job_warnings(const Job& submitted) {
     std::vector<std::string> out;
     int promoting = 0;
     for (const auto& group : job.task_groups()) {
-        warn_group(group, out);
+        warn_group(job, group, out);
         promoting += group.update().auto_promote() ? 1 : 0;
     }
     if (promoting > 0 && promoting < job.task_groups_size())
