@@ -9,6 +9,8 @@
 #include <thread>
 
 #include "agent/failpoint.h"
+#include "agent/network/host_ports.h"
+#include "agent/network/leases.h"
 #include "agent/network/netns.h"
 #include "agent/strand.h"
 #include "base/clock.h"
@@ -44,7 +46,7 @@ cni::Config bridge_config(const agentconfig::Client& client) {
     }
     cni::Config config;
     config.version = "0.4.0";
-    config.name = client.bridge_network_name();
+    config.name = kBridgeNetwork;
     config.plugins = {
         Json{{"type", "loopback"}},
         Json{{"type", "bridge"},
@@ -52,7 +54,8 @@ cni::Config bridge_config(const agentconfig::Client& client) {
              {"isGateway", true},
              {"forceAddress", true},
              {"hairpinMode", client.bridge_network_hairpin_mode()},
-             {"ipam", Json{{"type", "host-local"}, {"ranges", ranges}, {"routes", routes}}}},
+             {"ipam",
+              Json{{"type", "host-local"}, {"dataDir", kLeaseRoot}, {"ranges", ranges}, {"routes", routes}}}},
         Json{{"type", "firewall"}, {"backend", "iptables"}, {"iptablesAdminChainName", kAdminChain}},
         Json{{"type", "portmap"}, {"capabilities", Json{{"portMappings", true}}}, {"snat", true}}};
     return config;
@@ -111,19 +114,24 @@ std::vector<Rule> bridge_rules(const cni::Config& config, const Json& result, co
     return out;
 }
 
-// `how`: -A or -D. NotFound: there is no such rule, or no such chain.
-Status change_rule(const Rule& rule, const char* how) {
+// Returns the output. `how`: -A, -D or -S. NotFound: there is no such rule, or no such chain.
+Result<std::string> run_iptables(const Rule& rule, const char* how) {
     for (const char* dir : {"/usr/sbin/", "/sbin/"}) {
         const std::string path = dir + rule.tool;
         if (::access(path.c_str(), X_OK) != 0) continue;
         std::vector<std::string> command = {path, "-w", "-t", rule.table, how};
         command.insert(command.end(), rule.text.begin(), rule.text.end());
         DROVER_TRY(const auto done, run_command(command, {.timeout_ns = kIptablesNs}));
-        if (done.exit_code == 0) return {};
-        return make_error(done.exit_code == 1 ? Code::NotFound : Code::Unknown, "{} {} {}: {}", rule.tool, how,
-                          rule.text.front(), trim(done.both()));
+        if (done.exit_code == 0) return done.output;
+        return make_error(done.exit_code == 1 ? Code::NotFound : Code::Unknown, "{} {} {}: {}", rule.tool,
+                          how, rule.text.empty() ? rule.table : rule.text.front(), trim(done.both()));
     }
     return make_error(Code::NotFound, "{} is not installed", rule.tool);
+}
+
+Status change_rule(const Rule& rule, const char* how) {
+    DROVER_CHECK(run_iptables(rule, how));
+    return {};
 }
 
 const model::TaskGroup* group_of(const model::Allocation& alloc) {
@@ -240,6 +248,10 @@ AllocNetworks::AllocNetworks(const agentconfig::Client& client, std::string boot
     // Records that an agent was writing when it was killed.
     for (const auto& name : list_dir(state_dir_).value_or(std::vector<std::string>()))
         if (name.find(".json.tmp.") != std::string::npos) ::unlink(join_path(state_dir_, name).c_str());
+    if (all().empty()) return;
+    if (const auto mirrored = mirror_leases(client.bridge_network_name()); !mirrored)
+        log::warn("client.network", "cannot share the bridge's address leases",
+                  {{"error", mirrored.error().message()}});
 }
 
 AllocNetworks::~AllocNetworks() { join(); }
@@ -329,6 +341,32 @@ Result<std::optional<cni::Config>> AllocNetworks::config_for(const std::string& 
     return std::optional(std::move(config));
 }
 
+bool AllocNetworks::forwards(int64_t port) const {
+    for (const auto& id : all())
+        if (const auto record = read(id))
+            for (const auto& mapping : record->attachment.ports)
+                if (mapping.host_port == port) return true;
+    return false;
+}
+
+// This agent's own rules do not count: the scheduler reuses a port only when its allocation is ending.
+Status AllocNetworks::check_ports_free(const model::Allocation& alloc) const {
+    const auto& ports = alloc.allocated_resources().shared().ports();
+    if (ports.empty()) return {};
+    auto used = listening_ports();
+    for (auto& rule : forwarded_ports(run_iptables({"iptables", "nat", {}}, "-S").value_or("")))
+        used.push_back(std::move(rule));
+    for (const auto& port : ports)
+        for (const auto& other : used)
+            if (other.port == port.value() && (other.ip.empty() || other.ip == port.host_ip()) &&
+                !forwards(other.port))
+                return make_error(Code::AlreadyExists,
+                                  "port {:?}: host port {} is in use by {}; free it, or exclude it with the "
+                                  "client's reserved.reserved_ports or min_dynamic_port and max_dynamic_port",
+                                  port.label(), port.value(), other.user);
+    return {};
+}
+
 Status AllocNetworks::intend(const model::Allocation& alloc, const std::string& driver) const {
     const auto* group = group_of(alloc);
     DROVER_ASSERT(group != nullptr);
@@ -344,6 +382,8 @@ Status AllocNetworks::intend(const model::Allocation& alloc, const std::string& 
         for (const auto& plugin : record.config->plugins)
             DROVER_CHECK(runner_.find(plugin.at("type").get<std::string>()));
         DROVER_CHECK(runner_.settle_version(*record.config));
+        const auto is_portmap = [](const Json& plugin) { return plugin.at("type") == "portmap"; };
+        if (std::ranges::any_of(record.config->plugins, is_portmap)) DROVER_CHECK(check_ports_free(alloc));
     }
     record.attachment =
         attachment_of(alloc, *group, record.netns, client_.bind_wildcard_default_host_network());
@@ -367,6 +407,7 @@ Result<AllocNetwork> AllocNetworks::set_up(const model::Allocation& alloc,
     failpoint("netns_made");
     record.attachment.netns = record.netns;
     if (record.config) {
+        if (record.mode == "bridge") DROVER_CHECK(mirror_leases(client_.bridge_network_name()));
         const auto add = [&] {
             return runner_.add(*record.config, record.attachment, [&](const Json& known) {
                 record.result = known;
@@ -385,7 +426,10 @@ Result<AllocNetwork> AllocNetworks::set_up(const model::Allocation& alloc,
             return std::move(result).error().context(fmt::format(
                 "failed to configure networking for alloc: CNI network {:?}", record.config->name));
         record.result = std::move(*result);
-        if (record.mode == "bridge") DROVER_CHECK(open_bridge(record, alloc.id()));
+        if (record.mode == "bridge") {
+            DROVER_CHECK(mirror_leases(client_.bridge_network_name()));
+            DROVER_CHECK(open_bridge(record, alloc.id()));
+        }
     }
     failpoint("network_made");
     record.ready = true;
@@ -425,6 +469,7 @@ Status AllocNetworks::detach(const std::string& alloc_id) const {
         for (const auto& rule : bridge_rules(*record->config, record->result, alloc_id))
             if (auto gone = change_rule(rule, "-D"); !gone && gone.error().code() != Code::NotFound) return gone;
     DROVER_CHECK(runner_.remove(*record->config, record->attachment, record->result));
+    if (record->mode == "bridge") DROVER_CHECK(mirror_leases(client_.bridge_network_name()));
     failpoint("network_deleted");
     record->ready = false;
     record->config.reset();

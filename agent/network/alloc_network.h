@@ -91,6 +91,8 @@ class AllocNetworks {
     Result<Lock> lock(const std::string& alloc_id) const;
     Result<Record> read(const std::string& alloc_id) const;
     Status write(const std::string& alloc_id, const Record& record) const;
+    Status check_ports_free(const model::Allocation& alloc) const;
+    bool forwards(int64_t port) const;  // for any allocation of this agent
     static Status open_bridge(const Record& record, const std::string& alloc_id);
     Result<std::optional<cni::Config>> config_for(const std::string& mode) const;
 

@@ -20,6 +20,7 @@ from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from drover import Agent, job, task, wait_for  # noqa: E402
+from require import require  # noqa: E402
 
 JAVA = """
 import java.net.*;
@@ -37,7 +38,7 @@ REPO = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 CNI_PATH = "/usr/lib/cni"
 OWN = tempfile.mkdtemp(prefix="drover-cni-")  # configurations and plugins of the test's own
 BRIDGE = f"drt{os.getpid() % 1000000}"
-LEASES = f"/var/lib/cni/networks/{BRIDGE}"
+LEASES = "/var/run/cni/nomad"
 SERVE = ["-m", "http.server", "8000"]
 ONCE = dict(RestartPolicy={"Attempts": 0, "Mode": "fail", "Interval": 60 * 10**9, "Delay": 10**9},
             ReschedulePolicy={"Attempts": 0, "Unlimited": False})
@@ -48,6 +49,7 @@ def run(*args):
 
 
 def setUpModule():
+    require(not os.path.exists(LEASES), "this host has bridge leases: use tests/launcher/launch.py")
     missing = [p for p in (f"{CNI_PATH}/bridge", f"{CNI_PATH}/portmap", "/usr/sbin/iptables", "/usr/sbin/ip")
                if not os.path.exists(p)]
     reason = "needs root" if os.geteuid() != 0 else f"needs {missing}" if missing else None
