@@ -23,6 +23,9 @@ class Catalogue {
     // runs.
     using Found = std::function<void(const CheckResult&)>;
     virtual void put(std::shared_ptr<const Offer> service, Found found) = 0;
+    // After put(): calls `done`, on any thread, once the service is registered or refused, and at once during
+    // a known outage. It may never be called if the service is removed or an outage begins.
+    virtual void confirm(const std::string& /*id*/, std::function<void()> done) { done(); }
     virtual void remove(const std::string& id) = 0;  // also what an earlier agent has put
     // While somebody has this, what an earlier agent has put stays, although this one has not named it:
     // it is not known yet whether its task still runs.

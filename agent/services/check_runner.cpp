@@ -119,10 +119,16 @@ class CheckRunner::Running : public std::enable_shared_from_this<CheckRunner::Ru
             case Check::Type::Script:
                 return hooks_->run_script(
                     check_,
-                    callback_on(strand_, weak_from_this(), [](Running& self, const Result<ScriptEnd>& end) {
-                        self.found(finding_of(end));
-                    }));
+                    callback_on(strand_, weak_from_this(),
+                                [](Running& self, const Result<ScriptEnd>& end) { self.script_ended(end); }));
         }
+    }
+
+    // A driver plugin that is down says nothing about the task, so the last result stands.
+    void script_ended(const Result<ScriptEnd>& end) {
+        if (end || (end.error().code() != Code::Unavailable && end.error().code() != Code::Aborted))
+            return found(finding_of(end));
+        if (!ended_) wait_until(next_try(check_, 1, mono_now()));
     }
 
     void found(Finding finding) {
@@ -177,6 +183,15 @@ void CheckRunner::set(const std::vector<Check>& checks) {
     running_.swap(next);
     for (const auto& running : next)
         if (running) running->end();
+}
+
+void CheckRunner::restart_failing() {
+    for (auto& running : running_) {
+        if (running->result().time_ns == 0 || running->result().status != CheckStatus::Critical) continue;
+        running->end();
+        running = std::make_shared<Running>(strand_, hooks_, running->check());
+        running->start();
+    }
 }
 
 std::vector<CheckResult> CheckRunner::results() const {

@@ -34,6 +34,7 @@ class CheckRunner {
 
     // From now on these. One that is the same as before goes on as if nothing had been said.
     void set(const std::vector<Check>& checks);
+    void restart_failing();                    // resets their backoff
     std::vector<CheckResult> results() const;  // by id, of all
 
  private:

@@ -146,7 +146,7 @@ TEST_F(CheckRunnerTest, ScriptsSayItByTheirExitCode) {
     int code = 0;
     run_script_ = [&](const Check& script, const std::function<void(Result<ScriptEnd>)>& done) {
         EXPECT_EQ(script.id, "web");
-        if (code > 2) return done(make_error(Code::Unavailable, "the task is gone"));
+        if (code > 2) return done(make_error(Code::FailedPrecondition, "the task is gone"));
         done(ScriptEnd{code, fmt::format("code {}\n", code)});
     };
     runner_->set({check(Check::Type::Script, 0)});
@@ -154,6 +154,19 @@ TEST_F(CheckRunnerTest, ScriptsSayItByTheirExitCode) {
         ASSERT_TRUE(wait_for(status));
         ++code;
     }
+}
+
+TEST_F(CheckRunnerTest, AScriptKeepsItsResultWhileTheDriverIsDown) {
+    int runs = 0;
+    run_script_ = [&](const Check&, const std::function<void(Result<ScriptEnd>)>& done) {
+        if (++runs == 1) return done(ScriptEnd{0, "before"});
+        if (runs == 2) return done(make_error(Code::Aborted, "the plugin died"));
+        if (runs == 3) return done(make_error(Code::Unavailable, "the plugin is not running"));
+        done(ScriptEnd{1, "after"});
+    };
+    runner_->set({check(Check::Type::Script, 0)});
+    ASSERT_TRUE(wait_for("warning 0 after"));
+    EXPECT_EQ(join(told_, ", "), "passing 0 before, warning 0 after");
 }
 
 TEST_F(CheckRunnerTest, GrpcAsksTheHealthService) {

@@ -77,13 +77,21 @@ void ConsulCatalogue::remove(const std::string& id) {
 
 void ConsulCatalogue::when_registered(const std::string& id, Registered told) {
     post([id, told = std::move(told)](ConsulCatalogue& self) {
-        self.awaited_.insert_or_assign(id, told);
+        self.awaited_.emplace(id, told);
+        self.look_after(kSoonNs);
+    });
+}
+
+void ConsulCatalogue::confirm(const std::string& id, std::function<void()> done) {
+    post([id, done = std::move(done)](ConsulCatalogue& self) {
+        if (self.pause_ns_ != 0 || !self.wanted_.services.contains(id)) return done();
+        self.awaited_.emplace(id, [done](const Result<std::string>&) { done(); });
         self.look_after(kSoonNs);
     });
 }
 
 void ConsulCatalogue::tell_registered(const std::string& id, const Result<std::string>& token) {
-    if (const auto waiting = awaited_.extract(id)) waiting.mapped()(token);
+    while (const auto waiting = awaited_.extract(id)) waiting.mapped()(token);
 }
 
 std::shared_ptr<void> ConsulCatalogue::hold() {

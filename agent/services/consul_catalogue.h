@@ -23,6 +23,7 @@ class ConsulCatalogue final : public Catalogue, public std::enable_shared_from_t
                     std::string owner, ServiceLogins logins = {});
 
     void put(std::shared_ptr<const Offer> service, Found found) override;
+    void confirm(const std::string& id, std::function<void()> done) override;
     void remove(const std::string& id) override;
     std::shared_ptr<void> hold() override;
     bool runs(const Check& check) const override { return consul_runs(check); }
@@ -53,8 +54,8 @@ class ConsulCatalogue final : public Catalogue, public std::enable_shared_from_t
     boost::asio::steady_timer timer_;
     ConsulLogins logins_;
     ConsulWanted wanted_;
-    std::map<std::string, Found> found_;         // by the service's id
-    std::map<std::string, Registered> awaited_;  // the same
+    std::map<std::string, Found> found_;              // by the service's id
+    std::multimap<std::string, Registered> awaited_;  // the same
     int holds_ = 0;
     bool cleaned_ = false;  // nothing is left of earlier agents
 

@@ -35,6 +35,15 @@ void Registry::put(std::shared_ptr<const Offer> service, Found) {
     });
 }
 
+void Registry::confirm(const std::string& id, std::function<void()> done) {
+    post([id, done = std::move(done)](Registry& self) {
+        if (!self.known_ || self.pause_ns_ != 0 || !self.offered_.contains(id)) return done();
+        self.unconfirmed_[id] = done;
+        self.changed_.insert(id);
+        self.flush_after(kBatchNs);
+    });
+}
+
 void Registry::remove(const std::string& id) {
     post([id](Registry& self) {
         self.offered_.erase(id);
@@ -105,6 +114,11 @@ void Registry::flush() {
 
 void Registry::sent(bool all, std::set<std::string> ids, Result<cluster::NodeUpdateServicesResponse> result) {
     waiting_ = false;
+    std::erase_if(unconfirmed_, [&](const auto& waiter) {
+        if (result && changed_.contains(waiter.first)) return false;  // part of the next request
+        waiter.second();
+        return true;
+    });
     if (result) {
         pause_ns_ = 0;
         for (const auto& [id, why] : result->not_taken())

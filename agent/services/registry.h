@@ -27,6 +27,7 @@ class Registry final : public Catalogue, public std::enable_shared_from_this<Reg
     Registry(boost::asio::io_context& io, Send send);
 
     void put(std::shared_ptr<const Offer> service, Found found) override;
+    void confirm(const std::string& id, std::function<void()> done) override;
     void remove(const std::string& id) override;
     std::shared_ptr<void> hold() override;
     bool runs(const Check&) const override { return false; }
@@ -47,6 +48,7 @@ class Registry final : public Catalogue, public std::enable_shared_from_this<Reg
     std::map<std::string, std::shared_ptr<const model::ServiceRegistration>> offered_;  // by id
     std::set<std::string> changed_;  // ids that the servers have not heard of, or not that they are gone
     bool all_ = true;                // they may have more of this node than it offers
+    std::map<std::string, std::function<void()>> unconfirmed_;  // by id
     int holds_ = 0;
     bool known_ = false;    // the node is, to the servers
     bool waiting_ = false;  // for the timer, or for an answer

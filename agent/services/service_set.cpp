@@ -67,6 +67,21 @@ void ServiceSet::end() {
     runner_.reset();
 }
 
+void ServiceSet::confirm(const std::function<void()>& done) {
+    if (entries_.empty()) return done();
+    const auto left = std::make_shared<size_t>(entries_.size());
+    const auto confirmed = callback_on(strand_, weak_from_this(), [left, done](ServiceSet&) {
+        if (--*left == 0) done();
+    });
+    for (const auto& [id, entry] : entries_) services_.catalogue(entry.offer).confirm(id, confirmed);
+}
+
+void ServiceSet::tasks_started() {
+    if (!runner_) return;
+    for (auto& [id, check] : checks_) check.watch = {check.offered.spec, mono_now()};
+    runner_->restart_failing();
+}
+
 // A check that is as before goes on with what it knows.
 void ServiceSet::put(std::vector<Offer> offers, Since since) {
     std::vector<Check> runs;

@@ -43,6 +43,11 @@ class ServiceSet : public std::enable_shared_from_this<ServiceSet> {
     void begin(std::vector<Offer> offers, Since since);
     void change(std::vector<Offer> offers);  // nothing unless it has begun
     void end();
+    bool begun() const { return runner_ != nullptr; }
+    // Calls `done` on the strand when the catalogues have confirmed all services; see Catalogue::confirm.
+    void confirm(const std::function<void()>& done);
+    // The tasks have started after begin(): grace periods start now, and failing checks are retried soon.
+    void tasks_started();
 
  private:
     struct Entry {
@@ -58,7 +63,6 @@ class ServiceSet : public std::enable_shared_from_this<ServiceSet> {
         std::shared_ptr<void> script;  // that runs
     };
     void put(std::vector<Offer> offers, Since since);
-    void run_checks();
     void run_script(const std::string& id, const std::function<void(Result<ScriptEnd>)>& done);
     void ran(const CheckResult& result, bool changed);
     void tell(Entry& entry);
