@@ -2,6 +2,7 @@
 #include "cli/agent_leave.h"
 
 #include "base/clock.h"
+#include "base/log.h"
 #include "model/status.h"
 #include "ports/cluster_port.h"
 #include "proto/agent/config.pb.h"
@@ -15,6 +16,19 @@ constexpr int64_t kAfterDeadlineNs = 2 * kMinute;  // for the client to end what
 bool nothing_runs(const cluster::AllocGetManyResponse& allocs, bool ignore_system_jobs) {
     return std::all_of(allocs.allocs().begin(), allocs.allocs().end(), [&](const model::Allocation& alloc) {
         return model::client_terminal(alloc) || (ignore_system_jobs && alloc.job().type() == "system");
+    });
+}
+
+// True once no replacement on another node still has to fetch one of these allocations' disks.
+bool disks_fetched(ports::ClusterPort& cluster, const std::string& secret,
+                   const cluster::AllocGetManyResponse& allocs) {
+    return std::ranges::all_of(allocs.allocs(), [&](const model::Allocation& alloc) {
+        if (alloc.next_allocation().empty()) return true;
+        cluster::AllocGetManyRequest request;
+        request.mutable_query()->set_auth_token(secret);
+        request.add_alloc_ids(alloc.id());
+        const auto own = ports::call_sync<cluster::AllocGetManyResponse>(cluster, "Alloc.GetMany", request);
+        return own && (own->allocs().empty() || !own->allocs(0).handover().disk_in_transit());
     });
 }
 
@@ -32,9 +46,11 @@ Status drain_node(ports::ClusterPort& cluster, const std::string& node_id, const
     (*drain.mutable_meta())["message"] = "the agent leaves";
     DROVER_CHECK(ports::call_sync<cluster::NodeUpdateResponse>(cluster, "Node.UpdateDrain", drain));
     const int64_t begin = mono_now();
+    bool logged = false;
     while (!interrupted_within(kSecond)) {
         if (deadline_ns != 0 && mono_now() - begin > std::max<int64_t>(deadline_ns, 0) + kAfterDeadlineNs)
-            return make_error(Code::DeadlineExceeded, "allocations still run {} after the deadline",
+            return make_error(Code::DeadlineExceeded,
+                              "allocations still run or migrate {} after the deadline",
                               format_duration(kAfterDeadlineNs));
         cluster::NodeGetRequest request;
         request.set_node_id(node_id);
@@ -43,7 +59,10 @@ Status drain_node(ports::ClusterPort& cluster, const std::string& node_id, const
         const auto node = ports::call_sync<cluster::NodeGetResponse>(cluster, "Node.Get", request);
         if (!node || !node->has_node() || node->node().has_drain_strategy()) continue;
         const auto allocs = ports::call_sync<cluster::AllocGetManyResponse>(cluster, "Node.Allocations", request);
-        if (allocs && nothing_runs(*allocs, how.ignore_system_jobs())) return {};
+        if (!allocs || !nothing_runs(*allocs, how.ignore_system_jobs())) continue;
+        if (disks_fetched(cluster, secret, *allocs)) return {};
+        if (!std::exchange(logged, true))
+            log::info("agent", "waiting for replacements to fetch this node's disks");
     }
     return make_error(Code::Cancelled, "interrupted; the servers drain the node on");
 }

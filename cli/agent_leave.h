@@ -18,6 +18,7 @@ namespace drover::cli {
 
 // Drains the node, which proves itself by its secret, and returns when nothing runs on it any more, looking
 // once a second; `interrupted_within` is how it waits (ns), and true when somebody cannot wait any longer.
+// It also waits until replacements have fetched the node's migrating disks.
 // After an error the node may still be draining.
 Status drain_node(ports::ClusterPort& cluster, const std::string& node_id, const std::string& secret,
                   const agentconfig::DrainOnShutdown& how,

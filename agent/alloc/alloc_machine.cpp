@@ -43,6 +43,12 @@ ClientStatus AllocMachine::status(const std::vector<TaskView>& tasks) const {
     return client_status(tasks);
 }
 
+bool AllocMachine::serving(const std::vector<TaskView>& tasks) const {
+    return !spec_.stop && wanted() == Wanted::Run && std::ranges::any_of(tasks, [](const TaskView& task) {
+        return task.role == TaskRole::Main && !task.dead && !task.killing && !task.paused;
+    });
+}
+
 // ---- before the tasks
 
 void AllocMachine::on(const alloc_event::Begin& begin) {
@@ -90,6 +96,7 @@ void AllocMachine::on(const alloc_event::HooksReady& ready) {
         // What has run already is not given up: after a reboot, say, docker may not be there yet. Its tasks
         // ask for the hooks again when they start, and their restart policies decide.
         if (!ready.error.empty() && !has_run() && !unwanted()) record_.set_setup_error(ready.error);
+        if (!has_run()) watched_since_ns_ = now_ns_;  // healthy_deadline excludes the wait for a predecessor
         return go_live();
     }
     if (hooks_ != Hooks::Renewing) return;

@@ -156,6 +156,9 @@ class AllocMachine {
     // What shall become of its tasks.
     Wanted wanted() const;
     ClientStatus status(const std::vector<TaskView>& tasks) const;
+    bool has_run() const;  // something of it has begun, ever
+    // A main task runs or is going to, and nothing is stopping it.
+    bool serving(const std::vector<TaskView>& tasks) const;
 
  private:
     // Why it ends; a later one outweighs those before it.
@@ -206,7 +209,6 @@ class AllocMachine {
     void report();
     void persist();
     bool due(int64_t at_ns);  // else the timer is for then, at the latest
-    bool has_run() const;     // something of it has begun, ever
     bool unwanted() const;    // ends before anything of it has begun
 
     AllocSpec spec_;
@@ -218,6 +220,7 @@ class AllocMachine {
     Hooks hooks_ = Hooks::Ready;
     std::string lost_;          // what the hooks had made
     Turn turn_ = Turn::Exited;  // the last one that the hooks were told, apart from updates
+    bool serving_ = false;      // a task has begun while serving(), so the hooks are owed a BeforeKill
     bool contacted_ = false;
     ChecksView checks_;
     int64_t watched_since_ns_ = 0;  // by check_health()

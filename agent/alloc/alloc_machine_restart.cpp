@@ -91,7 +91,7 @@ void AllocMachine::renew_hooks() {
     actions_.emplace_back(alloc_action::PrepareHooks{});
 }
 
-// They hear when all main tasks run that are not paused, and when none runs any more.
+// They hear when all main tasks run that are neither paused nor complete, and when none runs any more.
 void AllocMachine::tell_turns() {
     bool up = false;
     bool stays = false;  // one runs that is not being paused
@@ -99,17 +99,20 @@ void AllocMachine::tell_turns() {
     for (const auto& task : tasks_) {
         if (task.role != TaskRole::Main) continue;
         up = up || task.running;
-        if (task.paused) continue;
+        if (task.paused || (task.dead && !task.failed && !task.leader)) continue;
         stays = stays || task.running;
         all = all && task.steady && task.attached && !task.killing && !restarting(task);
     }
+    const bool serves = (serving_ || has_run()) && serving(tasks_);
+    if (!serves && turn_ == Turn::Exited) tell_hooks(Turn::BeforeKill);
+    serving_ = serves;
     if (stays && all) tell_hooks(Turn::Running);
     if (up && !stays) tell_hooks(Turn::BeforeKill);
     if (!up) tell_hooks(Turn::Exited);
 }
 
 void AllocMachine::tell_hooks(Turn turn) {
-    if (turn == turn_ || (turn == Turn::BeforeKill && turn_ == Turn::Exited)) return;
+    if (turn == turn_ || (turn == Turn::BeforeKill && turn_ == Turn::Exited && !serving_)) return;
     turn_ = turn;
     actions_.emplace_back(alloc_action::TellHooks{turn});
 }

@@ -264,6 +264,19 @@ TEST(AllocMachine, HealthIsFoundOnceForEachDeployment) {
     EXPECT_FALSE(life.stored.deployment_status().healthy());
 }
 
+TEST(AllocMachine, TheWaitForAPredecessorDoesNotCountTowardsTheHealthyDeadline) {
+    Life life;
+    life.spec.health = HealthRules{10 * kSecond, 5 * kMinute};
+    life.update();
+    life.step(Begin{});
+    life.step(Stored{});
+    life.step(DirsBuilt{});
+    life.now += kHour;
+    life.step(HooksReady{});
+    life.runs("web");
+    EXPECT_EQ(life.look(), "hooks running, report, timer 10s");
+}
+
 TEST(AllocMachine, SeveralTasksRestartInTheOrderOfAStopAlsoPastTheAgentsDeath) {
     Life life({"leader", "side"});
     life.task("leader").leader = true;

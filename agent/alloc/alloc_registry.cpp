@@ -19,6 +19,11 @@
 #include "model/status.h"
 
 namespace drover::agent {
+namespace {
+
+constexpr int64_t kKeepDiskNsMax = 24 * kHour;  // for a replacement that never starts
+
+}  // namespace
 
 AllocRegistry::AllocRegistry(RunnerContext& context, CollectRules rules, Report report)
     : context_(context), rules_(rules), report_(std::move(report)) {}
@@ -56,6 +61,7 @@ void AllocRegistry::load(std::map<std::string, Store::StoredAlloc> stored) {
         auto alloc = std::make_shared<model::Allocation>(one.alloc->alloc());
         Entry entry;
         entry.index = alloc->alloc_modify_index();
+        entry.stopping = model::server_terminal(*alloc);
         entry.terminal = one.alloc->terminal_at_ns() != 0;
         entry.terminal_at_ns = one.alloc->terminal_at_ns();
         if (entry.terminal && one.alloc->acknowledged()) ended_.emplace(entry.terminal_at_ns, id);
@@ -104,6 +110,7 @@ void AllocRegistry::apply(const std::map<std::string, uint64_t>& list,
             continue;
         }
         found->second.index = index;
+        found->second.stopping = model::server_terminal(alloc);
         auto shared = std::make_shared<const model::Allocation>(std::move(alloc));
         run_on(found->second.runner->strand(),
                [runner = found->second.runner, shared] { runner->update(shared); });
@@ -111,6 +118,7 @@ void AllocRegistry::apply(const std::map<std::string, uint64_t>& list,
     for (auto& [id, entry] : entries_) {
         if (!list.contains(id)) destroy(entry);
     }
+    release_stopped_waiters();
     if (contacted_) return;
     contacted_ = true;
     for (auto& [id, entry] : entries_) {
@@ -140,14 +148,17 @@ void AllocRegistry::add(model::Allocation alloc, uint64_t index) {
     // What it replaces or preempts may run still, and its resources are held by this one until then: it ends
     // after that has.
     std::set<std::string> before(alloc.preempted_allocations().begin(), alloc.preempted_allocations().end());
-    before.insert(alloc.previous_allocation());
-    std::erase_if(before, [this](const std::string& other) {
+    std::vector<std::string> predecessors = {alloc.previous_allocation()};
+    for (const auto& one : alloc.handover().predecessors()) predecessors.push_back(one.alloc_id());
+    const auto has_ended = [this](const std::string& other) {
         const auto found = entries_.find(other);
         return found == entries_.end() || found->second.terminal;
-    });
+    };
+    std::erase_if(before, has_ended);
+    std::erase_if(predecessors, has_ended);
+    before.insert(predecessors.begin(), predecessors.end());
     const bool follows = !before.empty();
-    const std::string replaced =
-        before.contains(alloc.previous_allocation()) ? alloc.previous_allocation() : "";
+    const std::string replaced = predecessors.empty() ? "" : predecessors.front();
     if (model::terminal(alloc) && !may_run && !(follows && !model::client_terminal(alloc))) {
         ignored_[id] = index;
         if (!model::client_terminal(alloc)) {
@@ -167,6 +178,7 @@ void AllocRegistry::add(model::Allocation alloc, uint64_t index) {
     ignored_.erase(id);
     Entry entry;
     entry.index = index;
+    entry.stopping = model::server_terminal(alloc);
     if (const auto found = orphans_.find(id); found != orphans_.end()) {
         entry.orphans = std::move(found->second);
         orphans_.erase(found);
@@ -285,6 +297,20 @@ void AllocRegistry::release(const std::string& id) {
     waiters_.erase(first, last);
 }
 
+// An allocation that is stopped before it began ends at once. It waits only for predecessors that are
+// stopping too, since the servers account their resources to it.
+void AllocRegistry::release_stopped_waiters() {
+    std::erase_if(waiters_, [this](const auto& wait) {
+        const auto awaited = entries_.find(wait.first), waiter = entries_.find(wait.second);
+        if (awaited == entries_.end() || waiter == entries_.end()) return false;
+        auto& entry = waiter->second;
+        if (!entry.stopping || awaited->second.stopping) return false;
+        if (entry.waits_for.erase(wait.first) != 0 && entry.waits_for.empty())
+            begin(entry.runner, std::move(entry.orphans));
+        return true;
+    });
+}
+
 // ---- collecting
 
 void AllocRegistry::destroy(Entry& entry) {
@@ -321,7 +347,10 @@ void AllocRegistry::collect_all() {
 void AllocRegistry::collect_above(size_t keep) {
     Lock lock(mutex_);
     if (closing_) return;
-    while (!ended_.empty() && entries_.size() - destroying_ > keep) destroy(entries_.at(ended_.begin()->second));
+    for (auto next = ended_.begin(); next != ended_.end() && entries_.size() - destroying_ > keep;) {
+        auto& entry = entries_.at((next++)->second);
+        if (!entry.runner->keeps_disk() || unix_now() - entry.terminal_at_ns > kKeepDiskNsMax) destroy(entry);
+    }
 }
 
 void AllocRegistry::collect_by_rules() {

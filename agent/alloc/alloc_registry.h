@@ -65,6 +65,7 @@ class AllocRegistry {
         uint64_t index = 0;     // AllocModifyIndex
         std::set<std::string> waits_for;  // those it replaces or preempts here; begins when they have ended
         AllocRunner::Orphans orphans;
+        bool stopping = false;  // the servers want it to end
         bool terminal = false;
         int64_t terminal_at_ns = 0;
         bool collect = false;  // asked for before the servers knew of its end
@@ -81,7 +82,8 @@ class AllocRegistry {
     void destroyed(const std::string& id);
     void release(const std::string& id);  // those that waited for it
     void destroy(Entry& entry);           // with the mutex held
-    void collect_above(size_t keep);
+    void release_stopped_waiters();       // with the mutex held
+    void collect_above(size_t keep);      // spares disks that a replacement needs
     using Each = std::function<void(AllocRunner&, std::function<void()> done)>;
     bool close(int64_t timeout_ns, const Each& each);
 

@@ -68,6 +68,8 @@ void AllocRunner::restart_failed(const std::string& why) {
 
 void AllocRunner::show(const model::TaskEvent& event) {
     for (const auto& [name, runner] : tasks_) note(name, event);
+    // The machine reports nothing while the hooks prepare the first start.
+    if (machine_.phase() == AllocMachine::Phase::Setup && !has_run()) perform(alloc_action::Report{});
 }
 
 // After a restart of the agent its tasks run, but cannot be asked before the hooks have been looked at.
@@ -156,7 +158,9 @@ void AllocRunner::log_disk_full(const std::string& task, const std::string& mess
 
 void AllocRunner::note(const std::string& task, model::TaskEvent event) {
     const auto found = tasks_.find(task);
-    if (found == tasks_.end() || !begun() || machine_.phase() >= AllocMachine::Phase::Removing) return;
+    using Phase = AllocMachine::Phase;
+    if (found == tasks_.end() || machine_.phase() < Phase::Setup || machine_.phase() >= Phase::Removing)
+        return;
     found->second->input(task_event::Note{std::move(event)});
 }
 

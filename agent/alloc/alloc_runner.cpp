@@ -4,6 +4,7 @@
 #include <boost/asio/thread_pool.hpp>
 
 #include "agent/alloc/alloc_spec.h"
+#include "agent/alloc/handover_hook.h"
 #include "agent/failpoint.h"
 #include "agent/logs/logd_client.h"
 #include "agent/network/alloc_network.h"
@@ -34,7 +35,8 @@ AllocRunner::AllocRunner(RunnerContext& context, std::shared_ptr<const model::Al
       dir_(context.alloc_root, id_, context.mounts_root),
       machine_(make_alloc_spec(*alloc_)),
       hook_table_(hooks),
-      timer_(strand_) {}
+      timer_(strand_),
+      keeps_disk_(has_sticky_disk(*alloc_)) {}
 
 AllocRunner::~AllocRunner() = default;
 
@@ -96,8 +98,10 @@ void AllocRunner::input(const AllocInput& event) {
     for (const auto& action : actions) std::visit([this](const auto& a) { perform(a); }, action);
     if (earlier_services_ && machine_.phase() >= AllocMachine::Phase::Live &&
         std::ranges::none_of(views(),
-                             [](const auto& task) { return task.held && !task.attached && !task.killing; }))
+                             [](const auto& task) { return task.held && !task.attached && !task.killing; })) {
+        if (!detached_) hooks_->recovered();
         earlier_services_.reset();
+    }
 }
 
 void AllocRunner::look_soon() {
@@ -254,8 +258,12 @@ void AllocRunner::show_wait(const std::string& why) {
     auto update = new_update({std::string(model::kAllocClientPending), "No tasks have started"});
     for (const auto& task : group->tasks()) {
         auto& state = (*update->mutable_task_states())[task.name()];
-        state.set_state(std::string(model::kTaskStatePending));
-        events::append(state, events::received(unix_now()));
+        if (const auto* runner = find(task.name())) {
+            state = runner->machine().record().state();
+        } else {
+            state.set_state(std::string(model::kTaskStatePending));
+            events::append(state, events::received(unix_now()));
+        }
         events::append(state, events::task_setup(unix_now(), why));
     }
     callbacks_.changed(std::move(update));

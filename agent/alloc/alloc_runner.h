@@ -72,6 +72,7 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     bool terminal() const { return terminal_at_ns() != 0; }  // every task is dead
     int64_t terminal_at_ns() const { return machine_.record().terminal_at_ns(); }
     bool over() const { return over_; }  // any thread: terminal, and the tasks' output is in the files
+    bool keeps_disk() const { return keeps_disk_; }  // any thread: a replacement may need its disk
     const TaskRunner* find(const std::string& task) const;
 
     // For its hooks.
@@ -81,6 +82,9 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     void show_wait(const std::string& why) override;  // also before it begins; nothing once a task has begun
     void show(const model::TaskEvent& event) override;
     bool taken_over() const override { return earlier_services_ != nullptr; }
+    bool has_run() const override { return machine_.has_run(); }
+    bool serving() const override { return machine_.serving(views()); }
+    void release_disk() override { keeps_disk_ = false; }
     void restart_failed(const std::string& why) override;
     void health_changed() override { look_soon(); }
 
@@ -136,6 +140,7 @@ class AllocRunner final : public AllocControl, public std::enable_shared_from_th
     // Of an agent before this one: they stay known until the hooks have heard which of the tasks still run.
     std::shared_ptr<void> earlier_services_;
     boost::asio::steady_timer timer_;
+    std::atomic<bool> keeps_disk_;
     std::atomic<bool> over_ = false;
     bool looking_ = false;  // the machine will be told that the tasks have changed
     bool detached_ = false;

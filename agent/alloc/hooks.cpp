@@ -2,7 +2,7 @@
 #include "agent/alloc/hooks.h"
 
 #include "agent/alloc/csi_hook.h"
-#include "agent/alloc/disk_hook.h"
+#include "agent/alloc/handover_hook.h"
 #include "agent/alloc/network_hook.h"
 #include "agent/alloc/services_hook.h"
 #include "agent/alloc/transparent_hook.h"
@@ -11,7 +11,7 @@ namespace drover::agent {
 
 std::span<const AllocHook> alloc_hooks() {
     static constexpr AllocHook kHooks[] = {
-        {"disk", make_disk_hook},
+        {"handover", make_handover_hook},  // first: the predecessors may hold volumes and ports
         {"csi", make_csi_hook},
         {"network", make_network_hook},
         {"transparent_proxy", make_transparent_hook},

@@ -5,7 +5,8 @@
 //   prestart     before any task starts; again by a new agent, whatever runs; again when check() has failed
 //                and no task runs any more. Finds what is there, or makes it.
 //   check        before each start of a task
-//   running      all main tasks run
+//   recovered    a new agent has reattached to the tasks that still run
+//   running      all main tasks run, except those that are paused or have completed
 //   before_kill  they are to end, for good or to begin again: before the group's shutdown delay
 //   exited       none of them runs any more
 //   stop         every task is dead, and its own hooks have stopped. The servers hear of the end when all
@@ -54,6 +55,9 @@ class AllocControl {
     virtual void show(const model::TaskEvent& event) = 0;  // among those of each task
     // Its tasks were started by an agent before this one.
     virtual bool taken_over() const = 0;
+    virtual bool has_run() const = 0;  // a task has begun, under this agent or an earlier one
+    virtual bool serving() const = 0;  // a main task runs or is going to, and nothing is stopping it
+    virtual void release_disk() = 0;   // no replacement needs its sticky disk any more
     virtual Result<std::unique_ptr<ports::ExecSession>> exec(const std::string& task,
                                                              const sdk::ExecRequest& request) = 0;
     // All that run begin again. The restart policy counts it as a failure.

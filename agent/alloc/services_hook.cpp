@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/alloc/services_hook.h"
 
+#include <boost/asio/steady_timer.hpp>
+
 #include "agent/alloc/hooks.h"
 #include "agent/services/service_set.h"
 #include "agent/task/env.h"
@@ -13,9 +15,11 @@
 namespace drover::agent {
 namespace {
 
-class GroupServicesHook final : public LifeHook {
+constexpr auto kRegistrationWaitMax = std::chrono::seconds(10);  // then the tasks start without it
+
+class GroupServicesHook final : public LifeHook, public std::enable_shared_from_this<GroupServicesHook> {
  public:
-    explicit GroupServicesHook(AllocControl& control) : control_(control) {
+    explicit GroupServicesHook(AllocControl& control) : control_(control), timer_(control.strand()) {
         services_ = std::make_shared<ServiceSet>(
             control.strand(), *control.agent().services,
             ServiceOwner{
@@ -23,19 +27,70 @@ class GroupServicesHook final : public LifeHook {
                 .alloc_name = control.alloc()->name(),
                 .exec = [&control](const std::string& task,
                                    const sdk::ExecRequest& request) { return control.exec(task, request); },
-                .restart = [&control](const std::string& why) { control.restart_failed(why); },
+                .restart =
+                    [this](const std::string& why) {
+                        if (running_) control_.restart_failed(why);
+                    },
                 .health_changed = [&control] { control.health_changed(); }});
     }
 
-    void running() override {
-        services_->begin(offers(),
-                         control_.taken_over() ? ServiceSet::Since::Before : ServiceSet::Since::Now);
+    void prestart(Done done) override {
+        updated();  // a network that was made anew has another address
+        done({});
     }
-    void updated() override { services_->change(offers()); }
-    void before_kill() override { services_->end(); }
-    void exited() override { services_->end(); }
+    // A task's templates must find the services at their first rendering.
+    void check(Done done) override {
+        if (!starts_.empty()) return starts_.push_back(std::move(done));
+        if (!begin()) return done({});
+        starts_.push_back(std::move(done));
+        timer_.expires_after(kRegistrationWaitMax);
+        timer_.async_wait([weak = weak_from_this()](const boost::system::error_code& aborted) {
+            if (const auto self = weak.lock(); self && !aborted) self->release_starts();
+        });
+        services_->confirm([this] { release_starts(); });
+    }
+    void recovered() override {
+        if (control_.has_run()) begin();
+    }
+    void running() override {
+        running_ = true;
+        if (!begin()) services_->tasks_started();
+    }
+    void updated() override {
+        if (!control_.serving()) return end();
+        if (services_->begun()) services_->change(offers());
+    }
+    void before_kill() override { end(); }
+    // While the tasks restart, the services stay, but their checks return to the initial status.
+    void exited() override {
+        if (!control_.serving()) return end();
+        if (!std::exchange(running_, false)) return;
+        services_->end();
+        begin();
+    }
+    void stop(Done done) override {
+        end();
+        done({});
+    }
 
  private:
+    // Returns false if the services are registered already, or should not be.
+    bool begin() {
+        if (services_->begun() || !control_.serving()) return false;
+        services_->begin(offers(),
+                         control_.taken_over() ? ServiceSet::Since::Before : ServiceSet::Since::Now);
+        return true;
+    }
+    void end() {
+        running_ = false;
+        services_->end();
+        release_starts();
+    }
+    void release_starts() {
+        timer_.cancel();
+        for (const auto& done : std::exchange(starts_, {})) done({});
+    }
+
     std::vector<Offer> offers() {
         const auto alloc = control_.alloc();
         const auto node = control_.agent().node();
@@ -52,6 +107,9 @@ class GroupServicesHook final : public LifeHook {
 
     AllocControl& control_;
     std::shared_ptr<ServiceSet> services_;
+    bool running_ = false;
+    std::vector<Done> starts_;  // tasks that wait for the registration
+    boost::asio::steady_timer timer_;
 };
 
 }  // namespace

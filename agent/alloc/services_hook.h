@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The group's services: offered and checked while all its main tasks run.
+// The group's services: registered before its first task starts, and deregistered before its main tasks are
+// stopped. check_restart applies only once all of those have started.
 #pragma once
 #include <memory>
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: the services of a group and of its tasks are known exactly while these run. Method: a catalogue in
+// Goal: the services of a group and of its tasks are registered and removed in time. Method: a catalogue in
 // memory that outlives the agents.
 #include "agent/alloc/services_hook.h"
 
@@ -89,6 +89,22 @@ TEST_F(ServicesHookTest, AreKnownWhileTheirTasksRun) {
     alloc_.set_desired_status("stop");
     change();
     EXPECT_TRUE(agent_->wait_status(alloc_.id(), "complete"));
+    EXPECT_TRUE(table_->shows({}));
+}
+
+TEST_F(ServicesHookTest, ThoseOfAGroupDoNotWaitForItsMainTasks) {
+    add(*group().mutable_services(), "front");
+    add_task(alloc_, "init").mutable_lifecycle()->set_hook("prestart");
+    group().set_shutdown_delay(kHour);
+    give();
+    ASSERT_TRUE(agent_->wait_status(alloc_.id(), "running"));
+    ASSERT_TRUE(table_->shows({"front:24001"}));
+    agent_.reset();
+    table_->rows.clear();
+    boot();
+    EXPECT_TRUE(table_->shows({"front:24001"}));
+    alloc_.set_desired_status("stop");
+    change();
     EXPECT_TRUE(table_->shows({}));
 }
 

@@ -27,6 +27,22 @@ template {
   destination = "local/upstream"
 }
 """
+MISSING_VARIABLE = """
+template {
+  data        = "{{ with nomadVar `nomad/jobs` }}{{ .key }}{{ end }}"
+  destination = "local/value"
+}
+"""
+SIBLING = """
+task "sibling" {
+  driver = "raw_exec"
+  config {
+    command = "/bin/sleep"
+    args    = ["%s"]
+  }
+  %s
+}
+"""
 
 
 class Services(Scenario):
@@ -45,3 +61,22 @@ class Services(Scenario):
         self.wait_log(self.wait_alloc("lookup", "complete"), f"127.0.0.1:{port['Value']}")
         self.cli("job", "stop", "-detach", "web")
         self.wait_equal(lambda: self.agent.get("/v1/service/site"), [])
+
+    def test_a_task_finds_the_service_of_its_own_group_at_its_first_start(self) -> None:
+        self.submit(jobspec("web", "cat local/upstream; exec sleep 3600", group=SERVICE,
+                            task=LOOKUP.replace("destination", 'change_mode = "noop"\ndestination')))
+        alloc = self.wait_alloc("web")
+        [port] = self.agent.get(f"/v1/allocation/{alloc}")["AllocatedResources"]["Shared"]["Ports"]
+        self.wait_log(alloc, f"127.0.0.1:{port['Value']}")
+
+    def test_a_group_service_does_not_wait_for_the_main_tasks(self) -> None:
+        siblings = {
+            "prestart": SIBLING % ("3600", 'lifecycle { hook = "prestart" }'),
+            "blocked": SIBLING % ("3600", MISSING_VARIABLE),
+            "finished": SIBLING % ("0", ""),
+        }
+        for name, sibling in siblings.items():
+            self.submit(jobspec(name, kind="batch", group=SERVICE + sibling))
+        self.wait_equal(lambda: [(one["TaskStates"] or {}).get("sibling", {}).get("State")
+                                 for one in self.agent.allocs("finished")], ["dead"])
+        self.wait_equal(lambda: {one["JobID"] for one in self.agent.get("/v1/service/site")}, set(siblings))

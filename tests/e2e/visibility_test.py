@@ -83,6 +83,7 @@ class Visibility(unittest.TestCase):
         service = {"Name": "web", "Provider": "nomad"}
         self.put("/v1/jobs", {"Job": job("web", [task()], Services=[service], Update={"MaxParallel": 1})})
         wait_for("its service", lambda: self.rows("/v1/services"))
+        wait_for("its task", lambda: any(one["ClientStatus"] == "running" for one in self.rows("/v1/allocations")))
 
     def put(self, path: str, body: Any) -> None:
         status, text = self.ask("everything", path, body)

@@ -1,0 +1,113 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "agent/alloc/disk_transfer.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "agent/failpoint.h"
+#include "agent/task/runner_context.h"
+#include "base/clock.h"
+#include "base/files.h"
+#include "base/uuid.h"
+#include "model/volumes.h"
+
+namespace drover::agent {
+namespace {
+
+constexpr int64_t kDiskSilenceNs = 30 * kSecond;  // of the other node, before its disk is given up
+constexpr auto kDiskAskAgain = std::chrono::milliseconds(500);
+
+}  // namespace
+
+DiskTransfer::DiskTransfer(const RunnerContext& agent, const std::string& alloc_id, DiskParts parts)
+    : peers_(agent.peers),
+      alloc_root_(agent.alloc_root),
+      dir_(join_path(agent.alloc_root, alloc_id)),
+      incoming_(dir_ + "/alloc/tmp/.incoming"),
+      received_(dir_ + "/alloc/tmp/.received"),
+      parts_(std::move(parts)) {}
+
+std::string DiskTransfer::run(const model::Handover& handover) {
+    std::string success, failure;
+    for (const auto& predecessor : handover.predecessors()) {
+        const auto disk = "the disk of allocation " + short_id(predecessor.alloc_id());
+        success = "Has taken over " + disk;
+        const auto found = take(predecessor);
+        if (!found) failure = fmt::format("Begins without {}: {}", disk, found.error().message());
+        if (found && *found) return success;
+    }
+    return failure.empty() ? success : failure;
+}
+
+void DiskTransfer::cancel() {
+    if (std::exchange(cancelled_, true)) return;
+    canceller_.cancel();
+    stop_.set_value();
+}
+
+// Returns false if the predecessor has nothing to add, so that an earlier one is tried.
+Result<bool> DiskTransfer::take(const Predecessor& from) {
+    if (!is_uuid(from.alloc_id())) return make_error(Code::InvalidArgument, "its ID is not a UUID");
+    if (path_exists(received_)) DROVER_CHECK(install_received());
+    const auto local = join_path(alloc_root_, from.alloc_id());
+    if (!from.has_disk() && from.disk_error().empty() && disk_has_data(local, parts_)) {
+        DROVER_CHECK(move_disk(local, dir_, parts_));
+        return true;
+    }
+    if (disk_has_data(dir_, parts_)) return false;  // resumed: at most the rest of a local move is missing
+    if (!from.disk_error().empty()) return Error(Code::Unavailable, from.disk_error());
+    if (from.has_disk()) {
+        DROVER_CHECK(fetch(from));
+        return disk_has_data(dir_, parts_);
+    }
+    if (!path_exists(local)) return make_error(Code::NotFound, "it is not on this node, or was collected");
+    return false;
+}
+
+// Nothing gets into the tasks' directories before all of it is on the disk.
+Status DiskTransfer::fetch(const Predecessor& from) {
+    DROVER_TRY(const auto response, request_archive(from));
+    DROVER_CHECK(remove_tree(incoming_));
+    DROVER_CHECK(make_dirs(incoming_, 0700));
+    const auto unpacked =
+        unpack_disk([&] { return response->read(mono_now() + kDiskSilenceNs); }, incoming_, parts_);
+    if (!unpacked) {
+        DROVER_CHECK(remove_tree(incoming_));
+        return unpacked.error();
+    }
+    if (!disk_has_data(incoming_, parts_)) return remove_tree(incoming_);
+    const UniqueFd dir(::open(incoming_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    if (!dir || ::syncfs(dir.get()) != 0 || ::rename(incoming_.c_str(), received_.c_str()) != 0)
+        return Error::from_errno("store " + incoming_);
+    failpoint("disk_received");
+    return install_received();
+}
+
+Status DiskTransfer::install_received() {
+    DROVER_CHECK(move_disk(received_, dir_, parts_));
+    return remove_tree(received_);
+}
+
+// Waits for as long as the other node says that the tasks there are still ending.
+Result<std::unique_ptr<http::Exchange>> DiskTransfer::request_archive(const Predecessor& from) {
+    if (!peers_) return make_error(Code::FailedPrecondition, "this agent asks no others");
+    const auto& source = from.disk();
+    http::Request request;
+    request.url = fmt::format("{}://{}/v1/client/allocation/{}/snapshot?hard_links=true",
+                              source.tls() ? "https" : "http", source.http_address(), from.alloc_id());
+    request.headers = {{model::kDiskTokenHeader, source.token()}};
+    request.canceller = &canceller_;
+    for (int64_t patience = mono_now() + kDiskSilenceNs;;) {
+        auto answer = peers_->begin(request, mono_now() + kDiskSilenceNs);
+        if (answer && (*answer)->status() == 200) return answer;
+        if (answer && (*answer)->status() != 409)
+            return make_error(Code::Unknown, "{} answers {}: {}", source.http_address(), (*answer)->status(),
+                              (*answer)->read_all(mono_now() + kSecond, 1024).value_or(""));
+        if (answer) patience = mono_now() + kDiskSilenceNs;
+        if (!answer && mono_now() > patience) return answer;
+        if (stopped_.wait_for(kDiskAskAgain) == std::future_status::ready)
+            return make_error(Code::Cancelled, "the allocation is to end");
+    }
+}
+
+}  // namespace drover::agent

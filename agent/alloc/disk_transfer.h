@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+// DiskTransfer: moves or fetches an ephemeral disk from an allocation's predecessors.
+//
+// An allocation's disk is empty until it has received one, so the newest predecessor with data holds it. The
+// directories are the only state: after a kill at any point, another run() completes the transfer.
+#pragma once
+#include <future>
+#include <memory>
+#include <string>
+
+#include "agent/volumes/disk.h"
+#include "http/client.h"
+#include "proto/model/allocation.pb.h"
+
+namespace drover::agent {
+
+struct RunnerContext;
+
+class DiskTransfer {
+ public:
+    DiskTransfer(const RunnerContext& agent, const std::string& alloc_id, DiskParts parts);
+
+    // Returns the outcome as the text of a task event. May block for many minutes. There must be at least one
+    // predecessor, and those on this node must have ended.
+    std::string run(const model::Handover& handover);
+    void cancel();  // from another thread
+
+ private:
+    using Predecessor = model::Handover::Predecessor;
+
+    Result<bool> take(const Predecessor& from);
+    Status fetch(const Predecessor& from);
+    Status install_received();
+    Result<std::unique_ptr<http::Exchange>> request_archive(const Predecessor& from);
+
+    const std::shared_ptr<const http::Client> peers_;
+    const std::string alloc_root_, dir_;
+    const std::string incoming_, received_;  // a download in progress, and a complete one
+    const DiskParts parts_;
+    http::Canceller canceller_;
+    bool cancelled_ = false;
+    std::promise<void> stop_;
+    std::future<void> stopped_ = stop_.get_future();
+};
+
+}  // namespace drover::agent

@@ -1,0 +1,147 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "agent/alloc/handover_hook.h"
+
+#include <thread>
+
+#include "agent/alloc/disk_transfer.h"
+#include "agent/alloc/handover_watch.h"
+#include "agent/task/events.h"
+#include "agent/task/runner_context.h"
+#include "base/clock.h"
+#include "base/files.h"
+#include "base/uuid.h"
+#include "model/status.h"
+
+namespace drover::agent {
+namespace {
+
+// These bound the delay for changes that wake no query, such as a node that becomes disconnected.
+constexpr int64_t kPredecessorPollNs = 10 * kSecond;
+constexpr int64_t kKeptDiskPollNs = kMinute;
+
+// Servers list no predecessor that they have collected, and those of feature level 1 none at all.
+model::Handover with_direct_predecessor(const model::Allocation& alloc) {
+    auto handover = alloc.handover();
+    if (handover.predecessors().empty() && !alloc.previous_allocation().empty()) {
+        auto& previous = *handover.add_predecessors();
+        previous.set_alloc_id(alloc.previous_allocation());
+        if (alloc.has_previous_disk()) *previous.mutable_disk() = alloc.previous_disk();
+    }
+    return handover;
+}
+
+class HandoverHook final : public LifeHook, public std::enable_shared_from_this<HandoverHook> {
+ public:
+    explicit HandoverHook(AllocControl& control) : control_(control) {}
+    ~HandoverHook() override {
+        if (transfer_) transfer_->cancel();
+        if (thread_.joinable()) thread_.join();
+    }
+
+    void prestart(Done done) override {
+        if (transfer_ || has_begun()) return done({});
+        done_ = std::move(done);
+        await_predecessors(*control_.alloc());
+    }
+    void cancel() override {
+        if (transfer_) return transfer_->cancel();
+        finish();
+    }
+    void stop(Done done) override {
+        if (has_sticky_disk(*control_.alloc()) && !watch_) await_successor("");
+        done({});
+    }
+
+ private:
+    std::vector<std::string> task_names() const {
+        const auto& alloc = *control_.alloc();
+        std::vector<std::string> names;
+        for (const auto& task : model::find_group(alloc.job(), alloc.task_group())->tasks())
+            names.push_back(task.name());
+        return names;
+    }
+
+    // A task's tmp/ is made when it is about to start, which covers a state file that is behind or lost.
+    bool has_begun() const {
+        const auto dir = join_path(control_.agent().alloc_root, control_.alloc()->id());
+        return control_.has_run() || std::ranges::any_of(task_names(), [&](const std::string& task) {
+                   return path_exists(fmt::format("{}/{}/tmp", dir, task));
+               });
+    }
+
+    void await_predecessors(const model::Allocation& alloc) {
+        for (const auto& predecessor : alloc.handover().predecessors()) {
+            if (!predecessor.stopping()) continue;
+            const auto& id = predecessor.alloc_id();
+            if (std::exchange(awaited_, id) != id)
+                show(fmt::format("Waiting for allocation {}, which this one replaces, to end", short_id(id)));
+            return watch().next(id, kPredecessorPollNs, [this](const auto& now) { await_predecessors(now); });
+        }
+        if (!has_sticky_disk(alloc)) return finish();
+        if (!alloc.previous_allocation().empty()) return take_disk(with_direct_predecessor(alloc));
+        show(alloc.deployment_status().canary()
+                 ? "Begins with an empty disk: a canary runs beside the allocation that has the data"
+                 : "Begins with an empty disk: this allocation replaces no other");
+        finish();
+    }
+
+    // On its own thread, so that no other allocation waits for a large disk.
+    void take_disk(const model::Handover& handover) {
+        for (const auto& predecessor : handover.predecessors()) {
+            if (!predecessor.has_disk()) continue;
+            show(fmt::format("Waiting for the disk of allocation {} from {}",
+                             short_id(predecessor.alloc_id()), predecessor.disk().http_address()));
+            break;
+        }
+        transfer_ = std::make_unique<DiskTransfer>(control_.agent(), control_.alloc()->id(),
+                                                   disk_parts(task_names()));
+        auto taken = callback_on(control_.strand(), weak_from_this(),
+                                 [](HandoverHook& self, const std::string& outcome) {
+                                     self.show(outcome);
+                                     self.finish();
+                                 });
+        thread_ = std::thread(
+            [transfer = transfer_.get(), handover, taken]() mutable { taken(transfer->run(handover)); });
+    }
+
+    void await_successor(const std::string& successor) {
+        if (control_.agent().cluster == nullptr) return control_.release_disk();
+        watch().next(successor, kKeptDiskPollNs, [this](const model::Allocation& alloc) {
+            if (model::terminal(alloc) && !alloc.handover().keep_disk()) return control_.release_disk();
+            await_successor(alloc.next_allocation());
+        });
+    }
+
+    HandoverWatch& watch() {
+        if (!watch_) watch_ = std::make_shared<HandoverWatch>(control_);
+        return *watch_;
+    }
+    void show(const std::string& text) { control_.show(events::task_setup(unix_now(), text)); }
+    void finish() {
+        watch_.reset();
+        if (done_) std::exchange(done_, nullptr)({});
+    }
+
+    AllocControl& control_;
+    Done done_;  // of the prestart in progress
+    std::string awaited_;
+    std::shared_ptr<HandoverWatch> watch_;
+    std::unique_ptr<DiskTransfer> transfer_;
+    std::thread thread_;
+};
+
+}  // namespace
+
+bool has_sticky_disk(const model::Allocation& alloc) {
+    const auto* group = model::find_group(alloc.job(), alloc.task_group());
+    return group && (group->ephemeral_disk().sticky() || group->ephemeral_disk().migrate());
+}
+
+std::shared_ptr<LifeHook> make_handover_hook(AllocControl& control) {
+    const auto& alloc = *control.alloc();
+    if (!model::find_group(alloc.job(), alloc.task_group())) return nullptr;
+    if (!has_sticky_disk(alloc) && alloc.previous_allocation().empty()) return nullptr;
+    return std::make_shared<HandoverHook>(control);
+}
+
+}  // namespace drover::agent

@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "agent/alloc/handover_watch.h"
+
+#include "agent/task/runner_context.h"
+#include "proto/cluster/cluster.pb.h"
+
+namespace drover::agent {
+namespace {
+
+constexpr auto kHandoverRetry = std::chrono::seconds(2);
+
+}  // namespace
+
+HandoverWatch::HandoverWatch(AllocControl& control)
+    : control_(control),
+      way_back_(std::make_shared<WayBack>(control.strand())),
+      retry_timer_(control.strand()) {}
+
+HandoverWatch::~HandoverWatch() {
+    way_back_->close();
+    if (cancel_) cancel_->cancel();
+}
+
+void HandoverWatch::next(const std::string& other, int64_t wait_ns, const Seen& seen) {
+    using Response = cluster::AllocGetManyResponse;
+    const std::string id = control_.alloc()->id();
+    cluster::AllocGetManyRequest request;
+    request.add_alloc_ids(id);
+    if (!other.empty()) request.add_alloc_ids(other);
+    auto& query = *request.mutable_query();
+    query.set_auth_token(control_.agent().node()->secret_id());
+    query.set_min_index(index_);
+    query.set_max_wait_ns(wait_ns);
+    const auto received = [=, weak = weak_from_this()](const Result<Response>& response) {
+        const auto self = weak.lock();
+        if (!self) return;
+        if (response && !response->allocs().empty() && response->allocs(0).id() == id) {
+            self->index_ = response->meta().index();
+            return seen(response->allocs(0));
+        }
+        // If the servers have dropped the allocation, the registry is about to destroy it.
+        self->index_ = 0;
+        self->retry_timer_.expires_after(kHandoverRetry);
+        self->retry_timer_.async_wait([=](const boost::system::error_code& aborted) {
+            if (const auto again = weak.lock(); again && !aborted) again->next(other, wait_ns, seen);
+        });
+    };
+    cancel_ = std::make_shared<ports::CancelToken>();
+    ports::call<Response>(
+        *control_.agent().cluster, "Alloc.GetMany", std::move(request),
+        [received, way = way_back_](Result<Response> response) {
+            way->run([received, response = std::move(response)] { received(response); });
+        },
+        cancel_);
+}
+
+}  // namespace drover::agent

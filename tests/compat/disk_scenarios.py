@@ -1,0 +1,37 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Sticky ephemeral disks."""
+from pathlib import Path
+
+from scenario import Scenario, jobspec
+
+STICKY = """
+update { max_parallel = 0 }
+ephemeral_disk {
+  sticky  = true
+  migrate = true
+}
+"""
+# After a signal, it ends only once the gate exists.
+SCRIPT = """
+trap 'until [ -e {gate} ]; do sleep 0.1; done; exit' INT TERM
+echo {version} >> $NOMAD_ALLOC_DIR/data/versions
+cat $NOMAD_ALLOC_DIR/data/versions
+while :; do sleep 0.1; done
+"""
+
+
+class Disks(Scenario):
+    def test_a_disk_survives_a_version_that_never_started(self) -> None:
+        gate = Path(self.agent.dir, "gate")
+        for version in range(3):
+            self.submit(jobspec("db", SCRIPT.format(gate=gate, version=version), group=STICKY,
+                                task='kill_timeout = "30s"'))
+            self.wait_equal(lambda: self.agent.get("/v1/agent/self")["stats"]["client"]["num_allocations"],
+                            str(version + 1))
+            if version == 0:
+                self.wait_log(self.wait_alloc("db"), "0\n")
+        gate.touch()
+        self.wait_equal(lambda: self.running("db", "JobVersion"), [2])
+        path = f"/v1/client/fs/cat/{self.wait_alloc('db')}?path=alloc/data/versions"
+        # On a slow machine, kill_timeout can pass first and let version 1 run.
+        self.wait_equal(lambda: self.agent.get(path).replace(b"1\n", b""), b"0\n2\n")
