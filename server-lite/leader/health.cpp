@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "ports/server_channel.h"
+#include "proto/agent/config.pb.h"
 #include "server-lite/autopilot.h"
 #include "server-lite/leader/term.h"
 #include "server-lite/members.h"
@@ -10,13 +11,16 @@
 namespace drover::server {
 namespace {
 constexpr int64_t kAskEveryNs = kSecond;
-}
+// With etcd, the last contact is the last renewal of the server's lease, which lasts this long.
+constexpr int64_t kEtcdContactNs = 3 * kSecond;
+}  // namespace
 
 struct Health::Asked {
     std::mutex mutex;
     bool over = false;
     std::map<std::string, std::shared_ptr<ports::CancelToken>> open;  // by id: not answered yet
     std::map<std::string, cluster::ProgressResponse> answers;
+    std::map<std::string, uint64_t> leader_index;  // by id: the leader's last index when it sent that request
 
     void forget(const std::string& id) {
         std::shared_ptr<ports::CancelToken> late;
@@ -81,14 +85,16 @@ void Health::ask(const std::string& id, const std::string& address) {
     auto& channel = channels_[address];
     if (!channel)
         channel = std::make_shared<ports::ServerChannel>(address, term_.core.tls, term_.core.region);
+    const auto index = term_.core.log->standing().last_index;
     channel->call(
         ports::cluster_method<cluster::StatusRequest, cluster::ProgressResponse>("Operator.Progress"),
         std::make_shared<cluster::StatusRequest>(), 1,
-        [asked = asked_, id, cancel](Result<std::unique_ptr<google::protobuf::Message>> result) {
+        [asked = asked_, id, cancel, index](Result<std::unique_ptr<google::protobuf::Message>> result) {
             const std::lock_guard lock(asked->mutex);
             const auto found = asked->open.find(id);
             if (found == asked->open.end() || found->second != cancel) return;
             asked->open.erase(found);
+            asked->leader_index[id] = index;
             if (result)
                 asked->answers[id] = static_cast<const cluster::ProgressResponse&>(**result);
             else
@@ -102,12 +108,15 @@ void Health::fill(cluster::OperatorHealth& out) const {
     const auto standing = core.log->standing();
     const auto members = server_members(core);
     out.set_leader(standing.id);
+    // Responses are up to a second old. Compared with the current index, a busy cluster would always lag.
+    auto leader_index = standing.last_index;
     for (const auto& peer : core.log->peers()) {
         auto& server = *out.add_servers();
         server.set_id(peer.id);
         server.set_address(peer.address);
         server.set_voter(peer.voter);
         server.set_leader(peer.id == standing.id);
+        if (core.config.log().engine() == "etcd") server.set_serf_status("alive");  // gossip is optional
         for (const auto& member : members.members()) {
             const auto id = member.tags().find("id");
             if (id == member.tags().end() || id->second != peer.id) continue;
@@ -119,7 +128,6 @@ void Health::fill(cluster::OperatorHealth& out) const {
         if (server.leader()) {
             server.set_address(core.rpc_address());
             server.set_last_term(standing.term);
-            server.set_last_index(standing.last_index);
             continue;
         }
         const std::lock_guard lock(asked_->mutex);
@@ -128,20 +136,25 @@ void Health::fill(cluster::OperatorHealth& out) const {
         server.set_last_contact(answer->second.last_contact_ns());
         server.set_last_term(answer->second.last_term());
         server.set_last_index(answer->second.last_index());
+        leader_index = std::min(leader_index, asked_->leader_index.at(peer.id));
     }
+    for (auto& server : *out.mutable_servers())
+        if (server.leader()) server.set_last_index(leader_index);
 }
 
 cluster::OperatorHealth Health::now() const {
     cluster::OperatorHealth out;
     fill(out);
-    const auto state = term_.core.store.snapshot();
+    auto config = term_.core.store.snapshot()->autopilot();
+    if (term_.core.config.log().engine() == "etcd")
+        config.set_last_contact_threshold(std::max(config.last_contact_threshold(), kEtcdContactNs));
     cluster::ServerHealth leader;
     for (const auto& server : out.servers())
         if (server.leader()) leader = server;
     int64_t healthy_voters = 0;
     bool all = true;
     for (auto& server : *out.mutable_servers()) {
-        server.set_healthy(is_healthy(state->autopilot(), server, leader));
+        server.set_healthy(is_healthy(config, server, leader));
         all = all && server.healthy();
         if (server.voter()) out.add_voters(server.id());
         healthy_voters += server.voter() && server.healthy();
