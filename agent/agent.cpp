@@ -68,7 +68,7 @@ class ClientAgent::Impl {
 
     ports::NodePort& port() { return *service_; }
     const Identity& identity() const { return identity_; }
-    bool registered() const { return link_ && link_->figures().registered; }
+    Status health() const { return link_->health(); }
 
  private:
     Status open_state();
@@ -484,8 +484,8 @@ ports::NodePort& ClientAgent::node_port() {
 const Identity& ClientAgent::identity() const {
     return impl_->identity();
 }
-bool ClientAgent::registered() const {
-    return impl_->registered();
+Status ClientAgent::health() const {
+    return impl_->health();
 }
 void ClientAgent::reload(std::shared_ptr<const model::Node> node, std::string plugin_dir,
                          std::vector<PluginBlock> plugins) {

@@ -98,8 +98,8 @@ class ClientAgent {
     const Identity& identity() const;
     const std::string& node_id() const { return identity().node_id; }
 
-    // True after the first registration was acknowledged by a server. For banners and tests.
-    bool registered() const;
+    // The result of the latest registration or heartbeat.
+    Status health() const;
 
     // SIGHUP: the parts that may change while running: meta and attributes of the node; plugins, of which
     // those are put in place anew whose executable or block has changed (their tasks go on).

@@ -238,14 +238,12 @@ void AgentProcess::serve_http() {
         return self_config_json(settings_);
     };
     o.agent.health = [this](model::AgentHealthResponse& health) {
-        if (server_) {
-            health.mutable_server()->set_ok(true);
-            health.mutable_server()->set_message("ok");
-        }
-        if (client_) {
-            health.mutable_client()->set_ok(client_->registered());
-            health.mutable_client()->set_message(client_->registered() ? "ok" : "no known servers");
-        }
+        const auto report = [](const Status& status, model::AgentHealth& out) {
+            out.set_ok(status.has_value());
+            out.set_message(status ? "ok" : status.error().message());
+        };
+        if (server_) report(server_->health(), *health.mutable_server());
+        if (client_) report(client_->health(), *health.mutable_client());
     };
     o.agent.servers = [this]() -> std::vector<std::string> {
         if (remote_) return remote_->servers();

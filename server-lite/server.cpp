@@ -11,6 +11,7 @@
 #include "server-lite/open_log.h"
 #include "server-lite/rpc/door.h"
 #include "server-lite/rpc/grpc_listener.h"
+#include "server-lite/rpc/servers.h"
 #include "server-lite/rpc/tcp_listener.h"
 #include "server-lite/voters.h"
 
@@ -118,6 +119,10 @@ ports::MembersPort* Server::members() {
 void Server::leave() {
     if (impl_->gossip) impl_->gossip->leave();
     impl_->voters.leave();
+}
+
+Status Server::health() const {
+    return server_health(impl_->core);
 }
 
 std::string Server::rpc_address() const {

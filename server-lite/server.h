@@ -76,6 +76,9 @@ class Server {
     // host:port of the RPC listener; empty without one.
     std::string rpc_address() const;
 
+    // Fails if the server has no leader or does not apply the log.
+    Status health() const;
+
  private:
     struct Impl;
     explicit Server(std::unique_ptr<Impl> impl);

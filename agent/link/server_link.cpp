@@ -4,9 +4,9 @@
 #include <future>
 #include <mutex>
 #include <optional>
-#include <random>
 #include <set>
 
+#include "agent/link/backoff.h"
 #include "agent/strand.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -23,24 +23,6 @@ constexpr int64_t kNodeChangePauseNs = 50 * kMillisecond;
 constexpr int64_t kHeartbeatTtlMin = 100 * kMillisecond;
 constexpr int64_t kLeaderLagsNs = kSecond;  // behind another server, at most
 constexpr size_t kComplaintsMax = 10;
-
-// Pauses that double from min to max, each with jitter: half of it is random.
-class Backoff {
- public:
-    Backoff(int64_t min_ns, int64_t max_ns) : min_(min_ns), max_(max_ns), next_(min_ns) {}
-    void reset() { next_ = min_; }
-    int64_t next() {
-        const int64_t whole = next_;
-        next_ = std::min(next_ * 2, max_);
-        return whole / 2 + std::uniform_int_distribution<int64_t>(0, whole / 2)(random_);
-    }
-
- private:
-    int64_t min_;
-    int64_t max_;
-    int64_t next_;
-    std::minstd_rand random_{std::random_device{}()};
-};
 
 }  // namespace
 
@@ -157,7 +139,13 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
         after(silence_timer, kSecond, &Impl::tell_silence);
     }
 
+    void set_health(Status status) {
+        const std::lock_guard lock(health_mutex);
+        health = std::move(status);
+    }
+
     void beat_failed(const char* what, const Error& error) {
+        set_health(make_error(error.code(), "{}: {}", what, error.message()));
         // The first reason may only be that it took too long; but none is told twice.
         if (complaints.size() < kComplaintsMax && complaints.insert(error.message()).second)
             log::error(kComponent, what, {{"error", error.message()}});
@@ -165,6 +153,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
     }
 
     void take(const cluster::NodeHeartbeatResponse& response) {
+        set_health({});
         if (response.heartbeat_ttl_ns() > 0) ttl = response.heartbeat_ttl_ns();
         if (given_up_index != response.given_up_index()) {
             given_up_index = response.given_up_index();
@@ -364,11 +353,14 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
     Strand strand;
     const std::shared_ptr<WayBack> way_back;
     Timer beat_timer, watch_timer, flush_timer, node_timer, silence_timer;
-    Backoff beat_backoff, watch_backoff, flush_backoff;
+    LinkBackoff beat_backoff, watch_backoff, flush_backoff;
 
     std::atomic<bool> stopped{false};
     std::map<uint64_t, std::shared_ptr<ports::CancelToken>> open_calls;
     uint64_t calls = 0;
+
+    std::mutex health_mutex;
+    Status health = Error(Code::Unavailable, "no known servers");
 
     std::string node_id, secret_id;
     bool registered = false;
@@ -457,6 +449,11 @@ void ServerLink::update_services(cluster::NodeUpdateServicesRequest request,
             "Node.UpdateServices", std::move(request),
             [done](Impl&, Result<cluster::NodeUpdateServicesResponse> result) { done(std::move(result)); });
     });
+}
+
+Status ServerLink::health() const {
+    const std::lock_guard lock(impl_->health_mutex);
+    return impl_->health;
 }
 
 ServerLink::Figures ServerLink::figures() const {

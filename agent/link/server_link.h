@@ -74,6 +74,7 @@ class ServerLink {
     void update_services(cluster::NodeUpdateServicesRequest request,
                          std::function<void(Result<cluster::NodeUpdateServicesResponse>)> done);
     Figures figures() const;
+    Status health() const;  // the result of the latest registration or heartbeat
 
  private:
     struct Impl;

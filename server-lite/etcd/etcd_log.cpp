@@ -243,6 +243,7 @@ void EtcdLog::publish() {
     if (leader_ && !thread_.gave_up()) now.leader = leader_->peer;
     now.last_index = now.commit_index = now.applied_index = index_;
     now.snapshot_index = snapshot_.index();
+    if (const auto& failed = thread_.gave_up()) now.failure = failed->message();
     std::vector<raft::Peer> peers;
     for (const auto& [id, server] : servers_) peers.push_back(server.peer);
     const std::lock_guard lock(mutex_);
@@ -253,6 +254,7 @@ void EtcdLog::publish() {
 raft::Standing EtcdLog::standing() const {
     const std::lock_guard lock(mutex_);
     auto now = standing_;
+    thread_.report_stall(now);
     if (now.role == raft::Role::Leader) return now;
     now.last_contact_ns = runtime_.mono_now() - lease_->last_contact();
     if (!lease_->held()) now.leader.reset();  // nobody knows who leads without etcd

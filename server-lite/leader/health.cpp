@@ -151,10 +151,11 @@ cluster::OperatorHealth Health::now() const {
     cluster::ServerHealth leader;
     for (const auto& server : out.servers())
         if (server.leader()) leader = server;
+    const bool log_works = term_.core.log->standing().failure.empty();
     int64_t healthy_voters = 0;
     bool all = true;
     for (auto& server : *out.mutable_servers()) {
-        server.set_healthy(is_healthy(config, server, leader));
+        server.set_healthy(is_healthy(config, server, leader) && (log_works || !server.leader()));
         all = all && server.healthy();
         if (server.voter()) out.add_voters(server.id());
         healthy_voters += server.voter() && server.healthy();

@@ -72,6 +72,7 @@ struct Standing {
     int64_t last_contact_ns = 0;  // since the leader was heard of last; 0: it is this one
     uint64_t last_index = 0;      // stored here
     uint64_t commit_index = 0, applied_index = 0, snapshot_index = 0;
+    std::string failure;  // why this server cannot store or apply entries; empty if it can
 };
 
 class Consensus {

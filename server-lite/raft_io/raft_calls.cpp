@@ -96,6 +96,7 @@ void RaftLog::transfer(std::string id, Done done) {
 Standing RaftLog::standing() const {
     const std::lock_guard lock(mutex_);
     auto now = standing_;
+    thread_.report_stall(now);
     if (now.last_contact_ns != 0) now.last_contact_ns = runtime_.mono_now() - now.last_contact_ns;
     return now;
 }

@@ -422,9 +422,11 @@ void RaftLog::publish() {
     now.commit_index = core_->commit();
     now.applied_index = applied_;
     now.snapshot_index = core_->snapshot_index();
+    if (full_) now.failure = "the disk of the server's log is full";
+    if (const auto& failed = thread_.gave_up()) now.failure = failed->message();
     std::vector<Peer> peers;
     for (const auto& member : core_->log().members()) peers.push_back(peer(member.id));
-    if (leadership_ && !leads_alone() && !std::exchange(ticks_, true)) schedule_tick();
+    if (leadership_ && (full_ || !leads_alone()) && !std::exchange(ticks_, true)) schedule_tick();
     const std::lock_guard lock(mutex_);
     standing_ = std::move(now);
     peers_ = std::move(peers);

@@ -198,6 +198,7 @@ void register_operator_endpoints(Endpoints& e) {
         response.set_last_contact_ns(standing.last_contact_ns);
         response.set_last_term(standing.term);
         response.set_last_index(standing.last_index);
+        if (!standing.failure.empty()) return done(Error(Code::Internal, standing.failure));
         done(std::move(response));
     });
     e.read<ListRequest, AutopilotResponse>(

@@ -21,4 +21,11 @@ std::string leader_address(const Core& core) {
     return standing.leader->id == standing.id ? core.rpc_address() : standing.leader->address;
 }
 
+Status server_health(const Core& core) {
+    const auto standing = core.log->standing();
+    if (!standing.failure.empty()) return Error(Code::Unavailable, standing.failure);
+    if (!standing.leader) return Core::not_leading();
+    return {};
+}
+
 }  // namespace drover::server

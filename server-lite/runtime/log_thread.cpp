@@ -3,8 +3,12 @@
 
 #include <utility>
 
+#include "base/clock.h"
+
 namespace drover::server {
 namespace {
+
+constexpr int64_t kLogStallNs = 10 * kSecond;
 
 Error log_stops() {
     return {Code::Cancelled, "the server is shutting down"};
@@ -36,9 +40,11 @@ void LogThread::run(const std::function<int64_t()>& turn) {
         auto events = std::exchange(events_, {});
         lock.unlock();
         room_.notify_all();
+        busy_since_ = runtime_.mono_now();
         for (auto& event : events) event();
         const int64_t rest = gave_up_ ? kNoHurry : turn();
         events.clear();  // what they hold may be waited for: who has asked
+        busy_since_ = 0;
         lock.lock();
         runtime_.wait(
             wake_, lock, [this] { return stopping_ || !events_.empty(); }, rest);
@@ -47,6 +53,13 @@ void LogThread::run(const std::function<int64_t()>& turn) {
     lock.unlock();
     give_up(log_stops());
     for (auto& event : events) event();
+}
+
+void LogThread::report_stall(raft::Standing& standing) const {
+    const int64_t since = busy_since_;
+    if (since == 0) return;
+    if (const int64_t busy = runtime_.mono_now() - since; busy > kLogStallNs)
+        standing.failure = fmt::format("the server's log has been blocked for {}s: check its storage", busy / kSecond);
 }
 
 void LogThread::ask(Done done, std::function<void(Done done)> event) {

@@ -2,6 +2,7 @@
 // LogThread: the one thread on which a log lives, RaftLog as EtcdLog, and what others ask of it. What belongs
 // to that thread needs no lock.
 #pragma once
+#include <atomic>
 #include <condition_variable>
 #include <deque>
 #include <functional>
@@ -34,6 +35,8 @@ class LogThread {
     bool post(std::function<void()> event, size_t most = SIZE_MAX);
     // Waits until fewer are there.
     bool post_slowly(std::function<void()> event, size_t most);
+    // Sets `standing.failure` if the thread is stuck, for example on a disk that does not respond.
+    void report_stall(raft::Standing& standing) const;
 
     // --- the thread's own, or before it begins
 
@@ -50,6 +53,7 @@ class LogThread {
     std::condition_variable wake_, room_;
     std::deque<std::function<void()>> events_;
     bool stopping_ = false;
+    std::atomic<int64_t> busy_since_ = 0;  // 0 while the thread waits for events
     std::optional<Error> gave_up_;
 };
 
