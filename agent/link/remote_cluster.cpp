@@ -110,7 +110,8 @@ struct RemoteCluster::Impl : std::enable_shared_from_this<RemoteCluster::Impl> {
                       call->method->service()->name() == "Node");
             const auto found = std::find(list.begin(), list.end(), address);
             const auto at = static_cast<size_t>(found - list.begin());
-            if (found != list.end() && !failed) current = at;
+            // A late response to a blocking query must not lead back to a server that was left since.
+            if (found != list.end() && !failed && call->tried.size() > 1) current = at;
             if (found != list.end() && failed && current == at) current = (at + 1) % list.size();
         }
         if (result) return call->done(std::move(result));

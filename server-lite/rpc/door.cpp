@@ -9,6 +9,7 @@
 #include "server-lite/access/home.h"
 #include "server-lite/core.h"
 #include "server-lite/rpc/endpoints.h"
+#include "server-lite/rpc/servers.h"
 
 namespace drover::server {
 namespace {
@@ -18,6 +19,8 @@ constexpr int64_t kRegionNs = 10 * kSecond;          // that a server of another
 constexpr int64_t kLookNs = 50 * kMillisecond;       // how often is looked for one, while somebody waits
 constexpr int64_t kPauseMaxNs = 500 * kMillisecond;  // between two tries at one that does not answer
 constexpr size_t kLeaderlessMax = 100'000;
+constexpr int64_t kCheckBlockedNs = kSecond;
+constexpr int64_t kUnhealthyWaitNs = 3 * kSecond;  // longer than an election, which should move no client
 
 template <class Options>
 const Options* options_of(const google::protobuf::Message& request, const char* name) {
@@ -40,12 +43,12 @@ bool is_clients(const cluster::Policy& policy) {
 }
 
 // The same question, to be answered at once.
-std::shared_ptr<const google::protobuf::Message> without_index(const google::protobuf::Message& request) {
+std::shared_ptr<const google::protobuf::Message> without_wait(const google::protobuf::Message& request) {
     std::shared_ptr<google::protobuf::Message> copy(request.New());
     copy->CopyFrom(request);
     auto* query =
         copy->GetReflection()->MutableMessage(copy.get(), copy->GetDescriptor()->FindFieldByName("query"));
-    static_cast<cluster::QueryOptions*>(query)->clear_min_index();
+    static_cast<cluster::QueryOptions*>(query)->set_max_wait_ns(1);
     return copy;
 }
 
@@ -204,16 +207,71 @@ Status Door::judge(const Visit& visit) const {
 void Door::answer(const VisitPtr& visit) {
     if (auto allowed = judge(*visit); !allowed) return visit->done(std::move(allowed).error());
     if (answer_again(visit)) return;
+    const auto attempt = visit->new_attempt();
+    const uint64_t id = visit->blocks ? add_blocked(visit, attempt) : 0;
     endpoints_->call(
         visit->method, visit->request,
-        [this, visit](Result<std::unique_ptr<Message>> result) { answered(visit, std::move(result)); },
-        visit->new_attempt());
+        [this, visit, id](Result<std::unique_ptr<Message>> result) {
+            if (id != 0 && !remove_blocked(id) && !result && result.error().code() == Code::Cancelled)
+                return interrupted(visit);
+            answered(visit, std::move(result));
+        },
+        attempt);
+}
+
+uint64_t Door::add_blocked(const VisitPtr& visit, std::shared_ptr<ports::CancelToken> attempt) {
+    const auto now = core_.runtime.mono_now();
+    const std::lock_guard lock(mutex_);
+    blocked_[++last_blocked_] = {std::move(attempt), !visit->any_server, now};
+    if (!stopped_ && !std::exchange(checking_blocked_, true))
+        core_.timers.schedule(now + kCheckBlockedNs, [this] { check_blocked(); });
+    return last_blocked_;
+}
+
+// Returns false if check_blocked has interrupted the query.
+bool Door::remove_blocked(uint64_t id) {
+    const std::lock_guard lock(mutex_);
+    return blocked_.erase(id) > 0;
+}
+
+// Interrupts the queries that wait for a change which this server may never see.
+void Door::check_blocked() {
+    const bool leads = core_.log->standing().role == raft::Role::Leader;
+    const bool healthy = server_health(core_).has_value();
+    const auto now = core_.runtime.mono_now();
+    std::vector<std::shared_ptr<ports::CancelToken>> attempts;
+    {
+        const std::lock_guard lock(mutex_);
+        if (stopped_) return;
+        if (healthy) healthy_at_ = now;
+        std::erase_if(blocked_, [&](const auto& entry) {
+            const Blocked& query = entry.second;
+            const bool ends = (query.needs_leader && !leads) || now - std::max(query.since, healthy_at_) > kUnhealthyWaitNs;
+            if (ends) attempts.push_back(query.attempt);
+            return ends;
+        });
+        checking_blocked_ = !blocked_.empty();
+        if (checking_blocked_) core_.timers.schedule(now + kCheckBlockedNs, [this] { check_blocked(); });
+    }
+    for (const auto& attempt : attempts) attempt->cancel();
+}
+
+// A query for the leader continues at the next one. A client's stale query fails, which moves the client to
+// another server. Other callers get the current state, as if their wait had timed out.
+void Door::interrupted(const VisitPtr& visit) {
+    visit->wait_until = 0;
+    if (!visit->any_server && core_.log->standing().role != raft::Role::Leader) return enter(visit);
+    if (visit->any_server && is_clients(visit->policy))
+        if (auto health = server_health(core_); !health) return visit->done(std::move(health).error());
+    visit->request = without_wait(*visit->request);
+    visit->blocks = false;
+    enter(visit);
 }
 
 void Door::answered(const VisitPtr& visit, Result<std::unique_ptr<Message>> result) {
     if (result && visit->blocks && !visit->any_server && core_.log->standing().role != raft::Role::Leader) {
         // It has waited here while another server began to lead: what this one says may be old.
-        visit->request = without_index(*visit->request);
+        visit->request = without_wait(*visit->request);
         visit->blocks = false;
         return enter(visit);
     }
@@ -323,10 +381,12 @@ void Door::look() {
             else
                 waiting_.push_back(visit);
         }
-        for (const auto& [cancel, visit] : away_)
-            if (visit->region.empty() ? standing.leader && leader != visit->sent_to
-                                      : !visit->blocks && now - visit->sent_at > kRegionNs)
+        for (const auto& [cancel, visit] : away_) {
+            // Without a leader, a user's write still waits for its result: it may have been applied.
+            const bool leader_gone = standing.leader ? leader != visit->sent_to : visit->blocks || is_clients(visit->policy);
+            if (visit->region.empty() ? leader_gone : !visit->blocks && now - visit->sent_at > kRegionNs)
                 recall.push_back(visit);
+        }
         if (!waiting_.empty() || !away_.empty()) look_later();
     }
     for (const auto& visit : recall) visit->end_attempt();

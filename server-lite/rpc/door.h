@@ -10,7 +10,7 @@
 //             endpoint
 //
 // What fails because a leader was lost is asked again, of the next one, under the same request_id: so it is
-// done once. Thread-safe.
+// done once. A blocking query does not stay on a server that is cut off (check_blocked). Thread-safe.
 #pragma once
 #include <condition_variable>
 #include <functional>
@@ -58,6 +58,12 @@ class Door final : public ports::ClusterPort {
  private:
     struct Visit;
     using VisitPtr = std::shared_ptr<Visit>;
+    // A blocking query that waits on this server's state.
+    struct Blocked {
+        std::shared_ptr<ports::CancelToken> attempt;
+        bool needs_leader = false;
+        int64_t since = 0;
+    };
 
     void enter(const VisitPtr& visit);
     Status judge(const Visit& visit) const;
@@ -69,6 +75,10 @@ class Door final : public ports::ClusterPort {
     void try_again_later(const VisitPtr& visit, Error why);
     void look();
     void look_later();
+    uint64_t add_blocked(const VisitPtr& visit, std::shared_ptr<ports::CancelToken> attempt);
+    bool remove_blocked(uint64_t id);
+    void check_blocked();
+    void interrupted(const VisitPtr& visit);
 
     Core& core_;
     const std::unique_ptr<Endpoints> endpoints_;
@@ -82,6 +92,10 @@ class Door final : public ports::ClusterPort {
     // At another server, by what calls it back.
     std::map<std::shared_ptr<ports::CancelToken>, VisitPtr> away_;
     std::map<std::string, std::shared_ptr<ports::ServerChannel>> channels_;
+    std::map<uint64_t, Blocked> blocked_;
+    uint64_t last_blocked_ = 0;
+    bool checking_blocked_ = false;
+    int64_t healthy_at_ = 0;  // when check_blocked last found this server healthy
 };
 
 }  // namespace drover::server
