@@ -92,7 +92,7 @@ const std::vector<AgentFlag>& rows() {
          }},
         toggle("server", "Run a server.", [](AgentConfig& c, bool v) { c.mutable_server()->set_enabled(v); }),
         toggle("client", "Run a client.", [](AgentConfig& c, bool v) { c.mutable_client()->set_enabled(v); }),
-        number("bootstrap-expect", "Servers of the cluster; this version runs one.",
+        number("bootstrap-expect", "Number of servers that form a new cluster; 0 joins an existing one.",
                [](AgentConfig& c, int64_t v) { c.mutable_server()->set_bootstrap_expect(v); }),
         text("data-dir", "Where the agent keeps its state (absolute).",
              [](AgentConfig& c) { return c.mutable_data_dir(); }),

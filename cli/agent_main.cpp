@@ -50,10 +50,21 @@ void notify_systemd(std::string_view message) {
              static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + length));
 }
 
+// Without a value, a server that is told where to join does so, and any other starts a cluster of one.
+void complete_bootstrap_expect(agentconfig::Server& server, bool dev) {
+    const auto has_addresses = [](const auto& block) {
+        return !block.retry_join().empty() || !block.start_join().empty();
+    };
+    if (!server.has_bootstrap_expect())
+        server.set_bootstrap_expect(has_addresses(server) || has_addresses(server.server_join()) ? 0 : 1);
+    if (dev && server.bootstrap_expect() < 1) server.set_bootstrap_expect(1);
+}
+
 // Files, then flags, over the defaults.
 Result<AgentConfig> read_config(const AgentFlags& flags, const AgentConfig& layer,
                                 std::vector<std::string>& files) {
     AgentConfig config = flags.dev ? jobspec::dev_agent_config() : jobspec::default_agent_config();
+    config.mutable_server()->clear_bootstrap_expect();
     files.clear();
     for (const std::string& path : flags.config_paths) {
         AgentConfig from_files;
@@ -61,6 +72,7 @@ Result<AgentConfig> read_config(const AgentFlags& flags, const AgentConfig& laye
         jobspec::merge_agent_config(config, from_files);
     }
     jobspec::merge_agent_config(config, layer);
+    complete_bootstrap_expect(*config.mutable_server(), flags.dev);
     DROVER_CHECK(jobspec::validate_agent_config(config, flags.dev));
     jobspec::complete_plugin_blocks(config);
     if (config.name().empty()) {

@@ -22,7 +22,7 @@ Tags own_tags(const Core& core) {
     const auto& config = *core.options.config;
     const std::string address = core.rpc_address();
     const auto rpc = parse_host_port(address.empty() ? "127.0.0.1:4647" : address);
-    const int64_t expect = std::max<int64_t>(config.server().bootstrap_expect(), 1);
+    const int64_t expect = config.server().bootstrap_expect();
     Tags tags = {{"role", "nomad"},
                  {"region", config.region()},
                  {"dc", config.datacenter()},
@@ -38,7 +38,7 @@ Tags own_tags(const Core& core) {
     if (core.options.open_http) tags["http"] = "open";
     if (const auto cluster = core.store.snapshot()->cluster_id; !cluster.empty())
         tags["cluster"] = cluster;
-    else if (expect == 1)
+    else if (expect == 1 && core.log->peers().size() <= 1)
         tags["cluster"] = tags["id"];  // it is about to found one
     return tags;
 }
@@ -111,7 +111,7 @@ Result<std::unique_ptr<gossip::Gossip>> start_gossip(const Core& core) {
     o.rejoin_after_leave = server.rejoin_after_leave();
     o.give_up = core.options.give_up;
     const bool alone =
-        o.start_join.empty() && o.retry_join.empty() && o.encrypt.empty() && server.bootstrap_expect() <= 1;
+        o.start_join.empty() && o.retry_join.empty() && o.encrypt.empty() && server.bootstrap_expect() == 1;
     auto started = gossip::Gossip::start(std::move(o));
     if (started || !alone || started.error().code() != Code::AlreadyExists) return started;
     log::warn("server.gossip",

@@ -94,8 +94,19 @@ void Voters::look() {
     look_later();
 }
 
-void Voters::found(const Servers& known) {
+void Voters::found(Servers known) {
     const auto expect = static_cast<size_t>(core_.config.bootstrap_expect());
+    if (expect == 0) return say("a leader to add this server; to create a new cluster, set bootstrap_expect");
+    const auto only_joins = [](const auto& entry) { return entry.second.expect == "0"; };
+    for (const auto& entry : known) {
+        if (!only_joins(entry)) continue;
+        // It may hold the only remaining copy of a cluster's state.
+        const auto& name = entry.second.name;
+        const auto peers = ask<cluster::PeersResponse>(entry.second, "Cluster.Peers");
+        if (!peers) return say(fmt::format("{}: {}", name, peers.error().message()));
+        if (!peers->addresses().empty()) return say(fmt::format("the leader of {} to add this server", name));
+    }
+    std::erase_if(known, only_joins);
     if (known.size() < expect)
         return say(fmt::format("{} of {} servers are there (bootstrap_expect)", known.size(), expect));
     if (known.size() > expect)
@@ -113,7 +124,8 @@ void Voters::found(const Servers& known) {
         const auto theirs = ask<model::ServerMembers>(server, "Cluster.Members");
         if (!theirs) return say(fmt::format("{}: {}", server.name, theirs.error().message()));
         const auto same = [](const auto& one, const auto& other) { return one.first == other.first; };
-        const auto of_theirs = servers_in(*theirs);
+        auto of_theirs = servers_in(*theirs);
+        std::erase_if(of_theirs, only_joins);
         if (!std::equal(known.begin(), known.end(), of_theirs.begin(), of_theirs.end(), same))
             return say(fmt::format("{} does not know the same servers yet", server.name));
         const auto peers = ask<cluster::PeersResponse>(server, "Cluster.Peers");

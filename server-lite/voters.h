@@ -6,6 +6,7 @@
 // A server founds when it knows exactly `bootstrap_expect` servers, itself included, and each of them answers
 // that it knows the same ones and has no log yet. What a server knows only grows, so it never confirms two
 // lists of one length: all who found do it with the same list, and their logs begin with the same entry.
+// Servers with `bootstrap_expect = 0` are not counted; they wait until a leader adds them.
 #pragma once
 #include <functional>
 #include <map>
@@ -53,7 +54,7 @@ class Voters {
     Servers servers_in(const model::ServerMembers& members) const;
     void look();
     void look_later();
-    void found(const Servers& known);
+    void found(Servers known);
     void keep(const Servers& known);
     std::set<std::string> newcomers(const Servers& known, const std::vector<raft::Peer>& peers);
     template <class Response>

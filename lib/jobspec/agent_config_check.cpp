@@ -132,8 +132,8 @@ Status validate_agent_config(const AgentConfig& c, bool dev) {
     if (const auto& url = c.telemetry().otlp_endpoint();
         !url.empty() && !url.starts_with("http://") && !url.starts_with("https://"))
         findings += "telemetry: otlp_endpoint must begin with http:// or https://\n";
-    if (c.server().enabled() && c.server().bootstrap_expect() < 1 && !dev)
-        findings += "server: bootstrap_expect must be at least 1 when the server is enabled\n";
+    if (c.server().enabled() && c.server().bootstrap_expect() < 0 && !dev)
+        findings += "server: bootstrap_expect must not be negative\n";
     const auto& log = c.server().log();
     if (const auto& engine = log.engine(); !engine.empty() && engine != "raft" && engine != "etcd")
         findings += fmt::format("server: log: engine is \"{}\", expected \"raft\" or \"etcd\"\n", engine);

@@ -30,6 +30,7 @@ struct EtcdLogOptions {
     std::string dir;                     // here the server remembers its name; empty: nowhere
     uint64_t snapshot_threshold = 8192;  // applied entries between two snapshots
     int64_t patience_ns = 10 * kSecond;  // that open() has when etcd does not answer
+    bool may_bootstrap = true;           // false: open() fails if etcd has no cluster
 
     // Of a server that had a log of its own until now: whose state the machine has, and up to where. An etcd
     // without a cluster begins with it; one that has a cluster is refused.

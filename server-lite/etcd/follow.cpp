@@ -58,6 +58,11 @@ Status EtcdLog::load() {
 // The first snapshot makes the cluster: the state of this server, which may have had a log of its own. Two
 // that do this at once found one cluster.
 Status EtcdLog::found() {
+    if (!options_.may_bootstrap)
+        return make_error(Code::Unavailable,
+                          "etcd has no cluster to join below {}: check the prefix and region, or set "
+                          "bootstrap_expect = 1 to create one",
+                          keys_.prefix);
     etcdlog::Snapshot first;
     first.set_format(kSnapshotFormat);
     first.set_cluster(self_.id);

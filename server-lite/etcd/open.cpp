@@ -57,6 +57,7 @@ Result<std::unique_ptr<raft::Consensus>> open(Core& core, const std::string& dir
     options.snapshot_threshold = snapshot_threshold;
     if (!dir.empty() && !EtcdLog::used(dir) && path_exists(join_path(dir, "raft.db")))
         DROVER_CHECK(take_over(core, dir, options));
+    options.may_bootstrap = core.config.bootstrap_expect() > 0 || !options.id.empty();
     DROVER_TRY(auto log, EtcdLog::open(std::move(options), core.runtime, core.fsm));
     return std::unique_ptr<raft::Consensus>(std::move(log));
 }

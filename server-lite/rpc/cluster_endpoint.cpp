@@ -52,7 +52,7 @@ cluster::StatsResponse stats(Core& core) {
     set("nomad", "server", true);
     set("nomad", "leader", core.leader());
     set("nomad", "leader_addr", leader_of(core));
-    set("nomad", "bootstrap", core.config.bootstrap_expect() <= 1);
+    set("nomad", "bootstrap", core.config.bootstrap_expect() == 1);
     set("nomad", "known_regions", known_regions(core).size());
     set("raft", "state", core.leader() ? "Leader" : "Follower");
     const auto standing = core.log->standing();
