@@ -26,7 +26,7 @@
 #include "ports/cluster_port.h"
 #include "ports/cluster_tls.h"
 #include "ports/task_sockets.h"
-#include "server-lite/server.h"
+#include "server-lite/joinable_server.h"
 #include "ui/page.h"
 
 namespace drover::cli {
@@ -174,7 +174,7 @@ Status AgentProcess::start_server() {
     o.open_http = is_open();
     o.give_up = [] { ::kill(::getpid(), SIGTERM); };  // as Nomad's agent ends then
     o.check_config = agent::check_task_config;
-    DROVER_TRY(server_, server::Server::start(std::move(o)));
+    DROVER_TRY(server_, server::JoinableServer::start(std::move(o)));
     cluster_ = &server_->port();
     return {};
 }

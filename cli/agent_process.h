@@ -18,7 +18,7 @@ namespace drover::model {
 class Node;
 }
 namespace drover::server {
-class Server;
+class JoinableServer;
 }
 namespace drover::agent {
 class ClientAgent;
@@ -88,7 +88,7 @@ class AgentProcess {
     AgentSettings settings_;
     std::shared_ptr<ports::ClusterTls> tls_;
     std::shared_ptr<http::TlsServer> https_;  // null: HTTP has none
-    std::unique_ptr<server::Server> server_;
+    std::unique_ptr<server::JoinableServer> server_;
     std::unique_ptr<agent::RemoteCluster> remote_;
     ports::ClusterPort* cluster_ = nullptr;
     std::shared_ptr<ports::TaskSockets> sockets_;  // by which tasks ask http_; null without a client

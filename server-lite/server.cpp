@@ -13,6 +13,7 @@
 #include "server-lite/rpc/grpc_listener.h"
 #include "server-lite/rpc/servers.h"
 #include "server-lite/rpc/tcp_listener.h"
+#include "server-lite/unused_cluster.h"
 #include "server-lite/voters.h"
 
 namespace drover::server {
@@ -123,6 +124,10 @@ void Server::leave() {
 
 Status Server::health() const {
     return server_health(impl_->core);
+}
+
+Status Server::check_unused() const {
+    return check_unused_cluster(impl_->core);
 }
 
 std::string Server::rpc_address() const {

@@ -78,6 +78,8 @@ class Server {
 
     // Fails if the server has no leader or does not apply the log.
     Status health() const;
+    // Fails unless the server is alone and holds nothing that a user wrote. Also valid after stop().
+    Status check_unused() const;
 
  private:
     struct Impl;

@@ -134,10 +134,10 @@ std::string Pool::why_not(const Member& member) {
         }
         if (strangers(known, member))
             return fmt::format(
-                "{} and {} have states of different clusters in region \"{}\": give one of them another "
+                "{} and {} {} in region \"{}\": give one of them another "
                 "region, or "
                 "an empty data_dir and the bootstrap_expect of the others",
-                member.name(), name, tag(member, "region"));
+                member.name(), name, kDifferentClusters, tag(member, "region"));
     }
     return "";
 }

@@ -29,6 +29,9 @@ struct Address {
     auto operator<=>(const Address&) const = default;
 };
 
+// Part of the refusal between two clusters of one region. Released servers send only text, so it is fixed.
+inline constexpr std::string_view kDifferentClusters = "have states of different clusters";
+
 enum class Channel {
     Datagram,
     Stream,  // its answer, if there is one, is for step()

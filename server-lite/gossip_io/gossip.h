@@ -44,6 +44,7 @@ class Gossip final : public ports::MembersPort {
     uint16_t port() const;
     void leave();  // says goodbye, and waits for a few seconds until others have heard it
 
+    // AlreadyExists if a server of this region refuses because it belongs to a different cluster.
     Result<int> join(const std::vector<std::string>& addresses) override;
     Status force_leave(const std::string& name, bool prune) override;
     Result<ports::GossipKeys> keyring(const std::string& action, const std::string& key) override;

@@ -52,6 +52,7 @@ class Gossip::Impl {
         int count = 0;
         size_t left = 0;
         std::string errors;
+        bool other_cluster = false;  // a server of this region belongs to a different cluster
         std::function<void(const Joined&)> done;
     };
     void join(const std::vector<std::string>& addresses, std::function<void(const Joined&)> done);

@@ -25,8 +25,11 @@ void Gossip::Impl::greet(Pool& pool, const Address& whom,
                     --greetings;
                     auto packet = frame ? decode(*frame, keys_) : Result<Packet>(frame.error());
                     if (!packet) return done(std::move(packet).error());
-                    if (auto stepped = pool.step(mono_now(), whom, *packet); !stepped)
-                        return done(std::move(stepped).error());
+                    if (auto stepped = pool.step(mono_now(), whom, *packet); !stepped) {
+                        const auto& reason = stepped.error().message();
+                        const bool other_cluster = packet->sender().ends_with("." + o.region) && reason.find(kDifferentClusters) != std::string::npos;
+                        return done(other_cluster ? Error(Code::AlreadyExists, reason) : stepped.error());
+                    }
                     pump();
                     done(packet->sender());
                 });
@@ -57,6 +60,7 @@ void Gossip::Impl::join(const std::vector<std::string>& addresses, std::function
                 fmt::format("{}{}: {}", joined->errors.empty() ? "" : "; ", text, sender.error().message());
         else if (*sender != wan->self().name())
             ++joined->count;
+        if (!sender && sender.error().code() == Code::AlreadyExists) joined->other_cluster = true;
         if (--joined->left > 0) return;
         if (joined->count > 0) meet();
         joined->done(*joined);

@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/unused_cluster.h"
+
+#include "model/status.h"
+#include "proto/agent/config.pb.h"
+#include "server-lite/core.h"
+
+namespace drover::server {
+namespace {
+
+// Lists what agents write by themselves, so that a new table counts as user data.
+bool has_user_data(State state) {
+    const auto edited = [](const auto& row) { return row.modify_index() != row.create_index(); };
+    if (edited(state.config()) || edited(state.autopilot()) || edited(*state.namespaces.get(model::kNamespaceDefault)))
+        return true;
+    bool drained = false;
+    state.nodes.each([&](std::string_view, const NodePtr& node) {
+        drained = drained || node->scheduling_eligibility() == model::kNodeIneligible;
+    });
+    const size_t automatic = 1 /* the default namespace */ + state.config_rows.size() + state.autopilot_rows.size() +
+                             state.nodes.size() + state.evals.size() + state.requests.size() +
+                             state.root_keys.size() + state.signing_keys.size();
+    return drained || std::apply([](const auto&... table) { return (table.size() + ...); }, state.all()) > automatic;
+}
+
+}  // namespace
+
+Status check_unused_cluster(const Core& core) {
+    if (core.config.log().engine() == "etcd")
+        return Error(Code::FailedPrecondition, "its etcd endpoints and prefix determine its cluster");
+    const auto standing = core.log->standing();
+    const auto peers = core.log->peers();
+    if (peers.size() != 1 || peers[0].id != standing.id)
+        return Error(Code::FailedPrecondition, "its cluster has other servers");
+    if (has_user_data(*core.store.snapshot()))
+        return Error(Code::FailedPrecondition, "it holds jobs, variables, ACLs or settings that users wrote");
+    return {};
+}
+
+}  // namespace drover::server
