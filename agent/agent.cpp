@@ -301,6 +301,7 @@ void ClientAgent::Impl::make_link() {
     ServerLink::Callbacks callbacks;
     callbacks.node = [this] { return node(); };
     callbacks.region = options_.config->region();
+    callbacks.instance_id = identity_.instance_id;
     callbacks.cluster = [this] {  // a -dev server is new each time, and what ran before is to be ended
         return !options_.dev && registry_->has_unfinished() ? identity_.cluster_id : std::string();
     };

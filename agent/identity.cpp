@@ -3,8 +3,11 @@
 
 #include <fcntl.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 
+#include "agent/host/record.h"
 #include "base/files.h"
+#include "base/log.h"
 #include "base/strings.h"
 #include "base/uuid.h"
 
@@ -29,6 +32,30 @@ Result<std::string> load_or_make(const std::string& path) {
     return id;
 }
 
+Result<std::string> instance_id_of(const std::string& client_dir) {
+    DROVER_TRY(const auto boot_id, current_boot_id());
+    struct stat st {};
+    if (::stat(client_dir.c_str(), &st) != 0) return Error::from_errno(fmt::format("stat {}", client_dir));
+    return fmt::format("{}:{}:{}", boot_id, st.st_dev, st.st_ino);
+}
+
+// A copy on the same machine has the process IDs and sockets of the original's tasks and plugins. Its agent
+// would take them over before a server could refuse it. The file has the last instance ID and its directory.
+Status claim_directory(const std::string& client_dir, const Identity& identity) {
+    const std::string path = client_dir + "/instance";
+    const auto last = split(read_file(path, 8192).value_or(""), '\n');
+    if (last.size() >= 2 && last[0] != identity.instance_id && instance_id_of(last[1]).value_or("") == last[0] &&
+        load(last[1] + "/client-id").value_or("") == identity.node_id)
+        return make_error(Code::FailedPrecondition,
+                          "{} is a copy of {} on this machine: give a second client an empty data_dir, or "
+                          "remove the original to move this one",
+                          client_dir, last[1]);
+    // A full disk must not keep the agent from starting.
+    if (auto written = write_file(path, fmt::format("{}\n{}\n", identity.instance_id, client_dir)); !written)
+        log::warn("client", "cannot record the instance ID", {{"error", written.error().message()}});
+    return {};
+}
+
 }  // namespace
 
 Result<Identity> load_identity(const std::string& client_dir) {
@@ -36,6 +63,8 @@ Result<Identity> load_identity(const std::string& client_dir) {
     DROVER_TRY(identity.node_id, load_or_make(client_dir + "/client-id"));
     DROVER_TRY(identity.secret_id, load_or_make(client_dir + "/secret-id"));
     DROVER_TRY(identity.cluster_id, load(client_dir + "/cluster-id"));
+    DROVER_TRY(identity.instance_id, instance_id_of(client_dir));
+    DROVER_CHECK(claim_directory(client_dir, identity));
     return identity;
 }
 

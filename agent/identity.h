@@ -13,9 +13,11 @@ struct Identity {
     std::string node_id;
     std::string secret_id;
     std::string cluster_id;  // of the servers it was registered with last; empty: of none yet
+    std::string instance_id = {};  // see lib/model/node_instance.h
 };
 
 // Reads both files, or makes them (durably, 0600). A file without a UUID is an error naming it.
+// FailedPrecondition if the directory is a copy of one that is in use on this machine.
 Result<Identity> load_identity(const std::string& client_dir);
 Status save_cluster_id(const std::string& client_dir, const std::string& id);
 

@@ -34,7 +34,7 @@ drover_room(NAME server-lite PCH FULL SUBS etcd gossip
     gossip_io/frame.cpp gossip_io/gossip.cpp gossip_io/joining.cpp gossip_io/keys.cpp gossip_io/stream.cpp
     etcd/open.cpp members.cpp open_log.cpp peers_file.cpp voters.cpp keyring/key_exchange.cpp
     scheduler/gang_ranks.cpp scheduler/hardware.cpp scheduler/locality.cpp
-    joinable_server.cpp unused_cluster.cpp
+    joinable_server.cpp rpc/node_claim.cpp unused_cluster.cpp
     leader/journeys.cpp telemetry/journey.cpp telemetry/measures.cpp telemetry/trace_sender.cpp
     rpc/client_allocs.cpp rpc/job_status_endpoint.cpp rpc/node_eval_endpoint.cpp
     broker/rejections.cpp broker/turns.cpp fsm/apply_csi.cpp fsm/proposals.cpp leader/csi_attacher.cpp leader/csi_calls.cpp state/csi_plugins.cpp

@@ -10,6 +10,7 @@
 #include "agent/strand.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "model/node_instance.h"
 #include "model/status.h"
 
 namespace drover::agent {
@@ -75,18 +76,22 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
     // UpdateStatus(ready) ...
 
     void register_node() {
+        if (duplicate) return;
         node_dirty = false;
         cluster::NodeRegisterRequest request;
         *request.mutable_node() = *callbacks.node();
         request.mutable_node()->set_status(std::string(model::kNodeStatusInit));
         if (callbacks.cluster) request.set_cluster_id(callbacks.cluster());
         request.mutable_write()->set_region(callbacks.region);
+        (*request.mutable_node()->mutable_attributes())[model::kNodeInstanceAttribute] = callbacks.instance_id;
+        if (contested_since != 0) request.set_contested_ns(mono_now() - contested_since);
         node_id = request.node().id();
         secret_id = request.node().secret_id();
         call<cluster::NodeHeartbeatResponse>(
             "Node.Register", std::move(request), [](Impl& self, auto result) {
                 if (!result) {
                     self.node_dirty = true;  // still to be told
+                    self.note_conflict(result.error().code());
                     return self.beat_failed("cannot register node", result.error());
                 }
                 if (!self.registered) {
@@ -94,14 +99,25 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
                     self.given_up_index.reset();
                 }
                 self.registered = true;
+                self.contested_since = 0;
                 if (self.callbacks.registered) self.callbacks.registered(result->cluster_id());
                 self.take(*result);
                 self.beat();
             });
     }
 
+    // While another agent has the node, this one reports nothing. A duplicate stops trying, or it would take
+    // the node as soon as the other agent is away.
+    void note_conflict(Code refusal) {
+        if (refusal != Code::Aborted && refusal != Code::AlreadyExists) return;
+        registered = applied = false;
+        duplicate = refusal == Code::AlreadyExists;
+        if (contested_since == 0) contested_since = mono_now();
+    }
+
     void beat() {
         cluster::NodeUpdateStatusRequest request;
+        request.set_instance_id(callbacks.instance_id);
         request.set_node_id(node_id);
         request.set_secret_id(secret_id);
         request.set_status(std::string(model::kNodeStatusReady));
@@ -173,6 +189,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
     void watch() {
         watching = true;
         cluster::NodeClientAllocsRequest request;
+        request.set_instance_id(callbacks.instance_id);
         request.set_node_id(node_id);
         request.set_secret_id(secret_id);
         request.mutable_query()->set_min_index(index);
@@ -364,6 +381,8 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
 
     std::string node_id, secret_id;
     bool registered = false;
+    int64_t contested_since = 0;  // first refusal in favour of another agent
+    bool duplicate = false;
     bool node_dirty = false;
     bool beating = false;  // the chain waits for its next beat
     std::set<std::string> complaints;  // since a heartbeat was answered last
@@ -443,6 +462,7 @@ void ServerLink::update_services(cluster::NodeUpdateServicesRequest request,
                                  std::function<void(Result<cluster::NodeUpdateServicesResponse>)> done) {
     run_on(impl_->strand, [impl = impl_, request = std::move(request), done = std::move(done)]() mutable {
         if (impl->stopped) return;
+        if (!impl->registered) return done(Error(Code::Unavailable, "the node is not registered yet"));
         request.set_node_id(impl->node_id);
         request.set_secret_id(impl->secret_id);
         impl->call<cluster::NodeUpdateServicesResponse>(

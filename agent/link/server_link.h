@@ -35,6 +35,7 @@ class ServerLink {
             node;  // to register, complete with id and secret; any thread
         std::function<std::string()> cluster;  // whose allocations run here; empty: nobody's
         std::string region;                    // the servers' must be the same; empty: any
+        std::string instance_id;               // see lib/model/node_instance.h
         std::function<void(const std::string& cluster_id)> registered;
         // Which of these (id -> AllocModifyIndex) are needed in full; then the same list with what was
         // fetched.

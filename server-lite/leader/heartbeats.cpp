@@ -42,25 +42,40 @@ void Heartbeats::changed(const Effects& effects) {
     }
 }
 
+int64_t Heartbeats::base_ttl() const {
+    return std::max(term_.core.config.min_heartbeat_ttl(),
+                       static_cast<int64_t>(static_cast<double>(timers_.size()) /
+                                            term_.core.config.max_heartbeats_per_second() * 1e9));
+}
+
+Heartbeats::Contact Heartbeats::contact(const std::string& node_id) const {
+    const std::lock_guard lock(mutex_);
+    const auto found = timers_.find(node_id);
+    if (found == timers_.end() || found->second.awake != term_.core.awake.since()) return {};
+    const int64_t age = term_.core.runtime.mono_now() - found->second.started;
+    return {.age_ns = found->second.heard ? std::optional(age) : std::nullopt,
+            .overdue = age > 2 * base_ttl() + term_.core.config.heartbeat_grace()};
+}
+
 int64_t Heartbeats::reset(const std::string& node_id) {
     int64_t ttl;
     {
         std::lock_guard lock(mutex_);
-        ttl = std::max(term_.core.config.min_heartbeat_ttl(),
-                       static_cast<int64_t>(static_cast<double>(timers_.size()) /
-                                            term_.core.config.max_heartbeats_per_second() * 1e9));
+        ttl = base_ttl();
     }
     ttl +=
         static_cast<int64_t>(term_.core.runtime.random() % static_cast<uint64_t>(std::max<int64_t>(1, ttl)));
-    start(node_id, ttl + term_.core.config.heartbeat_grace());
+    start(node_id, ttl + term_.core.config.heartbeat_grace(), /*heard=*/true);
     return ttl;
 }
 
-void Heartbeats::start(const std::string& node_id, int64_t ttl_ns) {
+void Heartbeats::start(const std::string& node_id, int64_t ttl_ns, bool heard) {
     std::lock_guard lock(mutex_);
     auto& timer = timers_[node_id];
     if (timer.id != 0) term_.cancel(timer.id);
     timer.turn = ++turns_;
+    timer.started = term_.core.runtime.mono_now();
+    timer.heard = heard;
     timer.awake = term_.core.awake.since();
     timer.id = term_.after(ttl_ns, [this, node_id, turn = timer.turn] { expired(node_id, turn); });
 }

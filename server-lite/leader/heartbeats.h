@@ -5,6 +5,7 @@
 // while it went down.
 #pragma once
 #include <mutex>
+#include <optional>
 #include <string>
 #include <unordered_map>
 
@@ -20,14 +21,23 @@ class Heartbeats final : public Duty {
 
     // Restarts the node's timer; answers the time (ns) within which it must report again.
     int64_t reset(const std::string& node_id);
-    void start(const std::string& node_id, int64_t ttl_ns);
+    void start(const std::string& node_id, int64_t ttl_ns, bool heard = false);
     size_t active() const;
+
+    struct Contact {
+        std::optional<int64_t> age_ns;  // of the node's last heartbeat, if this leader received one
+        bool overdue = false;           // a running agent would have sent one by now
+    };
+    Contact contact(const std::string& node_id) const;
 
  private:
     struct Timer {
         uint64_t id = 0, turn = 0;
         int64_t awake = 0;  // since when the server was, as it was started
+        int64_t started = 0;
+        bool heard = false;  // started by a heartbeat
     };
+    int64_t base_ttl() const;  // needs the mutex; a node's TTL is up to twice this
     void expired(const std::string& node_id, uint64_t turn);
     void mark_down(const std::string& node_id);
     void clear(const std::string& node_id);

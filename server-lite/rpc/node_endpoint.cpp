@@ -4,6 +4,7 @@
 #include <google/protobuf/util/message_differencer.h>
 
 #include "base/clock.h"
+#include "base/log.h"
 #include "base/uuid.h"
 #include "model/status.h"
 #include "model/volumes.h"
@@ -12,6 +13,7 @@
 #include "server-lite/leader/term.h"
 #include "server-lite/rpc/client_allocs.h"
 #include "server-lite/rpc/endpoints.h"
+#include "server-lite/rpc/node_claim.h"
 #include "server-lite/rpc/servers.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/feasible.h"
@@ -94,6 +96,16 @@ void node_register(Core& core, const cluster::NodeRegisterRequest& r,
     if (existing && !check_secret(*existing, node.secret_id()))
         return done(
             make_error(Code::PermissionDenied, "node secret ID does not match. Not registering node."));
+    if (existing) {
+        const auto term = core.term();
+        const auto contact = term ? term->heartbeats.contact(node.id()) : Heartbeats::Contact();
+        if (auto claim = check_node_claim(*existing, r, contact); !claim) {
+            if (claim.error().code() == Code::AlreadyExists)
+                log::warn("server.heartbeat", "refused a second agent with the same node ID",
+                          {{"node_id", node.id()}, {"address", node.http_addr()}});
+            return done(std::move(claim).error());
+        }
+    }
     // A client that is back says it is initializing until it has told what runs; what was ready stays so
     // meanwhile.
     if (existing && existing->status() == model::kNodeStatusReady && node.status() == model::kNodeStatusInit)
@@ -125,6 +137,7 @@ void node_update_status(Core& core, const cluster::NodeUpdateStatusRequest& r,
     const auto node = state->node(r.node_id());
     if (!node) return done(make_error(Code::NotFound, "node not found"));
     if (auto status = check_secret(*node, r.secret_id()); !status) return done(std::move(status).error());
+    if (auto own = check_node_instance(*node, r.instance_id()); !own) return done(std::move(own).error());
     if (r.status() != model::kNodeStatusReady && r.status() != model::kNodeStatusInit &&
         r.status() != model::kNodeStatusDown)
         return done(make_error(Code::InvalidArgument, "invalid status \"{}\" for node", r.status()));
@@ -391,6 +404,7 @@ void register_node_endpoints(Endpoints& e) {
                 return make_error(Code::NotFound,
                                   "node not found");  // at once: the client must register again
             DROVER_CHECK(check_secret(*node, r.secret_id()));
+            DROVER_CHECK(check_node_instance(*node, r.instance_id()));
             const uint64_t index = std::max(
                 {s.usage_of(r.node_id()).placed_index, node->create_index(), s.table(TableId::Volumes)});
             list_client_allocs(r, s, core.term() != nullptr, out);
