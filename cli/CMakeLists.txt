@@ -12,7 +12,7 @@ drover_room(NAME cli PCH FULL
   DEPS base proto template model hcl jobspec ports api fingerprint server-lite tls LIBS re2 drover_simulation drover_agent_host drover_sdk_testing)
 
 drover_room(NAME cli_agent ROOM cli PCH FULL
-  SRCS agent_flags.cpp agent_leave.cpp agent_main.cpp agent_process.cpp agent_self.cpp
+  SRCS agent_flags.cpp agent_leave.cpp agent_main.cpp agent_nomad_state.cpp agent_process.cpp agent_self.cpp
   DEPS base proto model jobspec ports api discovery fingerprint)
 
 if(TARGET drover_agent AND TARGET drover_server-lite)

@@ -25,6 +25,7 @@
 #include "base/version.h"
 #include "cli/agent_address.h"
 #include "cli/agent_flags.h"
+#include "cli/agent_nomad_state.h"
 #include "cli/agent_process.h"
 #include "cli/command.h"
 #include "jobspec/agent_config.h"
@@ -283,6 +284,7 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
     settings.dev = flags.dev;
     auto config = read_config(flags, layer, settings.config_files);
     if (!config) return fail(config.error());
+    if (auto usable = check_no_nomad_state(*config); !usable) return fail(usable.error());
     settings.config = std::move(*config);
     AgentConfig current = settings.config;
     settings.data_dir = settings.config.data_dir();
