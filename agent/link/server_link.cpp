@@ -125,6 +125,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
             "Node.UpdateStatus", std::move(request), [](Impl& self, auto result) {
                 if (!result && result.error().code() == Code::NotFound) {
                     log::warn(kComponent, "servers do not know this node; registering again");
+                    self.set_health(result.error());
                     self.registered = false;
                     return self.after(self.beat_timer, self.beat_backoff.next(), &Impl::register_node);
                 }

@@ -189,6 +189,23 @@ TEST_F(DoorTest, WhoHasWaitedAtAServerThatLeadsNoMoreIsAnsweredByTheNextLeader) 
     EXPECT_EQ(jobs->jobs_size(), 1);
 }
 
+TEST_F(DoorTest, EndsBlockingQueriesWhenTheLeaderIsLost) {
+    ListRequest request;
+    request.mutable_query()->set_min_index(1000);
+    auto forwarded = testing::send_request<JobListResponse>(*door_, "Job.List", request);
+    request.mutable_query()->set_allow_stale(true);
+    auto stale = testing::send_request<JobListResponse>(*door_, "Job.List", request);
+    log_->follow("");
+    for (const auto* response : {&forwarded, &stale})
+        ASSERT_TRUE(testing::eventually([&] { return response->wait_for(std::chrono::seconds(0)) == std::future_status::ready; }));
+    const auto refused = forwarded.get();
+    ASSERT_FALSE(refused);
+    EXPECT_EQ(refused.error().message(), "No cluster leader");
+    const auto current = stale.get();
+    ASSERT_TRUE(current) << current.error().message();
+    EXPECT_FALSE(current->meta().known_leader());
+}
+
 TEST_F(DoorTest, WaitsWhileThereIsNoLeader) {
     log_->follow("");
     const auto refused = passed_on<JobRegisterResponse>("Job.Register", registration("web"), 1);

@@ -12,7 +12,7 @@ from typing import Iterator
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from drover import job, task, wait_for  # noqa: E402
-from servers import Server, agree, wait_voters  # noqa: E402
+from servers import Server, agree, health, wait_voters  # noqa: E402
 
 
 class Disk:
@@ -70,6 +70,7 @@ class Disks(unittest.TestCase):
             agree(others, but=leader.rpc_address)
             wait_for("it says so", lambda: "this server takes no part in its cluster until a restart" in leader.log())
             self.assertIn(leader.data_dir, leader.log())
+            wait_for("its health check gives the reason", lambda: "log failed" in health(leader, "server")[1])
             self.assertEqual(leader.get("/v1/job/before?stale")["ID"], "before")
             leader.stop()
             leader.start(ready=False)  # not before the disk is in order

@@ -42,6 +42,7 @@ class Strangers(unittest.TestCase):
             open_ones.push(other)
             other.start(ready=False)
             wait_for("it leads itself", lambda: other.leader())
+            other.run_job(job("its-own", [task()]))
             refused = other.cli("server", "join", f"127.0.0.1:{leader.serf}", ok=False)
             self.assertEqual(refused.returncode, 1)
             self.assertIn('have states of different clusters in region "global"', refused.stderr)

@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """Servers of one cluster, for tests: what each of them knows, and whether they agree."""
+import json
 from typing import Any, Optional
 
-from drover import Agent, wait_for
+from drover import Agent, ApiError, wait_for
 
 
 class Server(Agent):  # type: ignore[misc]
@@ -32,6 +33,14 @@ class Server(Agent):  # type: ignore[misc]
     def voters(self) -> int:
         """As its own log has them."""
         return str(self.cli("agent-info", ok=False).stdout).count("{Suffrage:Voter ")
+
+
+def health(agent: Agent, role: str) -> tuple[int, str]:
+    """The status code and message of /v1/agent/health for "server" or "client"."""
+    try:
+        return 200, agent.get(f"/v1/agent/health?type={role}")[role]["message"]
+    except ApiError as error:
+        return error.code, json.loads(error.body)[role]["message"]
 
 
 def agree(servers: list[Server], but: str = "") -> Server:
