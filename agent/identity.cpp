@@ -44,7 +44,8 @@ Result<std::string> instance_id_of(const std::string& client_dir) {
 Status claim_directory(const std::string& client_dir, const Identity& identity) {
     const std::string path = client_dir + "/instance";
     const auto last = split(read_file(path, 8192).value_or(""), '\n');
-    if (last.size() >= 2 && last[0] != identity.instance_id && instance_id_of(last[1]).value_or("") == last[0] &&
+    if (last.size() >= 2 && last[0] != identity.instance_id &&
+        instance_id_of(last[1]).value_or("") == last[0] &&
         load(last[1] + "/client-id").value_or("") == identity.node_id)
         return make_error(Code::FailedPrecondition,
                           "{} is a copy of {} on this machine: give a second client an empty data_dir, or "

@@ -25,10 +25,11 @@ std::string path_in(const std::string& dir, std::string_view name) {
 }
 
 Error nomad_state_error(const std::string& path, std::string_view role, std::string_view next_step) {
-    return make_error(Code::FailedPrecondition,
-                      "{} is the state of a Nomad {}, which drover cannot use. Nothing was changed, and Nomad can "
-                      "start there again. Give drover {}",
-                      path, role, next_step);
+    return make_error(
+        Code::FailedPrecondition,
+        "{} is the state of a Nomad {}, which drover cannot use. Nothing was changed, and Nomad can "
+        "start there again. Give drover {}",
+        path, role, next_step);
 }
 
 }  // namespace
@@ -38,19 +39,23 @@ Status check_no_nomad_state(const agentconfig::AgentConfig& config) {
     const auto& server = config.server();
     const auto client_db = client.state_dir().empty() ? path_in(config.data_dir(), "client/state.db")
                                                       : path_in(client.state_dir(), "state.db");
-    const auto server_dir = path_in(server.data_dir().empty() ? config.data_dir() : server.data_dir(), "server");
+    const auto server_dir =
+        path_in(server.data_dir().empty() ? config.data_dir() : server.data_dir(), "server");
 
     // An agent that already has its own state beside Nomad's keeps running.
-    const bool own_server = path_exists(path_in(server_dir, "raft.db")) || path_exists(path_in(server_dir, "etcd"));
+    const bool own_server =
+        path_exists(path_in(server_dir, "raft.db")) || path_exists(path_in(server_dir, "etcd"));
     if (is_bbolt_file(client_db) && (client.enabled() || !own_server))
         return nomad_state_error(client_db, "client",
-                                 "an empty data_dir (and state_dir and alloc_dir, if set), and drain the node in Nomad to move its tasks");
+                                 "an empty data_dir (and state_dir and alloc_dir, if set), and drain the "
+                                 "node in Nomad to move its tasks");
     if (own_server || (!server.enabled() && path_exists(client_db))) return {};
     for (const auto& dir : {server_dir, server.data_dir()})
         for (const char* name : {"raft/raft.db", "raft/wal"})
             if (const auto path = path_in(dir, name); path_exists(path))
-                return nomad_state_error(path, "server",
-                                         "an empty data_dir, and submit the jobs, variables and ACL policies to the new cluster");
+                return nomad_state_error(
+                    path, "server",
+                    "an empty data_dir, and submit the jobs, variables and ACL policies to the new cluster");
     return {};
 }
 

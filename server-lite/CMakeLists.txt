@@ -44,7 +44,7 @@ drover_room(NAME server-lite PCH FULL SUBS etcd gossip
 drover_room(NAME simulation ROOM server-lite PCH FULL
   SRCS runtime/simulated_runtime.cpp sim/machine.cpp sim/servers.cpp DEPS base proto model ports server-lite)
 
-drover_test(NAME server SRCS core_test.cpp server_canaries_test.cpp server_deployments_test.cpp server_dispatch_test.cpp server_events_test.cpp server_identities_test.cpp server_jobs_test.cpp server_namespaces_test.cpp server_nodes_test.cpp server_reads_test.cpp server_scaling_test.cpp server_services_test.cpp server_variables_test.cpp
+drover_test(NAME server SRCS core_test.cpp rpc/node_claim_test.cpp runtime/log_thread_test.cpp server_canaries_test.cpp server_deployments_test.cpp server_dispatch_test.cpp server_events_test.cpp server_identities_test.cpp server_jobs_test.cpp server_namespaces_test.cpp server_nodes_test.cpp server_reads_test.cpp server_scaling_test.cpp server_services_test.cpp server_variables_test.cpp
   server_test.cpp leader/founder_test.cpp leader/term_test.cpp runtime/awake_test.cpp rpc/grpc_listener_test.cpp rpc/door_test.cpp restart_turns_test.cpp DEPS server-lite simulation jobspec PCH FULL)
 drover_test(NAME server_parts PCH FULL DEPS server-lite simulation
   SRCS autopilot_test.cpp backup/archive_test.cpp broker/eval_broker_test.cpp fsm/fsm_test.cpp fsm/state_writer_test.cpp keyring/keyring_test.cpp login/claims_test.cpp peers_file_test.cpp raft_io/conformance_test.cpp raft_io/log_files_test.cpp raft_io/raft_log_test.cpp raft_io/raft_store_test.cpp rpc/connection_counts_test.cpp rpc/page_test.cpp

@@ -53,8 +53,9 @@ void JoinableServer::Release::operator()(Server* /*server*/) const {
     if (--owner->borrowers_ == 0) owner->released_.notify_all();
 }
 
-void JoinableServer::call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
-                          Done done, std::shared_ptr<ports::CancelToken> cancel) {
+void JoinableServer::call(const google::protobuf::MethodDescriptor& method,
+                          std::shared_ptr<const Message> request, Done done,
+                          std::shared_ptr<ports::CancelToken> cancel) {
     const auto server = borrow();
     if (!server) return done(server_restarting());
     server->port().call(method, std::move(request), std::move(done), std::move(cancel));

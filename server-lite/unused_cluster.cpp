@@ -11,16 +11,18 @@ namespace {
 // Lists what agents write by themselves, so that a new table counts as user data.
 bool has_user_data(State state) {
     const auto edited = [](const auto& row) { return row.modify_index() != row.create_index(); };
-    if (edited(state.config()) || edited(state.autopilot()) || edited(*state.namespaces.get(model::kNamespaceDefault)))
+    if (edited(state.config()) || edited(state.autopilot()) ||
+        edited(*state.namespaces.get(model::kNamespaceDefault)))
         return true;
-    bool drained = false;
+    bool ineligible = false;
     state.nodes.each([&](std::string_view, const NodePtr& node) {
-        drained = drained || node->scheduling_eligibility() == model::kNodeIneligible;
+        ineligible = ineligible || node->scheduling_eligibility() == model::kNodeIneligible;
     });
-    const size_t automatic = 1 /* the default namespace */ + state.config_rows.size() + state.autopilot_rows.size() +
-                             state.nodes.size() + state.evals.size() + state.requests.size() +
-                             state.root_keys.size() + state.signing_keys.size();
-    return drained || std::apply([](const auto&... table) { return (table.size() + ...); }, state.all()) > automatic;
+    const size_t automatic = 1 /* the default namespace */ + state.config_rows.size() +
+                             state.autopilot_rows.size() + state.nodes.size() + state.evals.size() +
+                             state.requests.size() + state.root_keys.size() + state.signing_keys.size();
+    return ineligible ||
+           std::apply([](const auto&... table) { return (table.size() + ...); }, state.all()) > automatic;
 }
 
 }  // namespace

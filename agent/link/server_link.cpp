@@ -83,7 +83,8 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
         request.mutable_node()->set_status(std::string(model::kNodeStatusInit));
         if (callbacks.cluster) request.set_cluster_id(callbacks.cluster());
         request.mutable_write()->set_region(callbacks.region);
-        (*request.mutable_node()->mutable_attributes())[model::kNodeInstanceAttribute] = callbacks.instance_id;
+        (*request.mutable_node()->mutable_attributes())[model::kNodeInstanceAttribute] =
+            callbacks.instance_id;
         if (contested_since != 0) request.set_contested_ns(mono_now() - contested_since);
         node_id = request.node().id();
         secret_id = request.node().secret_id();

@@ -295,7 +295,8 @@ Result<int> Gossip::join(const std::vector<std::string>& addresses) {
     asio::post(impl_->io, [&] {
         impl_->join(addresses, [&promise](const Impl::Joined& joined) {
             if (joined.count == 0 && !joined.errors.empty())
-                return promise.set_value(Error(joined.other_cluster ? Code::AlreadyExists : Code::Unavailable, joined.errors));
+                return promise.set_value(
+                    Error(joined.other_cluster ? Code::AlreadyExists : Code::Unavailable, joined.errors));
             promise.set_value(joined.count);
         });
     });

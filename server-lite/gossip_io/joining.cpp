@@ -27,7 +27,8 @@ void Gossip::Impl::greet(Pool& pool, const Address& whom,
                     if (!packet) return done(std::move(packet).error());
                     if (auto stepped = pool.step(mono_now(), whom, *packet); !stepped) {
                         const auto& reason = stepped.error().message();
-                        const bool other_cluster = packet->sender().ends_with("." + o.region) && reason.find(kDifferentClusters) != std::string::npos;
+                        const bool other_cluster = packet->sender().ends_with("." + o.region) &&
+                                                   reason.find(kDifferentClusters) != std::string::npos;
                         return done(other_cluster ? Error(Code::AlreadyExists, reason) : stepped.error());
                     }
                     pump();

@@ -44,8 +44,8 @@ void Heartbeats::changed(const Effects& effects) {
 
 int64_t Heartbeats::base_ttl() const {
     return std::max(term_.core.config.min_heartbeat_ttl(),
-                       static_cast<int64_t>(static_cast<double>(timers_.size()) /
-                                            term_.core.config.max_heartbeats_per_second() * 1e9));
+                    static_cast<int64_t>(static_cast<double>(timers_.size()) /
+                                         term_.core.config.max_heartbeats_per_second() * 1e9));
 }
 
 Heartbeats::Contact Heartbeats::contact(const std::string& node_id) const {

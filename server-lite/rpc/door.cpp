@@ -246,7 +246,8 @@ void Door::check_blocked() {
         if (healthy) healthy_at_ = now;
         std::erase_if(blocked_, [&](const auto& entry) {
             const Blocked& query = entry.second;
-            const bool ends = (query.needs_leader && !leads) || now - std::max(query.since, healthy_at_) > kUnhealthyWaitNs;
+            const bool ends =
+                (query.needs_leader && !leads) || now - std::max(query.since, healthy_at_) > kUnhealthyWaitNs;
             if (ends) attempts.push_back(query.attempt);
             return ends;
         });
@@ -383,7 +384,8 @@ void Door::look() {
         }
         for (const auto& [cancel, visit] : away_) {
             // Without a leader, a user's write still waits for its result: it may have been applied.
-            const bool leader_gone = standing.leader ? leader != visit->sent_to : visit->blocks || is_clients(visit->policy);
+            const bool leader_gone =
+                standing.leader ? leader != visit->sent_to : visit->blocks || is_clients(visit->policy);
             if (visit->region.empty() ? leader_gone : !visit->blocks && now - visit->sent_at > kRegionNs)
                 recall.push_back(visit);
         }

@@ -197,7 +197,8 @@ TEST_F(DoorTest, EndsBlockingQueriesWhenTheLeaderIsLost) {
     auto stale = testing::send_request<JobListResponse>(*door_, "Job.List", request);
     log_->follow("");
     for (const auto* response : {&forwarded, &stale})
-        ASSERT_TRUE(testing::eventually([&] { return response->wait_for(std::chrono::seconds(0)) == std::future_status::ready; }));
+        ASSERT_TRUE(testing::eventually(
+            [&] { return response->wait_for(std::chrono::seconds(0)) == std::future_status::ready; }));
     const auto refused = forwarded.get();
     ASSERT_FALSE(refused);
     EXPECT_EQ(refused.error().message(), "No cluster leader");

@@ -25,7 +25,8 @@ bool is_other_instance(const model::Node& registered, std::string_view instance_
 // The HTTP address alone may be a loopback address, which all machines share.
 bool has_same_address(const model::Node& a, const model::Node& b) {
     constexpr const char* kIpAttribute = "unique.network.ip-address";
-    return a.http_addr() == b.http_addr() && claim_attribute(a, kIpAttribute) == claim_attribute(b, kIpAttribute);
+    return a.http_addr() == b.http_addr() &&
+           claim_attribute(a, kIpAttribute) == claim_attribute(b, kIpAttribute);
 }
 
 }  // namespace
@@ -36,19 +37,22 @@ Status check_node_claim(const model::Node& registered, const cluster::NodeRegist
         has_same_address(registered, request.node()))
         return {};
     if (contact.age_ns && *contact.age_ns + kHeartbeatInFlightNs < request.contested_ns())
-        return make_error(Code::AlreadyExists,
-                          "node {} is in use by the running agent \"{}\" at {}, so one data_dir is a copy of the other: "
-                          "restart this agent with an empty data_dir",
-                          registered.id(), registered.name(), registered.http_addr());
+        return make_error(
+            Code::AlreadyExists,
+            "node {} is in use by the running agent \"{}\" at {}, so one data_dir is a copy of the other: "
+            "restart this agent with an empty data_dir",
+            registered.id(), registered.name(), registered.http_addr());
     if (contact.overdue || is_cut_off(&registered)) return {};
-    return make_error(Code::Aborted,
-                      "node {} is registered by the agent \"{}\" at {}: waiting to see whether that agent still runs",
-                      registered.id(), registered.name(), registered.http_addr());
+    return make_error(
+        Code::Aborted,
+        "node {} is registered by the agent \"{}\" at {}: waiting to see whether that agent still runs",
+        registered.id(), registered.name(), registered.http_addr());
 }
 
 Status check_node_instance(const model::Node& registered, const std::string& instance_id) {
     if (!is_other_instance(registered, instance_id)) return {};
-    return make_error(Code::NotFound, "node {} is registered by another agent at {}", registered.id(), registered.http_addr());
+    return make_error(Code::NotFound, "node {} is registered by another agent at {}", registered.id(),
+                      registered.http_addr());
 }
 
 }  // namespace drover::server

@@ -24,7 +24,8 @@ class NodeClaimTest : public ::testing::Test {
         return code_of<cluster::NodeHeartbeatResponse>("Node.UpdateStatus", request);
     }
     Code list_allocs(const std::string& instance) {
-        return code_of<cluster::NodeClientAllocsResponse>("Node.GetClientAllocs", from<cluster::NodeClientAllocsRequest>(instance));
+        return code_of<cluster::NodeClientAllocsResponse>("Node.GetClientAllocs",
+                                                          from<cluster::NodeClientAllocsRequest>(instance));
     }
     template <class Request>
     Request from(const std::string& instance) const {

@@ -59,7 +59,8 @@ void LogThread::report_stall(raft::Standing& standing) const {
     const int64_t since = busy_since_;
     if (since == 0) return;
     if (const int64_t busy = runtime_.mono_now() - since; busy > kLogStallNs)
-        standing.failure = fmt::format("the server's log has been blocked for {}s: check its storage", busy / kSecond);
+        standing.failure =
+            fmt::format("the server's log has been blocked for {}s: check its storage", busy / kSecond);
 }
 
 void LogThread::ask(Done done, std::function<void(Done done)> event) {

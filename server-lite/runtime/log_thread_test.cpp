@@ -22,7 +22,8 @@ TEST(LogThread, ReportsAStallOnlyWhileAnEventBlocks) {
         std::mutex mutex;
         std::condition_variable never;
         std::unique_lock lock(mutex);
-        clock.wait(never, lock, [] { return false; }, kMinute);
+        clock.wait(
+            never, lock, [] { return false; }, kMinute);
     });
     EXPECT_FALSE(stalled_after(9 * kSecond));
     EXPECT_TRUE(stalled_after(2 * kSecond));

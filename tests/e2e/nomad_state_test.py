@@ -7,18 +7,10 @@ import sys
 import unittest
 from pathlib import Path
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
+sys.path[:0] = [str(Path(__file__).resolve().parent.parent / name) for name in ("support", "compat")]
 from drover import DROVER, Agent, wait_for  # noqa: E402
 from require import require, require_program  # noqa: E402
-
-STANDALONE = """
-client { network_interface = "lo" }
-consul {
-  auto_advertise   = false
-  server_auto_join = false
-  client_auto_join = false
-}
-"""
+from scenario import NO_CONSUL, _nomad_cgroups, _remove_nomad_cgroups  # noqa: E402
 
 
 def contents(directory: str) -> dict[Path, tuple[int, int]]:
@@ -30,8 +22,10 @@ def contents(directory: str) -> dict[Path, tuple[int, int]]:
 class NomadState(unittest.TestCase):
     def test_nomad_starts_again_after_drover_was_refused(self) -> None:
         nomad = require_program("nomad")
+        self.addCleanup(_remove_nomad_cgroups, _nomad_cgroups())
         with contextlib.ExitStack() as stack:
-            agent = stack.push(Agent(extra=STANDALONE, env={"CHECKPOINT_DISABLE": "1"}))
+            agent = stack.push(Agent(extra=NO_CONSUL + 'client { network_interface = "lo" }',
+                                     env={"CHECKPOINT_DISABLE": "1"}))
             agent.program = nomad
             agent.start(ready=False)
             node = wait_for("Nomad's node", lambda: agent.get("/v1/nodes"))[0]["ID"]
