@@ -8,6 +8,7 @@ import sys
 import unittest
 import uuid
 from pathlib import Path
+from types import SimpleNamespace
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from drover import Agent, job, task, wait_for  # noqa: E402
@@ -42,6 +43,10 @@ class CopiedClient(unittest.TestCase):
 
     def test_a_copy_on_another_machine_is_refused(self) -> None:
         new_boot(self.copy)
+        # Another machine has none of the original's files, sockets or cgroups.
+        cgroups = [path for path in self.original.cgroups() if path.endswith(self.original.cgroup)]
+        hide = "".join(f"mount -t tmpfs tmpfs {path}; " for path in (self.original.dir, "/run", *cgroups))
+        self.copy.host = SimpleNamespace(enter=["unshare", "--mount", "sh", "-ec", hide + 'exec "$@"', "sh"])
         self.copy.start(ready=False)  # even if it starts first
         wait_for("the copy waits", lambda: "whether that agent still runs" in health(self.copy, "client")[1])
         self.start_original()
