@@ -213,6 +213,7 @@ std::string_view event_type(const cmd::Command& command) {
         case Command::kSchedulerConfig:
         case Command::kReap:
         case Command::kClusterId:
+        case Command::kFeatureLevel:
         case Command::kAutopilotSet:
         case Command::kRestore:
         case Command::KIND_NOT_SET:
@@ -280,6 +281,8 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
         case Command::kClusterId:
             w.name_cluster(command.cluster_id());
             return {};
+        case Command::kFeatureLevel:
+            return w.set_feature_level(command.feature_level());
         case Command::kServiceUpdate:
             return service_update(w, command.service_update());
         case Command::kVariableChange:
