@@ -25,6 +25,7 @@ Status server_health(const Core& core) {
     const auto standing = core.log->standing();
     if (!standing.failure.empty()) return Error(Code::Unavailable, standing.failure);
     if (!standing.leader) return Core::not_leading();
+    if (standing.outdated) return Error(Code::Unavailable, "the server is catching up with its leader");
     return {};
 }
 
