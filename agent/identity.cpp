@@ -39,21 +39,21 @@ Result<std::string> instance_id_of(const std::string& client_dir) {
     return fmt::format("{}:{}:{}", boot_id, st.st_dev, st.st_ino);
 }
 
-// A copy on the same machine has the process IDs and sockets of the original's tasks and plugins. Its agent
-// would take them over before a server could refuse it. The file has the last instance ID and its directory.
+// A copy on the same machine refers to the original's tasks and plugins, also after a reboot. Its agent would
+// take them over or kill them before a server could refuse it.
 Status claim_directory(const std::string& client_dir, const Identity& identity) {
-    const std::string path = client_dir + "/instance";
-    const auto last = split(read_file(path, 8192).value_or(""), '\n');
-    if (last.size() >= 2 && last[0] != identity.instance_id &&
-        instance_id_of(last[1]).value_or("") == last[0] &&
-        load(last[1] + "/client-id").value_or("") == identity.node_id)
+    const std::string path = client_dir + "/last-path";
+    const std::string last = read_file(path, 8192).value_or("");
+    if (last == client_dir) return {};
+    if (!last.empty() && instance_id_of(last).value_or("") != identity.instance_id &&
+        load(last + "/client-id").value_or("") == identity.node_id)
         return make_error(Code::FailedPrecondition,
                           "{} is a copy of {} on this machine: give a second client an empty data_dir, or "
                           "remove the original to move this one",
-                          client_dir, last[1]);
+                          client_dir, last);
     // A full disk must not keep the agent from starting.
-    if (auto written = write_file(path, fmt::format("{}\n{}\n", identity.instance_id, client_dir)); !written)
-        log::warn("client", "cannot record the instance ID", {{"error", written.error().message()}});
+    if (auto written = write_file(path, client_dir); !written)
+        log::warn("client", "cannot record the state directory", {{"error", written.error().message()}});
     return {};
 }
 

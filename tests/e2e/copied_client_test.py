@@ -64,6 +64,7 @@ class CopiedClient(unittest.TestCase):
         self.original.wait_processes(TASK, 1)
 
     def test_a_copy_on_the_same_machine_does_not_start(self) -> None:
+        new_boot(self.copy)  # a reboot since the copy was made changes nothing
         self.copy.start(ready=False)
         self.assertEqual(wait_for("the copy exits", self.copy.process.poll), 1)
         self.assertIn(f"is a copy of {self.original.data_dir}/client", self.copy.log())
