@@ -25,6 +25,7 @@
 #include "base/version.h"
 #include "cli/agent_address.h"
 #include "cli/agent_flags.h"
+#include "cli/agent_nomad_state.h"
 #include "cli/agent_process.h"
 #include "cli/command.h"
 #include "jobspec/agent_config.h"
@@ -50,10 +51,21 @@ void notify_systemd(std::string_view message) {
              static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + length));
 }
 
+// Without a value, a server that is told where to join does so, and any other starts a cluster of one.
+void complete_bootstrap_expect(agentconfig::Server& server, bool dev) {
+    const auto has_addresses = [](const auto& block) {
+        return !block.retry_join().empty() || !block.start_join().empty();
+    };
+    if (!server.has_bootstrap_expect())
+        server.set_bootstrap_expect(has_addresses(server) || has_addresses(server.server_join()) ? 0 : 1);
+    if (dev && server.bootstrap_expect() < 1) server.set_bootstrap_expect(1);
+}
+
 // Files, then flags, over the defaults.
 Result<AgentConfig> read_config(const AgentFlags& flags, const AgentConfig& layer,
                                 std::vector<std::string>& files) {
     AgentConfig config = flags.dev ? jobspec::dev_agent_config() : jobspec::default_agent_config();
+    config.mutable_server()->clear_bootstrap_expect();
     files.clear();
     for (const std::string& path : flags.config_paths) {
         AgentConfig from_files;
@@ -61,6 +73,7 @@ Result<AgentConfig> read_config(const AgentFlags& flags, const AgentConfig& laye
         jobspec::merge_agent_config(config, from_files);
     }
     jobspec::merge_agent_config(config, layer);
+    complete_bootstrap_expect(*config.mutable_server(), flags.dev);
     DROVER_CHECK(jobspec::validate_agent_config(config, flags.dev));
     jobspec::complete_plugin_blocks(config);
     if (config.name().empty()) {
@@ -271,6 +284,7 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
     settings.dev = flags.dev;
     auto config = read_config(flags, layer, settings.config_files);
     if (!config) return fail(config.error());
+    if (auto usable = check_no_nomad_state(*config); !usable) return fail(usable.error());
     settings.config = std::move(*config);
     AgentConfig current = settings.config;
     settings.data_dir = settings.config.data_dir();

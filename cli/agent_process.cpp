@@ -26,7 +26,7 @@
 #include "ports/cluster_port.h"
 #include "ports/cluster_tls.h"
 #include "ports/task_sockets.h"
-#include "server-lite/server.h"
+#include "server-lite/joinable_server.h"
 #include "ui/page.h"
 
 namespace drover::cli {
@@ -174,7 +174,7 @@ Status AgentProcess::start_server() {
     o.open_http = is_open();
     o.give_up = [] { ::kill(::getpid(), SIGTERM); };  // as Nomad's agent ends then
     o.check_config = agent::check_task_config;
-    DROVER_TRY(server_, server::Server::start(std::move(o)));
+    DROVER_TRY(server_, server::JoinableServer::start(std::move(o)));
     cluster_ = &server_->port();
     return {};
 }
@@ -238,14 +238,12 @@ void AgentProcess::serve_http() {
         return self_config_json(settings_);
     };
     o.agent.health = [this](model::AgentHealthResponse& health) {
-        if (server_) {
-            health.mutable_server()->set_ok(true);
-            health.mutable_server()->set_message("ok");
-        }
-        if (client_) {
-            health.mutable_client()->set_ok(client_->registered());
-            health.mutable_client()->set_message(client_->registered() ? "ok" : "no known servers");
-        }
+        const auto report = [](const Status& status, model::AgentHealth& out) {
+            out.set_ok(status.has_value());
+            out.set_message(status ? "ok" : status.error().message());
+        };
+        if (server_) report(server_->health(), *health.mutable_server());
+        if (client_) report(client_->health(), *health.mutable_client());
     };
     o.agent.servers = [this]() -> std::vector<std::string> {
         if (remote_) return remote_->servers();

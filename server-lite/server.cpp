@@ -12,7 +12,9 @@
 #include "server-lite/open_log.h"
 #include "server-lite/rpc/door.h"
 #include "server-lite/rpc/grpc_listener.h"
+#include "server-lite/rpc/servers.h"
 #include "server-lite/rpc/tcp_listener.h"
+#include "server-lite/unused_cluster.h"
 #include "server-lite/voters.h"
 
 namespace drover::server {
@@ -122,6 +124,14 @@ ports::MembersPort* Server::members() {
 void Server::leave() {
     if (impl_->gossip) impl_->gossip->leave();
     impl_->voters.leave();
+}
+
+Status Server::health() const {
+    return server_health(impl_->core);
+}
+
+Status Server::check_unused() const {
+    return check_unused_cluster(impl_->core);
 }
 
 std::string Server::rpc_address() const {

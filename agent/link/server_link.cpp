@@ -4,12 +4,13 @@
 #include <future>
 #include <mutex>
 #include <optional>
-#include <random>
 #include <set>
 
+#include "agent/link/backoff.h"
 #include "agent/strand.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "model/node_instance.h"
 #include "model/status.h"
 
 namespace drover::agent {
@@ -23,24 +24,6 @@ constexpr int64_t kNodeChangePauseNs = 50 * kMillisecond;
 constexpr int64_t kHeartbeatTtlMin = 100 * kMillisecond;
 constexpr int64_t kLeaderLagsNs = kSecond;  // behind another server, at most
 constexpr size_t kComplaintsMax = 10;
-
-// Pauses that double from min to max, each with jitter: half of it is random.
-class Backoff {
- public:
-    Backoff(int64_t min_ns, int64_t max_ns) : min_(min_ns), max_(max_ns), next_(min_ns) {}
-    void reset() { next_ = min_; }
-    int64_t next() {
-        const int64_t whole = next_;
-        next_ = std::min(next_ * 2, max_);
-        return whole / 2 + std::uniform_int_distribution<int64_t>(0, whole / 2)(random_);
-    }
-
- private:
-    int64_t min_;
-    int64_t max_;
-    int64_t next_;
-    std::minstd_rand random_{std::random_device{}()};
-};
 
 }  // namespace
 
@@ -93,18 +76,23 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
     // UpdateStatus(ready) ...
 
     void register_node() {
+        if (duplicate) return;
         node_dirty = false;
         cluster::NodeRegisterRequest request;
         *request.mutable_node() = *callbacks.node();
         request.mutable_node()->set_status(std::string(model::kNodeStatusInit));
         if (callbacks.cluster) request.set_cluster_id(callbacks.cluster());
         request.mutable_write()->set_region(callbacks.region);
+        (*request.mutable_node()->mutable_attributes())[model::kNodeInstanceAttribute] =
+            callbacks.instance_id;
+        if (contested_since != 0) request.set_contested_ns(mono_now() - contested_since);
         node_id = request.node().id();
         secret_id = request.node().secret_id();
         call<cluster::NodeHeartbeatResponse>(
             "Node.Register", std::move(request), [](Impl& self, auto result) {
                 if (!result) {
                     self.node_dirty = true;  // still to be told
+                    self.note_conflict(result.error().code());
                     return self.beat_failed("cannot register node", result.error());
                 }
                 if (!self.registered) {
@@ -112,14 +100,25 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
                     self.given_up_index.reset();
                 }
                 self.registered = true;
+                self.contested_since = 0;
                 if (self.callbacks.registered) self.callbacks.registered(result->cluster_id());
                 self.take(*result);
                 self.beat();
             });
     }
 
+    // While another agent has the node, this one reports nothing. A duplicate stops trying, or it would take
+    // the node as soon as the other agent is away.
+    void note_conflict(Code refusal) {
+        if (refusal != Code::Aborted && refusal != Code::AlreadyExists) return;
+        registered = applied = false;
+        duplicate = refusal == Code::AlreadyExists;
+        if (contested_since == 0) contested_since = mono_now();
+    }
+
     void beat() {
         cluster::NodeUpdateStatusRequest request;
+        request.set_instance_id(callbacks.instance_id);
         request.set_node_id(node_id);
         request.set_secret_id(secret_id);
         request.set_status(std::string(model::kNodeStatusReady));
@@ -127,6 +126,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
             "Node.UpdateStatus", std::move(request), [](Impl& self, auto result) {
                 if (!result && result.error().code() == Code::NotFound) {
                     log::warn(kComponent, "servers do not know this node; registering again");
+                    self.set_health(result.error());
                     self.registered = false;
                     return self.after(self.beat_timer, self.beat_backoff.next(), &Impl::register_node);
                 }
@@ -157,7 +157,13 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
         after(silence_timer, kSecond, &Impl::tell_silence);
     }
 
+    void set_health(Status status) {
+        const std::lock_guard lock(health_mutex);
+        health = std::move(status);
+    }
+
     void beat_failed(const char* what, const Error& error) {
+        set_health(make_error(error.code(), "{}: {}", what, error.message()));
         // The first reason may only be that it took too long; but none is told twice.
         if (complaints.size() < kComplaintsMax && complaints.insert(error.message()).second)
             log::error(kComponent, what, {{"error", error.message()}});
@@ -165,6 +171,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
     }
 
     void take(const cluster::NodeHeartbeatResponse& response) {
+        set_health({});
         if (response.heartbeat_ttl_ns() > 0) ttl = response.heartbeat_ttl_ns();
         if (given_up_index != response.given_up_index()) {
             given_up_index = response.given_up_index();
@@ -184,6 +191,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
     void watch() {
         watching = true;
         cluster::NodeClientAllocsRequest request;
+        request.set_instance_id(callbacks.instance_id);
         request.set_node_id(node_id);
         request.set_secret_id(secret_id);
         request.mutable_query()->set_min_index(index);
@@ -364,14 +372,19 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
     Strand strand;
     const std::shared_ptr<WayBack> way_back;
     Timer beat_timer, watch_timer, flush_timer, node_timer, silence_timer;
-    Backoff beat_backoff, watch_backoff, flush_backoff;
+    LinkBackoff beat_backoff, watch_backoff, flush_backoff;
 
     std::atomic<bool> stopped{false};
     std::map<uint64_t, std::shared_ptr<ports::CancelToken>> open_calls;
     uint64_t calls = 0;
 
+    std::mutex health_mutex;
+    Status health = Error(Code::Unavailable, "no known servers");
+
     std::string node_id, secret_id;
     bool registered = false;
+    int64_t contested_since = 0;  // first refusal in favour of another agent
+    bool duplicate = false;
     bool node_dirty = false;
     bool beating = false;  // the chain waits for its next beat
     std::set<std::string> complaints;  // since a heartbeat was answered last
@@ -451,12 +464,18 @@ void ServerLink::update_services(cluster::NodeUpdateServicesRequest request,
                                  std::function<void(Result<cluster::NodeUpdateServicesResponse>)> done) {
     run_on(impl_->strand, [impl = impl_, request = std::move(request), done = std::move(done)]() mutable {
         if (impl->stopped) return;
+        if (!impl->registered) return done(Error(Code::Unavailable, "the node is not registered yet"));
         request.set_node_id(impl->node_id);
         request.set_secret_id(impl->secret_id);
         impl->call<cluster::NodeUpdateServicesResponse>(
             "Node.UpdateServices", std::move(request),
             [done](Impl&, Result<cluster::NodeUpdateServicesResponse> result) { done(std::move(result)); });
     });
+}
+
+Status ServerLink::health() const {
+    const std::lock_guard lock(impl_->health_mutex);
+    return impl_->health;
 }
 
 ServerLink::Figures ServerLink::figures() const {

@@ -35,6 +35,7 @@ class ServerLink {
             node;  // to register, complete with id and secret; any thread
         std::function<std::string()> cluster;  // whose allocations run here; empty: nobody's
         std::string region;                    // the servers' must be the same; empty: any
+        std::string instance_id;               // see lib/model/node_instance.h
         std::function<void(const std::string& cluster_id)> registered;
         // Which of these (id -> AllocModifyIndex) are needed in full; then the same list with what was
         // fetched.
@@ -74,6 +75,7 @@ class ServerLink {
     void update_services(cluster::NodeUpdateServicesRequest request,
                          std::function<void(Result<cluster::NodeUpdateServicesResponse>)> done);
     Figures figures() const;
+    Status health() const;  // the result of the latest registration or heartbeat
 
  private:
     struct Impl;
