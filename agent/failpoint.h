@@ -5,6 +5,7 @@
 // after_exit, exit_stored, logs_flushed, after_destroy, stop_sent, before_ack, alloc_destroyed; and of
 // networks network_intended, netns_made, network_made, network_stored, network_deleted, network_removed.
 // csi_record: a step for a volume is written down; csi_called: it is done.
+// template_written: a template's file is replaced, and its digests are not stored yet.
 // "hook" is passed before and after each turn of each hook of tasks and allocations, and says on stderr which
 // one it was; "hook/NAME" only those of that hook.
 #pragma once

@@ -6,6 +6,7 @@
 #include "agent/alloc/alloc_spec.h"
 #include "agent/failpoint.h"
 #include "agent/logs/logd_client.h"
+#include "agent/neighbour/tokens.h"
 #include "agent/network/alloc_network.h"
 #include "agent/services/services.h"
 #include "agent/task/events.h"
@@ -177,6 +178,7 @@ void AllocRunner::perform(const alloc_action::StopHooks&) {
 }
 
 void AllocRunner::stop_own_hooks() {
+    if (context_.tokens) context_.tokens->end_alloc(alloc()->id());
     hooks_->make();
     hooks_->stop(on_strand([](AllocRunner& self, size_t row, const Status& status) {
         self.log_hook("hook not ended; trying again", row, status);

@@ -9,6 +9,7 @@
 #include "ports/cluster_port.h"
 #include "proto/cluster/cluster.pb.h"
 #include "proto/cluster/restart.pb.h"
+#include "tests/support/eventually.h"
 
 namespace drover::agent {
 namespace {
@@ -114,8 +115,8 @@ class Templates : public AgentTest {
         boot_with_cluster();
     }
     void boot_with_cluster() {
+        before_load_ = [this] { agent_->context().cluster = &cluster_; };
         boot();
-        agent_->context().cluster = &cluster_;
     }
     model::Task& task() { return *alloc_.mutable_job()->mutable_task_groups(0)->mutable_tasks(0); }
     model::Template& add(const std::string& destination, const std::string& text,
@@ -210,6 +211,16 @@ TEST_F(Templates, AreTheSameForTheNextAgent) {
     cluster_.set_ports({82});  // and it goes on to follow them
     ASSERT_TRUE(shows("Template with change_mode restart re-rendered"));
     EXPECT_EQ(text("local/a"), "10.0.0.1:82 ");
+}
+
+TEST_F(Templates, ASignalWaitsForTheDriver) {
+    add("local/a", kServers, "signal").set_change_signal("SIGHUP");
+    start();
+    driver_->die();
+    cluster_.set_ports({81});
+    ASSERT_TRUE(test_support::eventually([&] { return text("local/a") == "10.0.0.1:81 "; }));
+    driver_->come_back();
+    EXPECT_TRUE(driver_->wait_until([&] { return !driver_->signals.empty(); }));
 }
 
 TEST_F(Templates, AVariableIsWaitedForAndFollowed) {

@@ -12,6 +12,7 @@
 #include "agent/alloc/fake_driver.h"
 #include "agent/allocdir/mounts.h"
 #include "agent/logs/logd_client.h"
+#include "agent/neighbour/tokens.h"
 #include "agent/network/alloc_network.h"
 #include "agent/task/user_pool.h"
 #include "base/clock.h"
@@ -48,6 +49,7 @@ class TestAgent {
                           .logd = logd,
                           .networks = networks,
                           .services = services,
+                          .tokens = std::make_shared<Tokens>(io_, dir, Tokens::Issuers()),
                           .driver = [driver](const std::string& name) -> Result<std::shared_ptr<Driver>> {
                               if (!name.starts_with("fake"))  // "fake2": the same, as a driver of its own
                                   return make_error(Code::NotFound, "unknown driver {:?}", name);

@@ -10,16 +10,10 @@ namespace {
 
 constexpr size_t kSaidBytesMax = 500;
 
-Code code_of(int status) {
-    if (status == 400) return Code::InvalidArgument;
-    if (status == 401 || status == 403) return Code::PermissionDenied;
-    return status == 502 || status == 503 || status == 504 ? Code::Unavailable : Code::Internal;
-}
-
 Error refusal(const Neighbour::Options& who, const http::Response& answer) {
     const auto said = who.error_of ? who.error_of(answer.body) : answer.body;
     const auto words = valid_utf8(std::string(trim(said).substr(0, kSaidBytesMax)));
-    return {code_of(answer.status),
+    return {classify_response(answer),
             fmt::format("{} answers {}{}{}", who.name, answer.status, words.empty() ? "" : ": ", words),
             Retry::Yes};
 }
@@ -33,14 +27,29 @@ void note(const Neighbour::Options& who, std::atomic<bool>& away, const Result<h
     }
 }
 
+struct RedirectableCall {
+    Strand strand;
+    http::Client client;
+    http::AsyncRequest request;
+    std::string path;
+    std::function<void(Result<http::Response>)> done;
+    int redirects = 0;
+};
+
+void send_to(const std::string& origin, const std::shared_ptr<RedirectableCall>& call) {
+    call->request.request.url = origin + call->path;
+    http::async_call(call->strand, call->client, call->request, [origin, call](Result<http::Response> response) {
+        if (!response || !is_standby_redirect(*response)) return call->done(std::move(response));
+        auto next = redirect_origin(origin, *response, call->redirects++);
+        if (!next) return call->done(std::move(next).error().with_retry(Retry::Yes));
+        send_to(*next, call);
+    });
+}
+
 }  // namespace
 
 bool is_refusal(Code code) {
     return code == Code::InvalidArgument || code == Code::PermissionDenied || code == Code::Internal;
-}
-
-bool is_away(Code code) {
-    return code == Code::Unavailable || code == Code::DeadlineExceeded || code == Code::ResourceExhausted;
 }
 
 Neighbour::Neighbour(Options options)
@@ -49,7 +58,7 @@ Neighbour::Neighbour(Options options)
 void Neighbour::call(const Strand& strand, Request request,
                      std::function<void(Result<http::Response>)> done) const {
     http::AsyncRequest asked{.request = {.method = std::move(request.method),
-                                         .url = options_->url + request.path,
+                                         .url = {},
                                          .headers = options_->headers,
                                          .body = std::move(request.body),
                                          .canceller = request.canceller.get()},
@@ -59,14 +68,14 @@ void Neighbour::call(const Strand& strand, Request request,
     if (const auto& token = request.token.empty() ? options_->token : request.token; !token.empty())
         headers.emplace_back(options_->token_header, token);
     // The canceller has to outlive the request.
-    http::async_call(strand, client_, std::move(asked),
-                     [done = std::move(done), who = options_, away = away_,
-                      canceller = request.canceller](Result<http::Response> answer) {
-                         note(*who, *away, answer);
-                         if (answer && answer->status >= 300 && answer->status != 404)
-                             answer = refusal(*who, *answer);
-                         done(std::move(answer));
-                     });
+    auto finish = [done = std::move(done), who = options_, away = away_,
+                   canceller = request.canceller](Result<http::Response> answer) {
+        note(*who, *away, answer);
+        if (answer && answer->status >= 300 && answer->status != 404) answer = refusal(*who, *answer);
+        done(std::move(answer));
+    };
+    send_to(options_->url, std::make_shared<RedirectableCall>(RedirectableCall{
+                               strand, client_, std::move(asked), std::move(request.path), std::move(finish)}));
 }
 
 }  // namespace drover::agent

@@ -9,6 +9,7 @@
 #include <memory>
 #include <string>
 
+#include "agent/neighbour/request_policy.h"
 #include "agent/strand.h"
 #include "base/result.h"
 #include "http/client.h"
@@ -43,6 +44,7 @@ class Neighbour {
     // `done` is called on the strand, once, never inside this call. Its answer has a status below 300, or 404
     // when there is no such thing; others are errors with the words of who answered: InvalidArgument,
     // PermissionDenied, Unavailable, Internal. The rest is as http::Client has it.
+    // Follows the redirects of a standby (request_policy.h).
     void call(const Strand& strand, Request request, std::function<void(Result<http::Response>)> done) const;
 
     const std::string& component() const { return options_->component; }
@@ -55,7 +57,5 @@ class Neighbour {
 
 // It has answered, and does not want what was asked.
 bool is_refusal(Code code);
-// It may answer later.
-bool is_away(Code code);
 
 }  // namespace drover::agent

@@ -31,7 +31,21 @@ inline int64_t care_at(const client::Lease& lease) {
 
 // Whether renewals lead nowhere any more: whatever gives it has a longest time, and that is nearly over.
 inline bool is_worn_out(const client::Lease& renewed, int64_t first_length) {
-    return renewed.length() != 0 && renewed.length() < first_length / 10;
+    // Vault counts whole seconds, and 0 here means "less than one", not "unlimited".
+    return renewed.length() < std::min(first_length, std::max(first_length / 10, 3 * kSecond));
+}
+
+inline client::Lease make_lease(int64_t since, int64_t length, bool renewable) {
+    client::Lease lease;
+    lease.set_since(since);
+    lease.set_length(length);
+    lease.set_renewable(renewable);
+    return lease;
+}
+
+// Whether Vault revokes the secret together with the token that requested it.
+inline bool ends_with_token(const client::HeldAnswer& secret) {
+    return !secret.lease_id().empty() || secret.child_token();
 }
 
 }  // namespace drover::agent

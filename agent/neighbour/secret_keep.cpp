@@ -18,6 +18,12 @@ constexpr int64_t kSizeMb = 256;  // only what is used takes memory
 constexpr uint64_t kFileBytesMax = 64u << 20;
 constexpr std::string_view kUnfinished = ".new";
 
+bool holds_nothing(const client::TaskSecrets& secrets) {
+    return secrets.tokens().empty() && secrets.held().empty() && secrets.over().empty() &&
+           secrets.identities().empty() && secrets.pending().empty() && !secrets.has_templates() &&
+           !secrets.has_environment();
+}
+
 }  // namespace
 
 SecretKeep::SecretKeep(std::string root, std::string inside)
@@ -51,14 +57,24 @@ std::map<SecretKeep::Owner, client::TaskSecrets> SecretKeep::all() const {
     return all_;
 }
 
+std::vector<SecretKeep::Owner> SecretKeep::owners(const Filter& filter) const {
+    const std::lock_guard lock(mutex_);
+    std::vector<Owner> found;
+    for (const auto& [owner, secrets] : all_)
+        if (filter(secrets)) found.push_back(owner);
+    return found;
+}
+
 void SecretKeep::change(const Owner& owner, const std::function<void(client::TaskSecrets&)>& change) {
     const std::lock_guard lock(mutex_);
+    const bool existed = all_.contains(owner);
     auto& secrets = all_[owner];
     secrets.set_alloc_id(owner.first);
     secrets.set_task(owner.second);
     change(secrets);
-    if (secrets.tokens().empty() && secrets.held().empty() && secrets.over().empty()) {
+    if (holds_nothing(secrets)) {
         all_.erase(owner);
+        if (!existed) return;
         ::unlink(path_of(owner).c_str());
         if (!all_.empty()) return;
         static_cast<void>(unmount_memory(root_, inside_));  // another agent does it otherwise

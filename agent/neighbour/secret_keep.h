@@ -9,7 +9,9 @@
 #include <mutex>
 #include <string>
 #include <utility>
+#include <vector>
 
+#include "base/result.h"
 #include "proto/client/secrets.pb.h"
 
 namespace drover::agent {
@@ -23,6 +25,8 @@ class SecretKeep {
 
     client::TaskSecrets of(const Owner& owner) const;
     std::map<Owner, client::TaskSecrets> all() const;
+    using Filter = std::function<bool(const client::TaskSecrets&)>;
+    std::vector<Owner> owners(const Filter& filter) const;
     // One without anything is forgotten.
     void change(const Owner& owner, const std::function<void(client::TaskSecrets&)>& change);
 

@@ -8,8 +8,10 @@
 #include "base/result.h"
 
 namespace drover::client {
+class HeldAnswer;
+class Lease;
 class Token;
-}
+}  // namespace drover::client
 
 namespace drover::agent {
 
@@ -27,6 +29,10 @@ class TokenIssuer {
     using Done = std::function<void(Result<client::Token>)>;
     virtual void login(const Strand& strand, const Login& login, Done done) const = 0;
     virtual void renew(const Strand& strand, const client::Token& token, Done done) const = 0;
+    // Extends the lease of a secret that `token` requested. Only Vault has such secrets.
+    using LeaseDone = std::function<void(Result<client::Lease>)>;
+    virtual void renew_secret(const Strand& strand, const client::Token& token, const client::HeldAnswer& secret,
+                              LeaseDone done) const;
     // Nobody can use it after that. Fine when it has ended already.
     virtual void give_back(const Strand& strand, const client::Token& token,
                            std::function<void(Status)> done) const = 0;

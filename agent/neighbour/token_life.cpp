@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/neighbour/token_life.h"
 
-#include "agent/neighbour/client.h"
 #include "agent/neighbour/lease.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -9,7 +8,6 @@
 namespace drover::agent {
 namespace {
 
-constexpr int64_t kPauseMinNs = 500 * kMillisecond, kPauseMaxNs = 30 * kSecond;
 constexpr int64_t kTimerMaxNs = 24 * kHour;  // the clock may be set meanwhile
 
 }  // namespace
@@ -24,15 +22,25 @@ TokenLife::TokenLife(Strand strand, Plan plan, Told told)
 void TokenLife::begin() {
     cancel();
     token_ = plan_.tokens->find(plan_.owner, plan_.use);
-    if (!token_ || is_over(token_->lease(), unix_now())) return log_in();
+    if (token_ && is_over(token_->lease(), unix_now())) token_.reset();
+    if (!token_) return log_in();
     keep(*token_);
     told_.given(*token_);
 }
 
+void TokenLife::resume() {
+    cancel();
+    resumed_ = true;
+    token_ = plan_.tokens->find(plan_.owner, plan_.use);
+    if (!token_) return log_in();
+    keep(*token_);
+}
+
 void TokenLife::cancel() {
+    resumed_ = false;
     ++serial_;
     timer_.cancel();
-    pause_ns_ = 0;
+    backoff_.reset();
     said_.clear();
 }
 
@@ -77,7 +85,7 @@ void TokenLife::renew() {
 void TokenLife::renewed(Result<client::Token> token) {
     if (token && !is_worn_out(token->lease(), token->first_length())) return keep(std::move(*token));
     // It may have been revoked, or has had all the time that it gets.
-    if (token || !is_away(token.error().code()) || is_over(token_->lease(), unix_now())) return log_in();
+    if (token || is_revoked(token.error().code())) return log_in();
     failed(token.error());
 }
 
@@ -88,9 +96,10 @@ void TokenLife::answered(Result<client::Token> token) {
 }
 
 void TokenLife::keep(client::Token token) {
+    token.clear_unattended();
     plan_.tokens->put(plan_.owner, plan_.use, token);
     token_ = std::move(token);
-    pause_ns_ = 0;
+    backoff_.reset();
     said_.clear();
     if (plan_.may_expire || token_->lease().length() == 0) return;
     wait_until(care_at(token_->lease()),
@@ -98,8 +107,8 @@ void TokenLife::keep(client::Token token) {
 }
 
 void TokenLife::failed(const Error& why) {
-    const bool runs = token_.has_value();
-    if (!runs && !plan_.insists && !is_away(why.code())) return told_.refused(why);
+    const bool runs = token_ || resumed_;
+    if (!runs && !plan_.insists && !is_transient(why.code())) return told_.refused(why);
     if (std::exchange(said_, why.message()) != why.message()) {
         if (!runs) told_.waits(why.message());
         log::warn("client", "no token for a task yet; trying again",
@@ -108,9 +117,11 @@ void TokenLife::failed(const Error& why) {
                    {"of", plan_.issuer},
                    {"error", why.message()}});
     }
-    pause_ns_ = std::clamp(pause_ns_ * 2, kPauseMinNs, kPauseMaxNs);
-    const bool again = runs && token_->lease().renewable() && !is_over(token_->lease(), unix_now());
-    wait_until(unix_now() + pause_ns_, again ? &TokenLife::renew : &TokenLife::log_in);
+    // The issuer decides whether a token has expired: the response to a renewal may have been lost.
+    const bool renewable = token_ && token_->lease().renewable();
+    const int64_t now = unix_now();
+    wait_until(now + backoff_.next(token_ ? end_of(token_->lease()) - now : 0),
+               renewable ? &TokenLife::renew : &TokenLife::log_in);
 }
 
 void TokenLife::wait_until(int64_t unix_ns, void (TokenLife::*then)()) {

@@ -10,6 +10,7 @@
 
 #include <boost/asio/steady_timer.hpp>
 
+#include "agent/neighbour/request_policy.h"
 #include "agent/neighbour/tokens.h"
 #include "agent/strand.h"
 
@@ -39,6 +40,8 @@ class TokenLife : public std::enable_shared_from_this<TokenLife> {
 
     // With the token that the task has already, where it is still good.
     void begin();
+    // For a task that is already running: keeps its token until the issuer rejects it, and never gives up.
+    void resume();
     void cancel();
 
  private:
@@ -60,7 +63,8 @@ class TokenLife : public std::enable_shared_from_this<TokenLife> {
     boost::asio::steady_timer timer_;
     std::optional<client::Token> token_;
     uint64_t serial_ = 0;  // answers to what was asked before are dropped
-    int64_t pause_ns_ = 0;
+    RetryBackoff backoff_;
+    bool resumed_ = false;
     std::string said_;  // why it waits
 };
 

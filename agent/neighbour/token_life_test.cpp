@@ -164,5 +164,35 @@ TEST_F(TokenLifeTest, TheNextAgentRemovesWhatAKilledOneLeftHalfDone) {
     EXPECT_TRUE(mounts_below(dir_)->empty());
 }
 
+TEST_F(TokenLifeTest, AReplacementIsPendingAndDropsOnlyTheLeasesOfThatToken) {
+    ASSERT_TRUE(heard({"t-1"}));
+    tokens_->secrets().change(owner_, [](client::TaskSecrets& record) {
+        (*record.mutable_held())["leased"].set_lease_id("db/1");
+        (*record.mutable_held())["certificate"].set_text("pem");
+    });
+    const auto put = [&](const char* use, const char* secret) {
+        client::Token token;
+        token.set_secret(secret);
+        tokens_->put(owner_, use, token);
+        return SecretKeep(dir_, "tokens").of(owner_);  // as the next agent reads it
+    };
+    EXPECT_TRUE(put("consul", "c-1").pending().empty());
+    EXPECT_EQ(put("consul", "c-2").held().size(), 2U);
+    const auto record = put("vault", "t-2");
+    EXPECT_TRUE(record.pending().contains("vault"));
+    EXPECT_TRUE(record.held().contains("certificate"));
+    EXPECT_FALSE(record.held().contains("leased"));
+}
+
+TEST_F(TokenLifeTest, ARunningTaskKeepsATokenThatTheIssuerStillAccepts) {
+    ASSERT_TRUE(heard({"t-1"}));
+    auto token = *tokens_->find(owner_, "vault");
+    token.mutable_lease()->set_since(1);  // the last renewal was not stored
+    tokens_->put(owner_, "vault", token);
+    life_->resume();
+    ASSERT_TRUE(until([&] { return tokens_->find(owner_, "vault")->lease().since() > 1; }));
+    EXPECT_EQ(issuer_->count, 1);
+}
+
 }  // namespace
 }  // namespace drover::agent

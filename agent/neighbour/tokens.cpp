@@ -4,15 +4,11 @@
 #include <algorithm>
 
 #include "agent/neighbour/lease.h"
+#include "agent/neighbour/lease_renewer.h"
 #include "base/clock.h"
 #include "base/log.h"
 
 namespace drover::agent {
-namespace {
-
-constexpr int64_t kReturnPauseMinNs = kSecond, kReturnPauseMaxNs = kMinute;
-
-}  // namespace
 
 Tokens::Tokens(boost::asio::io_context& io, const std::string& state_dir, Issuers issuers)
     : strand_(boost::asio::make_strand(io)),
@@ -37,8 +33,12 @@ void Tokens::put(const Owner& owner, const std::string& use, client::Token token
         auto& place = (*secrets.mutable_tokens())[use];
         replaced = !place.secret().empty() && place.secret() != token.secret();
         place = std::move(token);
-        // What was made by the one before ends with it.
-        if (replaced) secrets.clear_held();
+        if (!replaced) return;
+        (*secrets.mutable_pending())[use] = unix_now();
+        if (use != kVault) return;
+        auto& held = *secrets.mutable_held();
+        for (auto at = held.begin(); at != held.end();)
+            at = ends_with_token(at->second) ? held.erase(at) : std::next(at);
     });
     if (!replaced) return;
     const std::lock_guard lock(mutex_);
@@ -59,6 +59,16 @@ std::shared_ptr<void> Tokens::on_replaced(const Owner& owner, const std::string&
     return listener;
 }
 
+void Tokens::renew_unattended(const Owner& owner) {
+    run_on(strand_, [weak = weak_from_this(), owner] {
+        const auto self = weak.lock();
+        if (!self || self->keep_.of(owner).tokens().empty()) return;
+        auto& renewer = self->renewers_[owner];
+        renewer = std::make_shared<LeaseRenewer>(self->strand_, *self, owner);
+        renewer->run();
+    });
+}
+
 // ---- the end
 
 void Tokens::give_back(const Owner& owner, client::Token token) {
@@ -72,13 +82,30 @@ void Tokens::end(const Owner& owner) {
         for (auto& [use, token] : *secrets.mutable_tokens()) *secrets.add_over() = std::move(token);
         secrets.clear_tokens();
         secrets.clear_held();
+        secrets.clear_identities();
+        secrets.clear_templates();
+        secrets.clear_environment();
+        secrets.clear_pending();
+    });
+    run_on(strand_, [weak = weak_from_this(), owner] {
+        if (const auto self = weak.lock()) self->renewers_.erase(owner);
     });
     look_soon();
 }
 
+void Tokens::end_alloc(const std::string& alloc) {
+    for (const auto& owner : keep_.owners([&](const auto& secrets) { return secrets.alloc_id() == alloc; }))
+        if (!is_service(owner)) end(owner);
+}
+
 void Tokens::end_unknown(const std::function<bool(const std::string&)>& is_known) {
-    for (const auto& [owner, secrets] : keep_.all())
-        if (!is_service(owner) && !is_known(owner.first)) end(owner);
+    for (const auto& [owner, secrets] : keep_.all()) {
+        if (is_service(owner)) continue;
+        if (is_known(owner.first))
+            renew_unattended(owner);
+        else
+            end(owner);
+    }
     look_soon();
 }
 
@@ -104,8 +131,10 @@ void Tokens::end_all(int64_t timeout_ns) {
 
 std::vector<Tokens::Over> Tokens::all_over() const {
     std::vector<Over> all;
-    for (const auto& [owner, secrets] : keep_.all())
+    for (const auto& owner : keep_.owners([](const auto& secrets) { return !secrets.over().empty(); })) {
+        const auto secrets = keep_.of(owner);
         for (const auto& token : secrets.over()) all.push_back({owner, token});
+    }
     return all;
 }
 
@@ -128,16 +157,15 @@ void Tokens::next() {
             if (const auto self = weak.lock()) self->gave(one, gone);
         };
         const auto from = issuer(one.token.issuer());
-        if (from && !is_over(one.token.lease(), unix_now()))
+        if (from && (one.token.unattended() || !is_over(one.token.lease(), unix_now())))
             return from->give_back(strand_, one.token, std::move(done));
         return run_on(strand_, [done = std::move(done)] { done({}); });
     }
     looking_ = false;
     if (again_) return look();
     for (const auto& done : std::exchange(waiting_, {})) done->set_value();
-    pause_ns_ = failed_ ? std::clamp(pause_ns_ * 2, kReturnPauseMinNs, kReturnPauseMaxNs) : 0;
-    if (!failed_) return;
-    timer_.expires_after(std::chrono::nanoseconds(pause_ns_));
+    if (!failed_) return backoff_.reset();
+    timer_.expires_after(std::chrono::nanoseconds(backoff_.next()));
     timer_.async_wait([weak = weak_from_this()](const boost::system::error_code& aborted) {
         if (const auto self = weak.lock(); self && !aborted) self->look();
     });

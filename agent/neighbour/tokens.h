@@ -13,11 +13,14 @@
 
 #include <boost/asio/steady_timer.hpp>
 
+#include "agent/neighbour/request_policy.h"
 #include "agent/neighbour/secret_keep.h"
 #include "agent/neighbour/token_issuer.h"
 #include "agent/strand.h"
 
 namespace drover::agent {
+
+class LeaseRenewer;
 
 class Tokens : public std::enable_shared_from_this<Tokens> {
  public:
@@ -30,13 +33,18 @@ class Tokens : public std::enable_shared_from_this<Tokens> {
     // Null: the configuration has none of that name.
     std::shared_ptr<const TokenIssuer> issuer(const std::string& name) const;
 
+    static constexpr const char* kVault = "vault";
     // `use`: "vault", "consul", or a service.
     std::optional<client::Token> find(const Owner& owner, const std::string& use) const;
+    // A token that replaces another one is recorded as a pending change under `use`.
     void put(const Owner& owner, const std::string& use, client::Token token);
     // `told` hears on the strand, while what is given here lives, that this one was replaced by another.
     std::shared_ptr<void> on_replaced(const Owner& owner, const std::string& use, const Strand& strand,
                                       std::function<void()> told);
     SecretKeep& secrets() { return keep_; }
+
+    // Starts renewing the tokens and secrets of `owner` that are marked as unattended.
+    void renew_unattended(const Owner& owner);
 
     // Services have tokens of their own, as if they were tasks of this name and their id.
     static constexpr std::string_view kService = "service/";
@@ -45,7 +53,8 @@ class Tokens : public std::enable_shared_from_this<Tokens> {
     void give_back(const Owner& owner, client::Token token);  // one that it does not need
     // The task needs none any more. They are given back now or as soon as somebody answers.
     void end(const Owner& owner);
-    // Of tasks in allocations that this agent does not know: nobody else ends them.
+    void end_alloc(const std::string& alloc);  // ends all its tasks
+    // At agent start: ends the tasks of unknown allocations, and resumes the unattended renewals of the others.
     void end_unknown(const std::function<bool(const std::string& alloc)>& is_known);
     // For an end after which nobody knows of them: waits until all is given back that can be, and forgets the
     // rest. Not on a thread of the io_context.
@@ -65,6 +74,7 @@ class Tokens : public std::enable_shared_from_this<Tokens> {
     const Strand strand_;
     const Issuers issuers_;
     SecretKeep keep_;
+    std::map<Owner, std::shared_ptr<LeaseRenewer>> renewers_;  // on the strand
 
     mutable std::mutex mutex_;
     struct Listener {
@@ -76,7 +86,7 @@ class Tokens : public std::enable_shared_from_this<Tokens> {
     // Of the round that is under way.
     std::vector<Over> left_;
     bool looking_ = false, again_ = false, failed_ = false;
-    int64_t pause_ns_ = 0;
+    RetryBackoff backoff_;
     boost::asio::steady_timer timer_;
     std::vector<std::shared_ptr<std::promise<void>>> waiting_;
 };

@@ -10,7 +10,7 @@ drover_room(NAME agent_users ROOM agent SRCS user_pool.cpp DEPS base)
 drover_room(NAME agent_task ROOM agent PCH FULL
   SRCS env.cpp reserved_devices.cpp task_control.cpp task_end.cpp task_hooks.cpp task_recover.cpp
        prove.cpp task_runner.cpp task_scope.cpp task_spec.cpp
-       start_turns.cpp task_stats.cpp
+       start_environment.cpp start_turns.cpp task_stats.cpp hooks/notify.cpp
        hooks/api_socket_hook.cpp hooks/artifacts_hook.cpp hooks/devices_hook.cpp hooks/dispatch_payload_hook.cpp hooks/env_hook.cpp hooks/identity_hook.cpp
        hooks/isolation_hook.cpp hooks/logs_hook.cpp hooks/network_hook.cpp hooks/order.cpp hooks/resources_hook.cpp
        hooks/secrets_hook.cpp hooks/services_hook.cpp hooks/task_dir_hook.cpp hooks/task_sources.cpp hooks/templates_hook.cpp

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // TaskRunner's way back to a task that runs: after the death of the agent or of the plugin, and after an upgrade.
 #include "agent/task/reserved_devices.h"
+#include "agent/task/start_environment.h"
 #include "agent/task/task_runner.h"
 #include "base/log.h"
 
@@ -38,6 +39,7 @@ std::shared_ptr<TaskContext> TaskRunner::context_of_running(sdk::Capabilities ca
             log::debug(kTaskLog, "config of a running task", {{"error", status.error().message()}});
     }
     context->add_devices(from_record(machine_->record().devices()));
+    restore_start_environment(context_, *context);
     return context;
 }
 

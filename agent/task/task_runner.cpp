@@ -13,6 +13,7 @@
 #include "agent/task/events.h"
 #include "agent/task/reserved_devices.h"
 #include "agent/task/shared_cores.h"
+#include "agent/task/start_environment.h"
 #include "agent/task/start_turns.h"
 #include "agent/task/task_spec.h"
 #include "base/clock.h"
@@ -282,6 +283,7 @@ void TaskRunner::decode_config() {
                     return self.setup_failed(events::driver_failure(unix_now(), error.message()), Retry::Yes);
                 return self.setup_failed(events::failed_validation(unix_now(), error.message()), Retry::No);
             }
+            save_start_environment(self.context_, *context);
             self.api_socket_ = std::move(context->api_socket);
             self.config_ = std::move(context->config);
             self.config_.msgpack_driver_config = std::move(*result);

@@ -38,7 +38,9 @@ class ConsulQuestion : public std::enable_shared_from_this<ConsulQuestion> {
     void ask() {
         auto path = consul_path(question_);
         if (question_.kind == Question::Kind::ConsulNode && question_.name.empty()) return ask_own_name();
-        if (index_ > 0)
+        stale_ = asker_.max_stale_ns > 0 && !needs_leader_ && !starts_with(path, "/v1/agent/");
+        if (stale_) path += path.find('?') == std::string::npos ? "?stale" : "&stale";
+        if (index_ > 0 && !needs_leader_)
             path += fmt::format("{}index={}&wait={}", path.find('?') == std::string::npos ? '?' : '&', index_,
                                 format_duration(kWaitNs));
         began_ns_ = mono_now();
@@ -71,6 +73,10 @@ class ConsulQuestion : public std::enable_shared_from_this<ConsulQuestion> {
 
     void answered(const Result<http::Response>& answer) {
         if (!answer) return end(0, answer.error());
+        if (stale_ && is_too_stale(*answer, asker_.max_stale_ns, index_)) {
+            needs_leader_ = true;
+            return ask();
+        }
         const auto index = parse_uint(answer->header("X-Consul-Index")).value_or(0);
         Answer said{Answer::State::Here, answer->body};
         const bool absent = answer->status == kAbsent;
@@ -98,6 +104,8 @@ class ConsulQuestion : public std::enable_shared_from_this<ConsulQuestion> {
     boost::asio::steady_timer timer_;
     const std::shared_ptr<http::Canceller> canceller_ = std::make_shared<http::Canceller>();
     int64_t began_ns_ = 0;
+    bool stale_ = false;         // the current request allows a stale read
+    bool needs_leader_ = false;  // a stale read was too old
 };
 
 std::string place_of(const Question& question) {

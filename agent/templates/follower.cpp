@@ -3,6 +3,7 @@
 
 #include <boost/asio/thread_pool.hpp>
 
+#include "agent/neighbour/request_policy.h"
 #include "agent/templates/consul_source.h"
 #include "agent/templates/vault_source.h"
 #include "base/clock.h"
@@ -141,6 +142,8 @@ void Follower::call(const Question& question, const char* method, Request reques
                                                   serial = followed.serial](Result<Response> response) {
         Result<Answer> answer =
             response ? Result<Answer>(convert(*response)) : Result<Answer>(response.error());
+        if (!response && is_transient(response.error().code()))
+            answer = Error(response.error()).with_retry(Retry::Yes);
         const uint64_t seen = response ? response->meta().index() : 0;
         way->run([weak, question, serial, seen, answer = std::move(answer)] {
             if (const auto self = weak.lock()) self->answered(question, serial, seen, answer);
@@ -196,7 +199,7 @@ void Follower::ask(const Question& question, uint64_t index) {
         auto& followed = followed_[question];
         followed.cancel = std::make_shared<ports::CancelToken>();
         const auto token = sources_.consul_token ? sources_.consul_token() : std::string();
-        return ask_consul({sources_.consul, token}, strand_, question, index, followed.cancel,
+        return ask_consul({sources_.consul, token, sources_.consul_max_stale_ns}, strand_, question, index, followed.cancel,
                           [weak = weak_from_this(), question, serial = followed.serial](
                               uint64_t seen, Result<Answer> answer) {
                               if (const auto self = weak.lock())

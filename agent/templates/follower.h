@@ -52,6 +52,7 @@ class Follower : public std::enable_shared_from_this<Follower> {
         std::shared_ptr<const ConsulClient> consul;
         std::function<std::string()> consul_token;  // the task's; empty: it has none, the agent's is used
         std::shared_ptr<VaultSource> vault;
+        int64_t consul_max_stale_ns = 0;
     };
     Follower(Strand strand, boost::asio::thread_pool& pool, Sources sources, TaskIdentity task,
              FileVersion file_version, Told told);

@@ -3,6 +3,7 @@
 
 #include <sys/stat.h>
 
+#include <algorithm>
 #include <charconv>
 
 #include "agent/allocdir/beneath.h"
@@ -57,14 +58,24 @@ Result<Inside> file_place(const std::string& name, const TemplateTask& task) {
 
 class TaskSources : public templates::Sources {
  public:
-    TaskSources(const TemplateTask& task, const TemplateAnswers& answers) : task_(task), answers_(answers) {}
+    TaskSources(const TemplateTask& task, const TemplateAnswers& answers, TemplateOutput& output)
+        : task_(task), answers_(answers), output_(output) {}
 
     Result<templates::Answer> answer(const templates::Question& question) override {
-        if (question.kind == templates::Question::Kind::File) return file(question.name);
-        const auto found = answers_.find(question);
-        return found == answers_.end() ? templates::Answer() : found->second;
+        auto& read = output_.read[question];
+        if (question.kind == templates::Question::Kind::File) {
+            read.state = templates::Answer::State::Absent;
+            DROVER_TRY(read, file(question.name));
+        } else if (const auto found = answers_.find(question); found != answers_.end()) {
+            read = found->second;
+        }
+        return read;
     }
-    std::optional<std::string> environment(std::string_view name) override { return task_.variable(name); }
+    std::optional<std::string> environment(std::string_view name) override {
+        auto value = task_.variable(name);
+        if (name == "VAULT_TOKEN") output_.vault_token = value.value_or("");
+        return value;
+    }
     int64_t now() override { return unix_now(); }
     Result<std::vector<InterfaceAddress>> addresses() override { return interface_addresses(); }
     std::string job_namespace() override { return task_.job_namespace; }
@@ -80,6 +91,7 @@ class TaskSources : public templates::Sources {
 
     const TemplateTask& task_;
     const TemplateAnswers& answers_;
+    TemplateOutput& output_;
 };
 
 void redact(const templates::Value& value, std::string& text) {
@@ -100,7 +112,7 @@ std::string without_secrets(std::string text, const TemplateAnswers& answers) {
         if (!secret || answer.state != templates::Answer::State::Here) continue;
         try {
             const auto json = templates::parse_json(answer.text, templates::Numbers::Digits);
-            for (const auto* part : {"Items", "data"})
+            for (const auto* part : {"Items", "data", "auth", "wrap_info"})
                 if (const auto* values = json.find(part)) redact(*values, text);
         } catch (const templates::Failure&) {  // then it has put nothing into the error
         }
@@ -120,8 +132,8 @@ FileLook look_of(const model::Template& block) {
 }
 
 Status render(const model::Template& block, const TemplateTask& task, const TemplateAnswers& answers,
-              watch_event::Rendered& out) {
-    DROVER_TRY(const auto destination, place(block.dest_path(), task, "destination"));
+              TemplateOutput& out) {
+    DROVER_CHECK(place(block.dest_path(), task, "destination"));
     auto text = block.embedded_tmpl();
     if (!block.source_path().empty()) {
         DROVER_TRY(const auto source, place(block.source_path(), task, "source"));
@@ -137,24 +149,34 @@ Status render(const model::Template& block, const TemplateTask& task, const Temp
     DROVER_TRY(const auto parsed,
                templates::Template::parse(std::move(text), options, templates::job_functions())
                    .context(name + ": parse"));
-    TaskSources sources(task, answers);
+    TaskSources sources(task, answers, out);
     DROVER_TRY(auto rendered, parsed.render(&sources).context(name + ": execute"));
-    out.asked = std::move(rendered.asked);
+    out.text = std::move(rendered.text);
     out.missing = std::move(rendered.missing);
-    if (!out.missing.empty()) return {};
-    DROVER_TRY(out.changed, replace_beneath(destination.root, destination.path, rendered.text, look_of(block))
-                                .context("error rendering " + block.dest_path()));
     return {};
 }
 
 }  // namespace
 
-watch_event::Rendered render_template(const model::Template& block, size_t which, const TemplateTask& task,
-                                      const TemplateAnswers& answers) {
-    watch_event::Rendered out{.which = which, .asked = {}, .missing = {}, .changed = false, .error = {}};
+TemplateOutput render_template(const model::Template& block, const TemplateTask& task,
+                               const TemplateAnswers& answers) {
+    TemplateOutput out;
     if (Status done = render(block, task, answers, out); !done)
         out.error = without_secrets(done.error().message(), answers);
     return out;
+}
+
+Result<bool> write_template(const model::Template& block, const TemplateTask& task, const std::string& text) {
+    DROVER_TRY(const auto at, place(block.dest_path(), task, "destination"));
+    return replace_beneath(at.root, at.path, text, look_of(block)).context("error rendering " + block.dest_path());
+}
+
+std::optional<int64_t> template_written_at(const model::Template& block, const TemplateTask& task) {
+    const auto at = place(block.dest_path(), task, "destination");
+    struct stat st {};
+    if (!at || ::lstat(join_path(at->root, at->path).c_str(), &st) != 0) return std::nullopt;
+    // A task can set any time on its files.
+    return std::clamp<int64_t>(st.st_mtim.tv_sec, 0, INT64_MAX / kSecond - 1) * kSecond + st.st_mtim.tv_nsec;
 }
 
 std::string file_version(const std::string& name, const TemplateTask& task) {

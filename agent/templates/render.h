@@ -35,8 +35,20 @@ std::string file_version(const std::string& name, const TemplateTask& task);
 
 using TemplateAnswers = std::map<templates::Question, templates::Answer>;
 
-watch_event::Rendered render_template(const model::Template& block, size_t which, const TemplateTask& task,
-                                      const TemplateAnswers& answers);
+struct TemplateOutput {
+    std::string text;
+    TemplateAnswers read;     // all data that it asked for, also before an error
+    std::string vault_token;  // if it read VAULT_TOKEN
+    std::vector<std::string> missing;
+    std::string error;
+};
+TemplateOutput render_template(const model::Template& block, const TemplateTask& task,
+                               const TemplateAnswers& answers);
+
+// Replaces the block's file atomically. Returns false if it already had this text.
+Result<bool> write_template(const model::Template& block, const TemplateTask& task, const std::string& text);
+// Returns the modification time of the block's file in unix ns, if it exists.
+std::optional<int64_t> template_written_at(const model::Template& block, const TemplateTask& task);
 
 // What the file of a block with `env = true` says. Errors are in Nomad's words.
 Result<std::map<std::string, std::string>> template_environment(const model::Template& block,

@@ -12,6 +12,20 @@ namespace {
 
 constexpr int64_t kTellAfterNs = 3 * kSecond;  // most data is there sooner
 constexpr size_t kNamesTold = 3;
+// A start that has its files waits this long for newer data, which would otherwise restart it again.
+constexpr int64_t kRefreshWaitNs = 10 * kSecond;
+
+bool reads_vault(const templates::Question& question) {
+    using Kind = templates::Question::Kind;
+    return question.kind == Kind::VaultSecret || question.kind == Kind::VaultSecrets ||
+           question.kind == Kind::VaultCertificate;
+}
+
+const TemplateRetries& retries_for(const templates::Question& question, const SourceRetries& all) {
+    using Kind = templates::Question::Kind;
+    if (reads_vault(question)) return all.vault;
+    return question.kind >= Kind::ConsulKey && question.kind <= Kind::ConsulCaLeaf ? all.consul : all.nomad;
+}
 
 void earlier(std::optional<int64_t>& at, const std::optional<int64_t>& other) {
     if (other && (!at || *other < *at)) at = other;
@@ -19,7 +33,7 @@ void earlier(std::optional<int64_t>& at, const std::optional<int64_t>& other) {
 
 }  // namespace
 
-TemplateWatcher::TemplateWatcher(std::vector<TemplateRules> rules, TemplateRetries retries)
+TemplateWatcher::TemplateWatcher(std::vector<TemplateRules> rules, SourceRetries retries)
     : retries_(retries) {
     for (auto& one : rules) all_.push_back({.rules = std::move(one)});
 }
@@ -29,6 +43,7 @@ std::vector<WatchAction> TemplateWatcher::step(const WatchInput& input, Tick tic
     actions_.clear();
     if (!failed_) {
         std::visit([this](const auto& event) { on(event); }, input);
+        if (!failed_) check_ready();
         // What is being rendered may have changed too.
         if (!failed_ && act_at_ && *act_at_ <= tick_.now_ns && !rendering()) act();
         if (!failed_) arm();
@@ -40,16 +55,31 @@ void TemplateWatcher::on(const watch_event::Begin& event) {
     changed_.clear();  // a new start finds the files as they are
     act_at_.reset();
     ready_ = false;
-    if (event.anew)
-        for (auto& one : all_) one.written = false;
-    if (begun_ && all_written()) {
-        ready_ = true;
-        actions_.emplace_back(watch_action::Ready{});
-        return;
-    }
     tell_at_ = tick_.now_ns + kTellAfterNs;
-    if (std::exchange(begun_, true) && !event.anew) return;
-    for (size_t i = 0; i < all_.size(); ++i) render(i);
+    refresh_until_ = tick_.now_ns + kRefreshWaitNs;
+    const bool render_all = !begun_ || event.anew || new_token_;
+    begun_ = true;
+    new_token_ = false;
+    for (size_t i = 0; i < all_.size(); ++i) {
+        auto& one = all_[i];
+        one.written = !event.anew && (one.written || event.written.contains(i));
+        if ((render_all || one.due_at) && !(one.rules.once && one.written)) render(i);
+    }
+}
+
+void TemplateWatcher::check_ready() {
+    if (refresh_until_ && *refresh_until_ <= tick_.now_ns) refresh_until_.reset();
+    if (!begun_ || ready_ || !all_written()) return;
+    if (refresh_until_ && std::ranges::any_of(all_, [this](const One& one) { return refreshing(one); })) return;
+    ready_ = true;
+    tell_at_.reset();
+    refresh_until_.reset();
+    actions_.emplace_back(watch_action::Ready{});
+}
+
+bool TemplateWatcher::refreshing(const One& one) const {
+    const auto unanswered = [this](const auto& question) { return followed_.at(question).news == 0; };
+    return one.rendering || (!one.missing.empty() && std::ranges::any_of(one.asked, unanswered));
 }
 
 void TemplateWatcher::render(size_t which) {
@@ -77,7 +107,6 @@ void TemplateWatcher::on(const watch_event::Rendered& event) {
     }
     one.asked = event.asked;
     one.missing = event.missing;
-    const bool first = !one.written;
     one.written |= event.missing.empty();
     if (one.rules.once && one.written) one.asked.clear();
     follow();
@@ -85,14 +114,8 @@ void TemplateWatcher::on(const watch_event::Rendered& event) {
     // due in time.
     if (!one.due_at)
         for (const auto& question : one.asked) one.again |= followed_[question].news > one.began;
-    // What a task that is found again has in its files may be older than what is known now.
-    if (event.changed && (!first || running_)) note_change(event.which);
+    if (event.changed && (ready_ || running_)) note_change(event.which);
     if (one.again && !(one.rules.once && one.written)) render(event.which);
-    if (all_written() && !ready_) {
-        ready_ = true;
-        tell_at_.reset();
-        actions_.emplace_back(watch_action::Ready{});
-    }
 }
 
 // What any template asks for, and no more.
@@ -119,7 +142,7 @@ void TemplateWatcher::on(const watch_event::Answered& event) {
     for (size_t i = 0; i < all_.size(); ++i) {
         auto& one = all_[i];
         if (!one.asked.contains(event.question)) continue;
-        if (!one.written) {  // the task waits for it
+        if (!ready_ && !running_) {  // the task waits for it
             render(i);
             continue;
         }
@@ -141,23 +164,40 @@ void TemplateWatcher::on(const watch_event::Unanswered& event) {
     const bool needed = std::any_of(all_.begin(), all_.end(), [&](const One& one) {
         return !one.written && one.asked.contains(event.question);
     });
-    const bool last =
-        event.retry == Retry::No || (retries_.attempts > 0 && source.attempts >= retries_.attempts);
+    const auto& retries = retries_for(event.question, retries_);
+    const bool last = event.retry == Retry::No || (retries.attempts > 0 && source.attempts >= retries.attempts);
     if (needed && last) {
         failed_ = true;
         actions_.emplace_back(watch_action::Fail{event.error});
         return;
     }
     const auto doublings = std::min<int64_t>(source.attempts - 1, 30);
-    source.again_at = tick_.now_ns + std::min(retries_.backoff_max_ns, retries_.backoff_ns << doublings);
+    const bool capped = retries.backoff_ns > (retries.backoff_max_ns >> doublings);
+    const int64_t delay = capped ? retries.backoff_max_ns : retries.backoff_ns << doublings;
+    const auto jitter = tick_.random % static_cast<uint64_t>(std::max<int64_t>(delay / 4, 1));
+    source.again_at = tick_.now_ns + delay - static_cast<int64_t>(jitter);
 }
 
-void TemplateWatcher::on(const watch_event::Running&) {
-    if (std::exchange(running_, true)) return;
+void TemplateWatcher::on(const watch_event::Running& event) {
+    const bool started = !std::exchange(running_, true) && !event.recovered;
+    tell_at_.reset();
     for (size_t i = 0; i < all_.size(); ++i)
-        if (all_[i].rules.script_at_first && all_[i].written)
-            actions_.emplace_back(watch_action::RunScript{i});
-    for (const auto which : std::exchange(changed_, {})) note_change(which);  // while it started
+        if (started && all_[i].rules.script_at_first) actions_.emplace_back(watch_action::RunScript{i});
+    changed_.insert(event.pending.begin(), event.pending.end());
+    for (const auto which : std::exchange(changed_, {})) note_change(which);
+}
+
+// Drops Vault's responses, so that no file mixes secrets of both tokens and a restart waits for the new ones.
+void TemplateWatcher::on(const watch_event::VaultTokenReplaced&) {
+    new_token_ = true;
+    for (auto& [question, source] : followed_) {
+        if (!reads_vault(question)) continue;
+        source = {};
+        actions_.emplace_back(watch_action::Forget{question});
+        actions_.emplace_back(watch_action::Follow{question});
+    }
+    for (size_t i = 0; i < all_.size(); ++i)
+        if (std::ranges::any_of(all_[i].asked, reads_vault)) render(i);
 }
 
 void TemplateWatcher::on(const watch_event::Ended&) {
@@ -231,6 +271,7 @@ void TemplateWatcher::arm() {
     for (const auto& [question, source] : followed_) earlier(at, source.again_at);
     if (!rendering()) earlier(at, act_at_);
     earlier(at, tell_at_);
+    earlier(at, refresh_until_);
     if (at) actions_.emplace_back(watch_action::ArmTimer{*at});
 }
 

@@ -7,8 +7,8 @@
 //   Ready later: Answered -> wait (min, max) -> Render -> Rendered, the file is another -> splay -> Restart,
 //   Signal or script
 //
-// Nothing is stored. After the agent's death all are rendered again, and only a file that becomes another one
-// counts as a change.
+// The machine stores nothing. After an agent restart, Begin names the existing files and Running the pending
+// changes.
 #pragma once
 #include <cstdint>
 #include <map>
@@ -42,11 +42,17 @@ struct TemplateRetries {
     int64_t attempts = 12;  // 0: no end
     int64_t backoff_ns = 250 * kMillisecond;
     int64_t backoff_max_ns = kMinute;
+
+    bool operator==(const TemplateRetries&) const = default;
+};
+struct SourceRetries {
+    TemplateRetries nomad = {}, consul = {}, vault = {};
 };
 
 namespace watch_event {
 struct Begin {          // a start is prepared, or a task that runs was found again
     bool anew = false;  // the files are rendered again, also where their data is the same
+    std::set<size_t> written = {};  // by an earlier agent
 };
 struct Rendered {
     size_t which = 0;
@@ -63,14 +69,18 @@ struct Unanswered {  // Follow has ended
     std::string error;
     Retry retry = Retry::Yes;
 };
-struct Running {};
+struct Running {                    // also when the task's driver has reconnected
+    std::set<size_t> pending = {};  // changes that have not been delivered
+    bool recovered = false;         // an earlier agent started the task
+};
+struct VaultTokenReplaced {};
 struct Ended {};
 struct TimerFired {};
 }  // namespace watch_event
 
 using WatchInput =
     std::variant<watch_event::Begin, watch_event::Rendered, watch_event::Answered, watch_event::Unanswered,
-                 watch_event::Running, watch_event::Ended, watch_event::TimerFired>;
+                 watch_event::Running, watch_event::VaultTokenReplaced, watch_event::Ended, watch_event::TimerFired>;
 
 namespace watch_action {
 struct Render {
@@ -113,7 +123,7 @@ class TemplateWatcher {
         uint64_t random = 0;  // fresh bits
     };
 
-    TemplateWatcher(std::vector<TemplateRules> rules, TemplateRetries retries);
+    TemplateWatcher(std::vector<TemplateRules> rules, SourceRetries retries);
 
     std::vector<WatchAction> step(const WatchInput& input, Tick tick);
 
@@ -124,7 +134,7 @@ class TemplateWatcher {
         bool again = false;                 // data came while it was rendered
         uint64_t began = 0;                 // which news it was rendered with,
         int64_t began_at = 0;               // and when
-        bool written = false;               // by this process
+        bool written = false;               // the file exists
         std::optional<int64_t> changed_at;  // its data, for the first time since it was rendered
         std::optional<int64_t> due_at;
         std::set<templates::Question> asked;
@@ -142,25 +152,30 @@ class TemplateWatcher {
     void on(const watch_event::Answered&);
     void on(const watch_event::Unanswered&);
     void on(const watch_event::Running&);
+    void on(const watch_event::VaultTokenReplaced&);
     void on(const watch_event::Ended&);
     void on(const watch_event::TimerFired&);
 
     void render(size_t which);
     void follow();
     void note_change(size_t which);
+    void check_ready();
+    bool refreshing(const One& one) const;
     void act();
     void tell_missing();
     void arm();
     bool rendering() const;
     bool all_written() const;
 
-    const TemplateRetries retries_;
+    const SourceRetries retries_;
     std::vector<One> all_;
     std::map<templates::Question, Source> followed_;
     uint64_t news_ = 0;  // answers so far
     bool begun_ = false, running_ = false, ready_ = false, failed_ = false;
     std::set<size_t> changed_;       // files that the task has not been told of
     std::optional<int64_t> act_at_;  // when it will be
+    bool new_token_ = false;  // the next start has another VAULT_TOKEN
+    std::optional<int64_t> refresh_until_;  // after this, a start uses the files as they are
     std::optional<int64_t> tell_at_;
     std::string told_;
 

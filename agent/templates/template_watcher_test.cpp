@@ -19,7 +19,7 @@ const Question kVariable{.kind = Question::Kind::Variable, .name = "app"};
 class Watch {
  public:
     explicit Watch(std::vector<TemplateRules> rules, TemplateRetries retries = {})
-        : watcher_(std::move(rules), retries) {}
+        : watcher_(std::move(rules), {.consul = retries}) {}
 
     std::string operator()(const WatchInput& input) {
         std::vector<std::string> words;
@@ -196,6 +196,42 @@ TEST(TemplateWatcher, AfterTheAgentsDeathOnlyAnotherTextActs) {
         EXPECT_EQ(watch(watch_event::Rendered{.which = 0, .asked = {kKey}, .changed = changed}),
                   changed ? "follow key, ready, restart" : "follow key, ready");
     }
+}
+
+TEST(TemplateWatcher, ARecoveredTaskRunsAndRestartsWithoutItsSource) {
+    Watch watch({{}, {.once = true}}, {.attempts = 1});
+    EXPECT_EQ(watch(watch_event::Begin{.written = {0, 1}}), "render 0");
+    watch(watch_event::Running{.recovered = true});
+    watch(watch_event::Rendered{.which = 0, .asked = {kKey}, .missing = {"x"}});
+    EXPECT_EQ(watch(watch_event::Unanswered{kKey, "down", Retry::No}), "");
+    watch(watch_event::Ended{});
+    EXPECT_EQ(watch(watch_event::Begin{}), "");
+    EXPECT_EQ(watch.after(10 * kSecond), "follow key, Missing: x (down), ready");
+}
+
+TEST(TemplateWatcher, ARecoveredTaskGetsOnlyItsPendingScripts) {
+    const TemplateRules script{.change = TemplateChange::Script, .once = true, .script_at_first = true};
+    Watch watch({script, script});
+    watch(watch_event::Begin{.written = {0, 1}});
+    EXPECT_EQ(watch(watch_event::Running{.pending = {1}, .recovered = true}), "script 1");
+}
+
+TEST(TemplateWatcher, TheRestartForANewVaultTokenWaitsForItsSecrets) {
+    const Question secret{.kind = Question::Kind::VaultSecret, .name = "db"};
+    const watch_event::Rendered written{.which = 0, .asked = {secret}, .changed = true};
+    const watch_event::Rendered missing{.which = 0, .asked = {secret}, .missing = {"db"}};
+    Watch watch({{.wait_min_ns = kMinute}});
+    watch(watch_event::Begin{});
+    watch(written);
+    watch(watch_event::Running{});
+    EXPECT_EQ(watch(watch_event::VaultTokenReplaced{}), "forget db, follow db, render 0");
+    watch(missing);
+    watch(watch_event::Ended{});
+    EXPECT_EQ(watch(watch_event::Begin{}), "render 0");
+    EXPECT_EQ(watch(missing), "");
+    EXPECT_EQ(watch(watch_event::Answered{secret}), "render 0");
+    EXPECT_EQ(watch(written), "ready");
+    EXPECT_EQ(watch(watch_event::Running{}), "");
 }
 
 TEST(TemplateWatcher, AChangeWhileTheTaskStartsIsNotLost) {

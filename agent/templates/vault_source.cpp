@@ -2,6 +2,7 @@
 #include "agent/templates/vault_source.h"
 
 #include "agent/neighbour/lease.h"
+#include "agent/vault/lifetime.h"
 #include "base/clock.h"
 #include "base/strings.h"
 #include "http/url.h"
@@ -16,7 +17,6 @@ using templates::Question;
 
 constexpr int kNone = 404;
 constexpr int64_t kLookForMissingNs = 5 * kSecond;
-constexpr const char* kUse = "vault";
 
 // What tells one question from another, in the agent's memory.
 std::string key_of(const Question& question) {
@@ -26,21 +26,6 @@ std::string key_of(const Question& question) {
 
 bool writes(const Question& question) {
     return question.kind == Question::Kind::VaultCertificate || !question.parameters.empty();
-}
-
-template <class Message>
-Message read_as(const std::string& text) {
-    Message message;
-    if (!model::json::decode(text, message)) message.Clear();  // the secret's own field, of another kind
-    return message;
-}
-
-// When there may be another answer, of one that has no lease which can be renewed.
-int64_t next_look(const std::string& text, int64_t lease_ns, int64_t usual_ns) {
-    const auto data = read_as<vault::Secret>(text).data();
-    const int64_t now = unix_now();
-    if (data.rotation_period() > 0) return now + seconds(data.ttl()) + kSecond;  // just after it was rotated
-    return now + (lease_ns > 0 ? std::min(lease_ns, usual_ns) : usual_ns);
 }
 
 }  // namespace
@@ -68,15 +53,7 @@ Neighbour::Request vault_request(const Question& question, const std::string& mo
 }
 
 std::shared_ptr<VaultSource> VaultSource::create(const Strand& strand, Task task) {
-    std::shared_ptr<VaultSource> source(new VaultSource(strand, std::move(task)));
-    source->replaced_ =
-        source->task_.tokens->on_replaced(source->task_.owner, kUse, strand, [weak = std::weak_ptr(source)] {
-            const auto self = weak.lock();
-            if (!self) return;
-            for (auto& [question, asked] : self->asked_)
-                if (asked.done) self->read(question, asked);
-        });
-    return source;
+    return std::shared_ptr<VaultSource>(new VaultSource(strand, std::move(task)));
 }
 
 void VaultSource::ask(const Question& question, uint64_t index, Done done) {
@@ -85,11 +62,12 @@ void VaultSource::ask(const Question& question, uint64_t index, Done done) {
     if (index > 0) return wait(question);
     const auto secrets = task_.tokens->secrets().of(task_.owner);
     const auto held = secrets.held().find(key_of(question));
-    if (held == secrets.held().end() || is_over(held->second.lease(), unix_now()))
+    if (held == secrets.held().end() || is_over(held->second.lease(), unix_now()) ||
+        (task_.read_once && held->second.polled()))
         return read(question, asked);
     asked.held = held->second;
-    asked.look_at = care_at(asked.held.lease());
-    run_on(strand_, [weak = weak_from_this(), question, serial = ++asked.serial] {
+    asked.look_at = refresh_at(asked.held);
+    run_on(strand_, [weak = weak_from_this(), question, serial = asked.serial = ++serials_] {
         const auto self = weak.lock();
         const auto found = self ? self->asked_.find(question) : decltype(self->asked_.end()){};
         if (self && found != self->asked_.end() && found->second.serial == serial)
@@ -97,21 +75,25 @@ void VaultSource::ask(const Question& question, uint64_t index, Done done) {
     });
 }
 
-void VaultSource::call(const Question& question, Neighbour::Request request, Then then) {
-    auto& asked = asked_.at(question);
-    const auto token = task_.tokens->find(task_.owner, kUse);
-    if (token) {
-        request.token = token->secret();
-        request.headers = VaultClient::in_space(token->space());
-    }
-    auto done = [weak = weak_from_this(), question, then,
-                 serial = ++asked.serial](const Result<http::Response>& answer) {
+template <class T>
+std::function<void(Result<T>)> VaultSource::guarded(const Question& question,
+    void (VaultSource::*then)(const Question&, Asked&, const Result<T>&)) {
+    return [weak = weak_from_this(), question, then, serial = asked_.at(question).serial = ++serials_](const Result<T>& result) {
         const auto self = weak.lock();
         if (!self) return;
         const auto found = self->asked_.find(question);
         if (found != self->asked_.end() && found->second.serial == serial)
-            (self.get()->*then)(question, found->second, answer);
+            (self.get()->*then)(question, found->second, result);
     };
+}
+
+void VaultSource::call(const Question& question, Neighbour::Request request, Then then) {
+    const auto token = task_.tokens->find(task_.owner, Tokens::kVault);
+    if (token) {
+        request.token = token->secret();
+        request.headers = VaultClient::in_space(token->space());
+    }
+    auto done = guarded(question, then);
     if (token) return task_.vault->call(strand_, std::move(request), std::move(done));
     run_on(strand_, [done = std::move(done)] {
         done(Error(Code::Unavailable, "the task has no token of Vault", Retry::Yes));
@@ -124,7 +106,7 @@ void VaultSource::wait(const Question& question) {
     auto& asked = asked_.at(question);
     asked.timer.expires_after(std::chrono::nanoseconds(std::max<int64_t>(asked.look_at - unix_now(), 0)));
     asked.timer.async_wait([weak = weak_from_this(), question,
-                            serial = ++asked.serial](const boost::system::error_code& aborted) {
+                            serial = asked.serial = ++serials_](const boost::system::error_code& aborted) {
         const auto self = weak.lock();
         if (aborted || !self) return;
         const auto found = self->asked_.find(question);
@@ -134,29 +116,23 @@ void VaultSource::wait(const Question& question) {
 }
 
 void VaultSource::look(const Question& question, Asked& asked) {
-    if (!asked.held.lease().renewable()) return read(question, asked);
-    vault::LeaseRenewal body;
-    body.set_lease_id(asked.held.lease_id());
-    call(question, {.method = "PUT", .path = "/v1/sys/leases/renew", .body = model::json::encode(body)},
-         &VaultSource::renewed);
+    const auto token = task_.tokens->find(task_.owner, Tokens::kVault);
+    if (!token || !asked.held.lease().renewable()) return read(question, asked);
+    task_.vault->renew_secret(strand_, *token, asked.held, guarded(question, &VaultSource::renewed));
 }
 
-void VaultSource::renewed(const Question& question, Asked& asked, const Result<http::Response>& answer) {
-    const auto said = answer ? read_as<vault::Answer>(answer->body) : vault::Answer();
-    client::Lease lease;
-    lease.set_since(unix_now());
-    lease.set_length(seconds(said.lease_duration()));
-    lease.set_renewable(said.renewable());
-    const bool away = !answer && is_away(answer.error().code()) && !is_over(asked.held.lease(), unix_now());
-    if (away) {  // it is good for as long again
-        asked.look_at = unix_now() + kLookForMissingNs;
-        return wait(question);
-    }
-    if (!answer || lease.length() == 0 || is_worn_out(lease, asked.held.first_length()))
-        return read(question, asked);
-    *asked.held.mutable_lease() = lease;
-    asked.look_at = care_at(lease);
+void VaultSource::renewed(const Question& question, Asked& asked, const Result<client::Lease>& lease) {
+    if (!lease && !is_revoked(lease.error().code())) return retry(question, asked);
+    if (!lease || is_worn_out(*lease, asked.held.first_length())) return read(question, asked);
+    *asked.held.mutable_lease() = *lease;
+    asked.look_at = refresh_at(asked.held);
+    asked.backoff.reset();
     hold(question, asked);
+    wait(question);
+}
+
+void VaultSource::retry(const Question& question, Asked& asked) {
+    asked.look_at = unix_now() + asked.backoff.next(end_of(asked.held.lease()) - unix_now());
     wait(question);
 }
 
@@ -174,43 +150,49 @@ void VaultSource::read(const Question& question, Asked& asked) {
 }
 
 void VaultSource::found_mount(const Question& question, Asked& asked, const Result<http::Response>& answer) {
-    if (!answer) return end(asked, answer.error());
-    const auto said = read_as<vault::Mount>(answer->body).data();
+    if (!answer) return read_failed(question, asked, answer.error());
+    vault::Mount mount;
+    if (!model::json::decode(answer->body, mount)) mount.Clear();
+    const auto& said = mount.data();
     const auto version = said.options().find("version");
-    asked.mount = Mount{said.path(), version != said.options().end() && version->second == "2"};
+    asked.mount = Mount{said.path(), version != said.options().end() && version->second == "2",
+ said.type() == "kv" || said.type() == "generic" || said.type() == "cubbyhole"};
     read(question, asked);
 }
 
 void VaultSource::found(const Question& question, Asked& asked, const Result<http::Response>& answer) {
-    if (!answer) return end(asked, answer.error());
+    if (!answer) return read_failed(question, asked, answer.error());
+    asked.backoff.reset();
     asked.held.Clear();
     if (answer->status == kNone) {
         asked.look_at = unix_now() + kLookForMissingNs;
         return end(asked, Answer{Answer::State::Absent});
     }
-    const auto said = read_as<vault::Answer>(answer->body);
-    const int64_t length = seconds(said.lease_duration());
-    const int64_t until = seconds(read_as<vault::Secret>(answer->body).data().expiration());
-    const bool certificate = writes(question) && until > unix_now();
-    asked.look_at = next_look(answer->body, length, task_.look_every_ns);
-    if (!said.lease_id().empty() || certificate) {
-        asked.held.set_text(answer->body);
-        asked.held.set_lease_id(said.lease_id());
-        auto& lease = *asked.held.mutable_lease();
-        lease.set_since(unix_now());
-        lease.set_length(certificate ? until - unix_now() : length);
-        lease.set_renewable(!certificate && said.renewable());
-        asked.held.set_first_length(lease.length());
-        asked.look_at = care_at(lease);
-        hold(question, asked);
-    }
+    auto lifetime = vault_lifetime({.body = answer->body, .write = writes(question),
+                                    .key_value = asked.mount->key_value, .received_at = unix_now()},
+                                   task_.look_every_ns);
+    asked.held = std::move(lifetime.secret);
+    asked.look_at = refresh_at(asked.held);
+    if (!lifetime.repeatable) hold(question, asked);
     end(asked, Answer{Answer::State::Here, answer->body});
 }
 
-void VaultSource::hold(const Question& question, const Asked& asked) {
+// While the previous secret is valid, the caller keeps it and sees no error.
+void VaultSource::read_failed(const Question& question, Asked& asked, const Error& why) {
+    const auto& held = asked.held;
+    if (held.has_lease() && !held.polled() && !is_over(held.lease(), unix_now())) return retry(question, asked);
+    end(asked, why);
+}
+
+void VaultSource::hold(const Question& question, Asked& asked) {
+    if (task_.read_once) asked.held.set_unattended(true);
     task_.tokens->secrets().change(task_.owner, [&](client::TaskSecrets& secrets) {
-        (*secrets.mutable_held())[key_of(question)] = asked.held;
+        auto& held = *secrets.mutable_held();
+        for (auto at = held.begin(); at != held.end();)
+            at = is_over(at->second.lease(), unix_now()) ? held.erase(at) : std::next(at);
+        held[key_of(question)] = asked.held;
     });
+    if (task_.read_once) task_.tokens->renew_unattended(task_.owner);
 }
 
 void VaultSource::end(Asked& asked, Result<Answer> answer) {

@@ -26,6 +26,7 @@ class VaultSource : public std::enable_shared_from_this<VaultSource> {
         std::shared_ptr<Tokens> tokens;
         Tokens::Owner owner;
         int64_t look_every_ns = 0;  // at what has no lease and may change all the same
+        bool read_once = false;     // for secret blocks: no polled response is reused, and LeaseRenewer renews
     };
     static std::shared_ptr<VaultSource> create(const Strand& strand, Task task);
 
@@ -39,6 +40,7 @@ class VaultSource : public std::enable_shared_from_this<VaultSource> {
     struct Mount {
         std::string path;  // "secret/"
         bool divided;      // KV version 2: secrets are below data/, their names below metadata/
+        bool key_value = false;
     };
     struct Asked {
         explicit Asked(const Strand& strand) : timer(strand) {}
@@ -49,9 +51,14 @@ class VaultSource : public std::enable_shared_from_this<VaultSource> {
         int64_t look_at = 0;  // unix ns
         std::optional<Mount> mount;
         client::HeldAnswer held;
+        RetryBackoff backoff;
     };
     VaultSource(const Strand& strand, Task task) : strand_(strand), task_(std::move(task)) {}
 
+    // Wraps `then` in a callback that does nothing once the question is forgotten or has a newer request.
+    template <class T>
+    std::function<void(Result<T>)> guarded(const templates::Question& question,
+        void (VaultSource::*then)(const templates::Question&, Asked&, const Result<T>&));
     using Then = void (VaultSource::*)(const templates::Question&, Asked&, const Result<http::Response>&);
     void call(const templates::Question& question, Neighbour::Request request, Then then);
     void wait(const templates::Question& question);
@@ -59,14 +66,16 @@ class VaultSource : public std::enable_shared_from_this<VaultSource> {
     void read(const templates::Question& question, Asked& asked);
     void found_mount(const templates::Question&, Asked&, const Result<http::Response>&);
     void found(const templates::Question&, Asked&, const Result<http::Response>&);
-    void renewed(const templates::Question&, Asked&, const Result<http::Response>&);
-    void hold(const templates::Question& question, const Asked& asked);
+    void renewed(const templates::Question&, Asked&, const Result<client::Lease>&);
+    void read_failed(const templates::Question& question, Asked& asked, const Error& why);
+    void retry(const templates::Question& question, Asked& asked);
+    void hold(const templates::Question& question, Asked& asked);
     void end(Asked& asked, Result<templates::Answer> answer);
 
     const Strand strand_;
     const Task task_;
-    std::shared_ptr<void> replaced_;  // tells that the task has another token
     std::map<templates::Question, Asked> asked_;
+    uint64_t serials_ = 0;  // unique also when a question is forgotten and asked again
 };
 
 // The call that asks it, where the secrets engine at `mount` has its parts divided or not. Pure.

@@ -26,6 +26,11 @@ std::string said_errors(const std::string& body) {
                        "");
 }
 
+// Not a rejection: a proxy in front of Vault may have sent it.
+Error malformed(const Error& why) {
+    return {Code::Internal, "malformed response from Vault: " + why.message(), Retry::Yes};
+}
+
 std::string cluster_of(const agentconfig::Vault& block) {
     return block.name().empty() ? kDefaultCluster : block.name();
 }
@@ -86,7 +91,7 @@ void VaultClient::ask_token(const Strand& strand, Request request, client::Token
              if (!answer) return done(answer.error());
              vault::Answer said;
              if (auto read = model::json::decode(answer->body, said); !read)
-                 return done(std::move(read).error());
+                 return done(malformed(read.error()));
              const auto& auth = said.auth();
              if (auth.client_token().empty())
                  return done(make_error(Code::InvalidArgument, "Vault answers {} and no token{}{}",
@@ -117,6 +122,33 @@ void VaultClient::renew(const Strand& strand, const client::Token& token, Done d
     ask_token(strand,
               {.method = "POST", .path = "/v1/auth/token/renew-self", .body = "{}", .token = token.secret()},
               token, std::move(done));
+}
+
+void VaultClient::renew_secret(const Strand& strand, const client::Token& token, const client::HeldAnswer& secret,
+                               LeaseDone done) const {
+    if (!secret.auth_token().empty()) {
+        auto issued = token;
+        issued.set_secret(secret.auth_token());
+        return renew(strand, issued, [done = std::move(done)](const Result<client::Token>& renewed) {
+            if (!renewed) return done(renewed.error());
+            done(renewed->lease());
+        });
+    }
+    vault::LeaseRenewal body;
+    body.set_lease_id(secret.lease_id());
+    call(strand,
+         {.method = "PUT",
+          .path = "/v1/sys/leases/renew",
+          .body = model::json::encode(body),
+          .token = token.secret(),
+          .headers = in_space(token.space())},
+         [done = std::move(done)](const Result<http::Response>& response) {
+             if (!response) return done(response.error());
+             vault::Answer renewed;
+             if (auto read = model::json::decode(response->body, renewed); !read)
+                 return done(malformed(read.error()));
+             done(make_lease(unix_now(), seconds(renewed.lease_duration()), renewed.renewable()));
+         });
 }
 
 void VaultClient::give_back(const Strand& strand, const client::Token& token,

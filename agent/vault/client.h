@@ -23,6 +23,8 @@ class VaultClient final : public Neighbour, public TokenIssuer {
 
     void login(const Strand& strand, const Login& login, Done done) const override;
     void renew(const Strand& strand, const client::Token& token, Done done) const override;
+    void renew_secret(const Strand& strand, const client::Token& token, const client::HeldAnswer& secret,
+                      LeaseDone done) const override;
     void give_back(const Strand& strand, const client::Token& token,
                    std::function<void(Status)> done) const override;
 

@@ -153,13 +153,17 @@ vault {{
         agent.wait_running("app", 1)
         wait_for("a first start", lambda: len(self.said()) == 1)
         first_lease = self.files().split()[0]
+        certificate = self.files().partition("BEGIN")[2]
         vault.revoke(self.said()[0][-1])
-        wait_for("a second one", lambda: len(self.said()) >= 2)
+        wait_for("a second one", lambda: self.said()[1:])
         second = self.said()[1][-1]
         self.assertEqual(vault.token_accessors(), [vault.lookup(second)["accessor"]])
         self.assertEqual(self.said()[1][2:], [second, second])
         self.assertIn("Vault: new Vault token acquired", self.events())
         wait_for("other credentials", lambda: vault.leases() == self.files().split()[:1] != [first_lease])
+        wait_for("the new token is renewed", lambda: "last_renewal" in vault.lookup(second), every=0.2)
+        self.assertEqual((len(self.said()), agent.log().count("Restart Signaled")), (2, 1))
+        self.assertEqual(self.files().partition("BEGIN")[2], certificate)
 
 
 if __name__ == "__main__":

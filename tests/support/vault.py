@@ -17,12 +17,13 @@ path "pki/issue/*"    { capabilities = ["update"] }
 
 
 class Vault(ExternalServer):
-    def __init__(self, test: unittest.TestCase) -> None:
+    def __init__(self, test: unittest.TestCase, ha_storage: Consul | None = None) -> None:
         super().__init__(test, "vault")
-        (self.dir / "config.json").write_text(json.dumps({
-            "storage": {"file": {"path": "data"}}, "disable_mlock": True, "api_addr": self.address,
-            "listener": {"tcp": {"address": f"127.0.0.1:{self.port}", "tls_disable": True}},
-        }))
+        self._storage: dict[str, Any] = {"file": {"path": "data"}}
+        if ha_storage:
+            self._storage = {"consul": {"address": f"127.0.0.1:{ha_storage.port}", "token": ha_storage.token,
+                                        "disable_registration": "true"}}
+        self._configure(self)
         self.start(sealed=True)
         keys = self.put("/v1/sys/init", {"secret_shares": 1, "secret_threshold": 1})
         self._unseal_key: str = keys["keys"][0]
@@ -33,6 +34,20 @@ class Vault(ExternalServer):
         self.put("/v1/sys/mounts/kv", {"type": "kv"})
         self.put("/v1/sys/mounts/secret", {"type": "kv", "options": {"version": "2"}})
         wait_for("KV 2 is initialized", lambda: self.get("/v1/secret/config"))
+
+    def _configure(self, server: ExternalServer) -> None:
+        (server.dir / "config.json").write_text(json.dumps({
+            "storage": self._storage, "disable_mlock": True, "disable_clustering": True, "api_addr": server.address,
+            "listener": {"tcp": {"address": f"127.0.0.1:{server.port}", "tls_disable": True}},
+        }))
+
+    def start_standby(self, test: unittest.TestCase) -> ExternalServer:
+        """Starts a second Vault on `ha_storage`, which redirects requests to this one."""
+        standby = ExternalServer(test, "vault")
+        self._configure(standby)
+        standby.spawn(["server", "-config=config.json"], lambda: standby.get("/v1/sys/seal-status"))
+        standby.put("/v1/sys/unseal", {"key": self._unseal_key})
+        return standby
 
     def start(self, sealed: bool = False) -> None:
         self.spawn(["server", "-config=config.json"], lambda: self.get("/v1/sys/seal-status"))

@@ -1,30 +1,35 @@
 // SPDX-License-Identifier: Apache-2.0
 // The signed identities that a task asks for by its `identity` blocks, in its environment and in files: its
-// start waits for them, and those with an end are renewed after half of their life. They are kept in memory
-// alone, so a new agent asks for new ones, when they are due.
+// start waits for them, and those with an end are renewed after half of their life. They are stored on tmpfs, so
+// an agent restart renews none early.
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/thread_pool.hpp>
 #include <random>
 
 #include "agent/allocdir/beneath.h"
+#include "agent/neighbour/lease.h"
 #include "agent/task/events.h"
 #include "agent/task/hooks/hook.h"
+#include "agent/task/hooks/notify.h"
 #include "agent/task/prove.h"
 #include "agent/task/runner_context.h"
 #include "base/clock.h"
 #include "base/strings.h"
+#include "proto/client/state.pb.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::agent {
 namespace {
 
-constexpr const char* kIdentityHook = "identity";  // what it remembers: when the next renewal is due, unix ns
+// Agents before 0.2.0 stored only the time of the next renewal, in unix ns, under this name.
+constexpr const char* kIdentityHook = "identity";
 constexpr int64_t kAskAgainMinNs = kSecond, kAskAgainMaxNs = 15 * kSecond;
 
 class IdentityHook final : public LifeHook, public std::enable_shared_from_this<IdentityHook> {
  public:
     explicit IdentityHook(TaskControl& control)
         : control_(control),
+          store_(task_store(control)),
           timer_(control.strand()),
           way_back_(std::make_shared<WayBack>(control.strand())) {
         const auto& task = *control.context()->task;
@@ -33,26 +38,29 @@ class IdentityHook final : public LifeHook, public std::enable_shared_from_this<
         };
         add(task.identity());
         for (const auto& block : task.identities()) add(block);
+        const auto record = store_.read();
+        for (auto& held : held_)
+            if (record.identities().contains(held.block.name())) hold(held, record.identities().at(held.block.name()));
     }
     ~IdentityHook() override { way_back_->close(); }
 
     void prestart(Done done) override {
         begun_ = true;
+        ended_ = false;
         waits_told_ = false;
         done_ = std::move(done);
         go_on();
+        arm();
     }
     void cancel() override { finish(make_error(Code::Cancelled, "the task is to end")); }
     void running() override {
-        if (std::exchange(begun_, true)) return;
-        const auto due = parse_int(control_.remembered(kIdentityHook));  // the agent was restarted
-        if (!due) return;
-        for (auto& held : held_)
-            if (held.block.ttl() > 0) held.ask_at = mono_now() + std::max<int64_t>(*due - unix_now(), 0);
-        arm();
+        if (!std::exchange(begun_, true)) schedule_unknown();  // the agent was restarted
+        for (const auto& held : held_)
+            if (store_.pending(held.change_key()) != 0) deliver(held);
     }
     void stop(Done done) override {
         ended_ = true;
+        for (auto& held : held_) held.asked = false;
         timer_.cancel();
         done({});
     }
@@ -67,6 +75,7 @@ class IdentityHook final : public LifeHook, public std::enable_shared_from_this<
         bool asked = false;
 
         bool good() const { return !token.empty() && (until == 0 || mono_now() < until); }
+        std::string change_key() const { return "identity/" + block.name(); }
         std::string variable() const {
             return block.name() == "default" ? "NOMAD_TOKEN" : "NOMAD_TOKEN_" + block.name();
         }
@@ -77,6 +86,28 @@ class IdentityHook final : public LifeHook, public std::enable_shared_from_this<
         }
     };
 
+    void hold(Held& held, const client::Token& token) {
+        const int64_t life = token.lease().length();
+        const int64_t since = mono_now() - (unix_now() - token.lease().since());
+        // Not all at the same time that have begun together.
+        std::uniform_int_distribution<int64_t> part(450, 500);
+        held.token = token.secret();
+        held.until = life > 0 ? std::max<int64_t>(since + life, 1) : 0;
+        held.ask_at = life > 0 ? std::max<int64_t>(since + life / 1000 * part(random_), 1) : 0;
+    }
+
+    // Schedules the identities that a running task has but the store lacks. At the task's start each had at least
+    // half of its life left, which spares those with change_mode restart an early renewal.
+    void schedule_unknown() {
+        const int64_t earliest = parse_int(control_.remembered(kIdentityHook)).value_or(0);
+        for (auto& held : held_) {
+            if (!held.token.empty() || held.block.ttl() <= 0) continue;
+            const int64_t due = std::max(earliest, control_.record().state().started_at() + held.block.ttl() / 100 * 45);
+            held.ask_at = mono_now() + std::max<int64_t>(due - unix_now(), 0);
+        }
+        arm();
+    }
+
     // Of the start under way: whatever is not there yet is asked for.
     void go_on() {
         bool all = true;
@@ -86,6 +117,7 @@ class IdentityHook final : public LifeHook, public std::enable_shared_from_this<
             if (held_[i].ask_at <= mono_now()) ask(i);
         }
         if (!all) return;
+        for (const auto& held : held_) store_.acknowledge(held.change_key(), store_.pending(held.change_key()));
         write(held_, [](IdentityHook& self, const Status& written) {
             if (written && self.done_) self.set_environment();
             self.finish(written);
@@ -118,17 +150,22 @@ class IdentityHook final : public LifeHook, public std::enable_shared_from_this<
             return arm();
         }
         held.pause = kAskAgainMinNs;
-        held.token = proof->token;
-        held.until = proof->life_ns > 0 ? now + proof->life_ns : 0;
-        // Not all at the same time that have begun together.
-        std::uniform_int_distribution<int64_t> part(450, 500);
-        held.ask_at = proof->life_ns > 0 ? now + proof->life_ns / 1000 * part(random_) : 0;
+        client::Token token;
+        token.set_secret(proof->token);
+        *token.mutable_lease() = make_lease(unix_now(), proof->life_ns, false);
+        store_.change([&](client::TaskSecrets& record) {
+            (*record.mutable_identities())[held.block.name()] = token;
+            if (control_.record().phase() == client::RUNNING) (*record.mutable_pending())[held.change_key()] = unix_now();
+        });
+        hold(held, token);
         arm();
-        remember();
         if (done_) return go_on();
-        if (!held.block.file()) return tell(held.block);
-        write({held}, [block = held.block](IdentityHook& self, const Status& written) {
-            if (written) return self.tell(block);
+        deliver(held);
+    }
+
+    void deliver(const Held& held) {
+        write({held}, [block = held.block, key = held.change_key()](IdentityHook& self, const Status& written) {
+            if (written) return self.tell(block, key);
             self.control_.show(events::hook_failed(
                 unix_now(), fmt::format("Identity \"{}\" was renewed, but not written: {}", block.name(),
                                         written.error().message())));
@@ -175,16 +212,13 @@ class IdentityHook final : public LifeHook, public std::enable_shared_from_this<
         }
     }
 
-    void tell(const model::WorkloadIdentity& block) {
+    void tell(const model::WorkloadIdentity& block, const std::string& key) {
+        const int64_t pending = store_.pending(key);
+        if (pending == 0) return;
         const auto why = fmt::format("Identity \"{}\" was renewed", block.name());
-        if (block.change_mode() == "restart") return control_.restart(why, false);
-        if (block.change_mode() != "signal") return;
-        control_.signal(block.change_signal(), [weak = weak_from_this(), why](const Status& sent) {
-            if (const auto self = weak.lock(); self && !sent)
-                self->control_.show(events::hook_failed(
-                    unix_now(),
-                    fmt::format("{}, but the task was not told: {}", why, sent.error().message())));
-        });
+        notify_task(control_, weak_from_this(),
+                    {.pending = {{key, pending}}, .mode = block.change_mode(), .signal = block.change_signal(),
+                     .reason = why, .signal_failure = why + ", but the task was not told"});
     }
 
     int64_t next() const {
@@ -192,10 +226,6 @@ class IdentityHook final : public LifeHook, public std::enable_shared_from_this<
         for (const auto& held : held_)
             if (held.ask_at > 0 && !held.asked) at = at == 0 ? held.ask_at : std::min(at, held.ask_at);
         return at;
-    }
-    void remember() {
-        const auto at = next();
-        if (at > 0) control_.remember(kIdentityHook, std::to_string(unix_now() + at - mono_now()));
     }
     void arm() {
         const auto at = next();
@@ -214,6 +244,7 @@ class IdentityHook final : public LifeHook, public std::enable_shared_from_this<
     }
 
     TaskControl& control_;
+    const TaskStore store_;
     std::vector<Held> held_;
     boost::asio::steady_timer timer_;
     const std::shared_ptr<WayBack> way_back_;

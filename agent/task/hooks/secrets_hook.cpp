@@ -7,6 +7,7 @@
 #include "agent/plugin_calls.h"
 #include "agent/task/events.h"
 #include "agent/task/hooks/hook.h"
+#include "agent/task/hooks/notify.h"
 #include "agent/task/hooks/task_sources.h"
 #include "agent/task/runner_context.h"
 #include "agent/templates/follower.h"
@@ -106,12 +107,13 @@ class SecretsHook final : public LifeHook, public std::enable_shared_from_this<S
         done_ = std::move(done);
         over_ = std::make_shared<std::atomic<bool>>(false);
         missing_.clear();
+        if (known_.empty() && of_plugins_.empty()) restore();
         const auto& context = *control_.context();
         for (const auto& block : context.task->secrets())
             if (!is_of_plugin(block)) missing_[question_of(block, context)].insert(block.name());
         if (missing_.empty()) return ask_plugins_from(0);
         follower_ = follow_for_task(
-            control_, [weak = weak_from_this()](const Question& question, Result<Answer> answer) {
+            control_, SourceUse::SecretBlocks, [weak = weak_from_this()](const Question& question, Result<Answer> answer) {
                 if (const auto self = weak.lock()) self->answered(question, std::move(answer));
             });
         for (const auto& [question, names] : missing_) follower_->follow(question);
@@ -131,6 +133,20 @@ class SecretsHook final : public LifeHook, public std::enable_shared_from_this<S
                                  : own.empty()         ? "default"
                                                        : own,
                         .region = context.region};
+    }
+
+    // Loads the values of the last start under an earlier agent, in case a source is unreachable now.
+    void restore() {
+        const auto& context = *control_.context();
+        const auto record = task_store(control_).read();
+        for (const auto& block : context.task->secrets()) {
+            const auto prefix = fmt::format("secret.{}.", block.name());
+            for (const auto& entry : record.environment().secrets()) {
+                if (!entry.name().starts_with(prefix)) continue;
+                auto& values = is_of_plugin(block) ? of_plugins_[block.name()] : known_[question_of(block, context)];
+                values[entry.name().substr(prefix.size())] = entry.value();
+            }
+        }
     }
 
     void answered(const Question& question, Result<Answer> answer) {

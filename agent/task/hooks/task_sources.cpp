@@ -14,7 +14,7 @@
 namespace drover::agent {
 namespace {
 
-std::shared_ptr<VaultSource> vault_of(TaskControl& control) {
+std::shared_ptr<VaultSource> vault_of(TaskControl& control, SourceUse use) {
     const auto& context = *control.context();
     const auto& agent = control.agent();
     const auto vault = agent.vaults.find(context.task->vault().cluster());
@@ -23,12 +23,13 @@ std::shared_ptr<VaultSource> vault_of(TaskControl& control) {
     return VaultSource::create(control.strand(), {.vault = vault->second,
                                                   .tokens = agent.tokens,
                                                   .owner = {context.alloc->id(), context.task->name()},
-                                                  .look_every_ns = usual > 0 ? usual : 5 * kMinute});
+                                                  .look_every_ns = usual > 0 ? usual : 5 * kMinute,
+.read_once = use == SourceUse::SecretBlocks});
 }
 
 }  // namespace
 
-std::shared_ptr<Follower> follow_for_task(TaskControl& control, Follower::Told told,
+std::shared_ptr<Follower> follow_for_task(TaskControl& control, SourceUse use, Follower::Told told,
                                           Follower::FileVersion version) {
     const auto& context = *control.context();
     const auto& alloc = *context.alloc;
@@ -49,7 +50,8 @@ std::shared_ptr<Follower> follow_for_task(TaskControl& control, Follower::Told t
         Follower::Sources{.cluster = agent.cluster,
                           .consul = find_consul(agent.consuls, context.consul_cluster()),
                           .consul_token = std::move(consul_token),
-                          .vault = vault_of(control)},
+                          .vault = vault_of(control, use),
+.consul_max_stale_ns = context.client->template_().max_stale()},
         std::move(identity), std::move(version), std::move(told));
 }
 

@@ -9,8 +9,10 @@ namespace drover::agent {
 
 class TaskControl;
 
+enum class SourceUse { Templates, SecretBlocks };
+
 // Of the start under way, or the last one. `version`: of files, for templates.
-std::shared_ptr<Follower> follow_for_task(TaskControl& control, Follower::Told told,
+std::shared_ptr<Follower> follow_for_task(TaskControl& control, SourceUse use, Follower::Told told,
                                           Follower::FileVersion version = nullptr);
 
 }  // namespace drover::agent

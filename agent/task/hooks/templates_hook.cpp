@@ -7,10 +7,11 @@
 
 #include "agent/task/events.h"
 #include "agent/task/hooks/hook.h"
+#include "agent/task/hooks/notify.h"
 #include "agent/task/hooks/task_sources.h"
 #include "agent/task/runner_context.h"
-#include "agent/templates/render.h"
 #include "agent/templates/script.h"
+#include "agent/templates/update.h"
 #include "base/clock.h"
 #include "base/strings.h"
 #include "model/canonicalize.h"
@@ -69,6 +70,19 @@ TemplateRules rules_of(const model::Template& block, const agentconfig::Template
     return rules;
 }
 
+// nomad_retry also applies to Consul and Vault while their own blocks have the default values.
+SourceRetries retries_of(const agentconfig::Template& client) {
+    const auto read = [](const agentconfig::Retry& block, const TemplateRetries& fallback) {
+        TemplateRetries out;
+        if (block.has_attempts()) out.attempts = block.attempts();
+        if (block.has_backoff()) out.backoff_ns = block.backoff();
+        if (block.has_max_backoff()) out.backoff_max_ns = block.max_backoff() > 0 ? block.max_backoff() : kHour;
+        return out == TemplateRetries() ? fallback : out;
+    };
+    const auto nomad = read(client.nomad_retry(), {});
+    return {nomad, read(client.consul_retry(), nomad), read(client.vault_retry(), nomad)};
+}
+
 // Whether the group's update block says how its allocations restart. One that says nothing but the defaults
 // is no such block: Nomad's command line sends it for every service.
 bool restarts_in_turns(const model::TaskGroup& group) {
@@ -121,7 +135,7 @@ class TemplatesHook final : public LifeHook, public std::enable_shared_from_this
         : control_(control),
           context_(control.context()),
           blocks_(context_->task->templates()),
-          watcher_(all_rules(), retries()),
+          store_(task_store(control)),
           timer_(control.strand()),
           turn_timer_(control.strand()),
           way_back_(std::make_shared<WayBack>(control.strand())) {}
@@ -133,15 +147,28 @@ class TemplatesHook final : public LifeHook, public std::enable_shared_from_this
         turn_ = Turn::None;
         turn_told_ = false;
         turn_timer_.cancel();
-        step(watch_event::Begin{.anew = begun_ && context_->task->restart_policy().render_templates()});
-        begun_ = true;
+        const bool first = !watcher_;
+        if (first) open();
+        const bool anew = context_->task->restart_policy().render_templates();
+        if (anew) inherited_.clear();
+        force_ = first || anew;
+        task_ = std::make_shared<const TemplateTask>(task_of(*control_.context()));
+        step(watch_event::Ended{});
+        step(watch_event::Begin{.anew = anew, .written = inherited_});
     }
     void cancel() override { finish(make_error(Code::Cancelled, "the task is to end")); }
     void running() override {
-        step(watch_event::Running{});
-        if (std::exchange(begun_, true)) return;
-        step(watch_event::Begin{});  // the agent was restarted
-        if (is_restart_due()) perform(watch_action::Restart{});
+        const bool recovered = !watcher_;
+        if (recovered) {
+            open();
+            for (int i = 0; i < blocks_.size(); ++i) inherited_.insert(i);  // also those without digests
+            task_ = std::make_shared<const TemplateTask>(task_of(*control_.context()));
+            step(watch_event::Begin{.written = inherited_});
+        }
+        watch_event::Running event{.recovered = recovered};
+        for (const auto& [which, time] : pending()) event.pending.insert(which);
+        step(event);
+        if (recovered && is_restart_due()) perform(watch_action::Restart{});
     }
     void exited() override { step(watch_event::Ended{}); }
     void stop(Done done) override {
@@ -150,6 +177,10 @@ class TemplatesHook final : public LifeHook, public std::enable_shared_from_this
         timer_.cancel();
         turn_timer_.cancel();
         ended_ = true;
+        ++generation_;
+        watcher_.reset();
+        answers_.clear();
+        store_.change([](client::TaskSecrets& record) { record.clear_templates(); });  // secrets/ is removed
         done({});
     }
 
@@ -159,52 +190,56 @@ class TemplatesHook final : public LifeHook, public std::enable_shared_from_this
         for (const auto& block : blocks_) all.push_back(rules_of(block, context_->client->template_()));
         return all;
     }
-    TemplateRetries retries() const {
-        const auto& retry = context_->client->template_().nomad_retry();
-        TemplateRetries out;
-        if (retry.has_attempts()) out.attempts = retry.attempts();
-        if (retry.has_backoff()) out.backoff_ns = retry.backoff();
-        if (retry.has_max_backoff()) out.backoff_max_ns = retry.max_backoff();
-        return out;
+
+    // Also runs when a dead task is restarted.
+    void open() {
+        ended_ = false;
+        watcher_.emplace(all_rules(), retries_of(context_->client->template_()));
+        inherited_ = open_template_digests(store_, control_.agent().boot_id);
+        if (!context_->task->has_vault()) return;
+        token_listener_ = control_.agent().tokens->on_replaced(
+            store_.owner(), Tokens::kVault, control_.strand(), [weak = weak_from_this()] {
+                if (const auto self = weak.lock()) self->step(watch_event::VaultTokenReplaced{});
+            });
     }
 
-    // Of the start under way, or the last one.
-    const TemplateTask& task() {
-        if (const auto& now = control_.context(); now && (now != context_ || !task_)) {
-            context_ = now;
-            task_ = std::make_shared<const TemplateTask>(task_of(*now));
-        }
-        return *task_;
+    // Returns the time of each template's undelivered change.
+    std::map<int, int64_t> pending() const {
+        const auto record = store_.read();
+        std::map<int, int64_t> all;
+        for (int i = 0; i < blocks_.size(); ++i)
+            if (const auto key = template_change_key(i); record.pending().contains(key)) all[i] = record.pending().at(key);
+        return all;
     }
 
     void step(const WatchInput& input) {
-        if (ended_) return;
-        task();
-        for (const auto& action : watcher_.step(input, {mono_now(), random_()}))
+        if (!watcher_) return;
+        if (control_.context()) context_ = control_.context();
+        for (const auto& action : watcher_->step(input, {mono_now(), random_()}))
             std::visit([this](const auto& one) { perform(one); }, action);
     }
 
     // Runs `work` on the pool and `then` with what it gave on the strand, if this hook is still there.
     template <class Work, class Then>
     void on_pool(Work work, Then then) {
-        run_on(control_.agent().pool, [weak = weak_from_this(), strand = control_.strand(), work, then] {
-            run_on(strand, [weak, then, result = work()]() mutable {
-                if (const auto self = weak.lock(); self && !self->ended_) then(*self, std::move(result));
+        run_on(control_.agent().pool, [weak = weak_from_this(), strand = control_.strand(), generation = generation_, work, then] {
+            run_on(strand, [weak, generation, then, result = work()]() mutable {
+                if (const auto self = weak.lock(); self && self->generation_ == generation) then(*self, std::move(result));
             });
         });
     }
 
     void perform(const watch_action::Render& action) {
+        const TemplateUpdate update{.which = action.which, .force = force_, .inherited = inherited_.contains(action.which)};
         on_pool(
-            [alloc = context_->alloc, block = blocks_[static_cast<int>(action.which)], which = action.which,
-             task = task_, answers = answers_] { return render_template(block, which, *task, answers); },
-            [](TemplatesHook& self, const watch_event::Rendered& rendered) {
-                // Known from now on: whoever renders the file again finds nothing new in it.
-                const auto& mode = self.blocks_[static_cast<int>(rendered.which)].change_mode();
-                const bool restarts = mode.empty() || mode == "restart";
-                if (rendered.changed && restarts && self.control_.record().phase() == client::RUNNING)
-                    self.note_restart();
-                self.step(rendered);
+            [block = blocks_[static_cast<int>(action.which)], update, task = task_, answers = answers_, store = store_] {
+                return update_template(block, update, *task, answers, store);
+            },
+            [](TemplatesHook& self, const TemplateUpdated& updated) {
+                if (updated.event.missing.empty()) self.inherited_.erase(updated.event.which);
+                if (!updated.warning.empty() && std::exchange(self.warned_, updated.warning) != updated.warning)
+                    self.perform(watch_action::Tell{updated.warning});
+                self.step(updated.event);
             });
     }
 
@@ -215,7 +250,7 @@ class TemplatesHook final : public LifeHook, public std::enable_shared_from_this
                 if (const auto self = weak.lock()) self->answered(question, std::move(answer));
             };
             auto version = [task = task_](const std::string& name) { return file_version(name, *task); };
-            follower_ = follow_for_task(control_, std::move(told), std::move(version));
+            follower_ = follow_for_task(control_, SourceUse::Templates, std::move(told), std::move(version));
         }
         follower_->follow(action.question);
     }
@@ -232,9 +267,12 @@ class TemplatesHook final : public LifeHook, public std::enable_shared_from_this
 
     // Variables of env templates come last, so that they win over the env block.
     void perform(const watch_action::Ready&) {
+        force_ = false;
+        if (!done_) return;
+        for (const auto& [which, time] : pending()) store_.acknowledge(template_change_key(which), time);
         const bool any =
             std::any_of(blocks_.begin(), blocks_.end(), [](const auto& block) { return block.envvars(); });
-        if (!any || !done_) return finish({});
+        if (!any) return finish({});
         on_pool(
             [blocks = blocks_, task = task_]() -> Result<std::map<std::string, std::string>> {
                 std::map<std::string, std::string> all;
@@ -263,6 +301,7 @@ class TemplatesHook final : public LifeHook, public std::enable_shared_from_this
         if (!is_restart_due()) control_.remember(kTemplatesHook, "restart");
     }
     void perform(const watch_action::Restart&) {
+        if (control_.record().restart_requested()) return;
         note_restart();
         if (control_.agent().cluster == nullptr || !restarts_in_turns(*context_->group))
             return control_.restart(kRestartReason, false);
@@ -299,12 +338,12 @@ class TemplatesHook final : public LifeHook, public std::enable_shared_from_this
         });
     }
     void perform(const watch_action::Signal& action) {
-        control_.signal(action.signal, [weak = weak_from_this(), signal = action.signal](const Status& sent) {
-            if (const auto self = weak.lock(); self && !sent)
-                self->control_.show(events::hook_failed(
-                    unix_now(),
-                    fmt::format("Template could not send signal {}: {}", signal, sent.error().message())));
-        });
+        TaskChange change{.pending = {}, .mode = "signal", .signal = action.signal, .reason = {},
+                          .signal_failure = "Template could not send signal " + action.signal};
+        for (const auto& [which, time] : pending())
+            if (blocks_[which].change_mode() == "signal" && blocks_[which].change_signal() == action.signal)
+                change.pending[template_change_key(which)] = time;
+        notify_task(control_, weak_from_this(), change);
     }
     void perform(const watch_action::RunScript& action) {
         const auto& script = blocks_[static_cast<int>(action.which)].change_script();
@@ -313,14 +352,22 @@ class TemplatesHook final : public LifeHook, public std::enable_shared_from_this
         std::vector<std::string> told = command;
         told.insert(told.end(), script.args().begin(), script.args().end());
         for (const auto& word : script.args()) command.push_back(interpolate(word, context_->env));
+        if (control_.record().phase() != client::RUNNING) return;
+        const auto key = template_change_key(action.which);
+        store_.set_pending(key);  // run_on_first_render has no change behind it
+        const auto done = [this, told, key, time = store_.pending(key), fails = script.fail_on_error()](const Result<int>& code) {
+            if (!code && plugin_lost(code.error())) return;  // running() repeats it
+            store_.acknowledge(key, time);
+            script_ended(told, fails, code);
+        };
         auto session = control_.exec({.command = command, .tty = false});
-        if (!session) return script_ended(told, script.fail_on_error(), std::move(session).error());
+        if (!session) return done(session.error());
         auto& running = scripts_[action.which];  // an earlier run that has not ended yet is ended
         running = std::make_shared<Script>(control_.strand(), std::move(*session));
         running->start(script.timeout(),
-                       [this, told, which = action.which, fails = script.fail_on_error()](Result<int> code) {
+                       [this, done, which = action.which](const Result<int>& code) {
                            const auto ended = scripts_.extract(which);
-                           script_ended(told, fails, code);
+                           done(code);
                        });
     }
     void script_ended(const std::vector<std::string>& command, bool fails, const Result<int>& code) {
@@ -357,7 +404,13 @@ class TemplatesHook final : public LifeHook, public std::enable_shared_from_this
     TaskControl& control_;
     std::shared_ptr<TaskContext> context_;
     const google::protobuf::RepeatedPtrField<model::Template> blocks_;
-    TemplateWatcher watcher_;
+    const TaskStore store_;
+    std::optional<TemplateWatcher> watcher_;  // between open() and stop()
+    uint64_t generation_ = 0;                 // of watcher_
+    std::set<size_t> inherited_;              // see TemplateUpdate
+    bool force_ = false;
+    std::string warned_;
+    std::shared_ptr<void> token_listener_;
     boost::asio::steady_timer timer_;
     boost::asio::steady_timer turn_timer_;
     const std::shared_ptr<WayBack> way_back_;
@@ -369,7 +422,7 @@ class TemplatesHook final : public LifeHook, public std::enable_shared_from_this
     TemplateAnswers answers_;
     std::mt19937_64 random_{std::random_device{}()};
     Done done_;  // of the prestart under way
-    bool begun_ = false, ended_ = false;
+    bool ended_ = false;
 };
 
 }  // namespace

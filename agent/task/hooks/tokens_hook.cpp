@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The tokens that a task has from Vault (its `vault` block) and Consul, for who it is: in a file of its
-// secrets/ and in its environment before it starts, kept good while it runs, given back when it is over. When
+// secrets/ and in its environment before it starts, kept good while it runs, revoked when its allocation ends. When
 // one had to be replaced the task is told as the block says.
 #include <boost/asio/thread_pool.hpp>
 
@@ -9,6 +9,7 @@
 #include "agent/neighbour/token_life.h"
 #include "agent/task/events.h"
 #include "agent/task/hooks/hook.h"
+#include "agent/task/hooks/notify.h"
 #include "agent/task/prove.h"
 #include "agent/task/runner_context.h"
 #include "base/clock.h"
@@ -29,7 +30,7 @@ struct TokenUse {
 
 class TokenHook final : public LifeHook, public std::enable_shared_from_this<TokenHook> {
  public:
-    TokenHook(TaskControl& control, TokenUse use) : control_(control), use_(std::move(use)) {}
+    TokenHook(TaskControl& control, TokenUse use) : control_(control), store_(task_store(control)), use_(std::move(use)) {}
     ~TokenHook() override {
         if (life_) life_->cancel();
     }
@@ -40,15 +41,25 @@ class TokenHook final : public LifeHook, public std::enable_shared_from_this<Tok
     }
     void cancel() override { finish(make_error(Code::Cancelled, "the task is to end")); }
     void running() override {
-        if (life_) return;
-        // The agent was restarted; what the task has is known, unless the time of that is over.
-        if (const auto before = control_.agent().tokens->find(use_.plan.owner, use_.name))
-            given_ = before->secret();
-        life().begin();
+        const auto token = control_.agent().tokens->find(store_.owner(), use_.name);
+        if (!life_) {  // the agent was restarted
+            if (token && store_.read().environment().env().empty()) set_environment(*token);
+            // Without its record a Vault token cannot be renewed, so the task needs the new one.
+            if (!token && use_.name == Tokens::kVault && !use_.plan.may_expire) store_.set_pending(use_.name);
+            life().resume();
+        }
+        if (token && store_.pending(use_.name) != 0) given(*token);
     }
+    // Other tasks may use credentials that this one has left in alloc/.
     void stop(Done done) override {
         if (life_) life_->cancel();
-        control_.agent().tokens->end(use_.plan.owner);
+        if (use_.name != Tokens::kVault) return done({});
+        store_.change([&](client::TaskSecrets& record) {
+            if (record.tokens().contains(use_.name))
+                record.mutable_tokens()->at(use_.name).set_unattended(!use_.plan.may_expire);
+            for (auto& [key, secret] : *record.mutable_held()) secret.set_unattended(true);
+        });
+        control_.agent().tokens->renew_unattended(store_.owner());
         done({});
     }
 
@@ -88,13 +99,17 @@ class TokenHook final : public LifeHook, public std::enable_shared_from_this<Tok
     }
 
     void given(const client::Token& token) {
-        const bool replaced = std::exchange(given_, token.secret()) != token.secret();
-        if (!done_ && !replaced) return;
-        auto wrote = [weak = weak_from_this(), strand = control_.strand(), token](const Status& status) {
-            run_on(strand, [weak, token, status] {
-                if (const auto self = weak.lock()) self->written(token, status);
+        // Concurrent writes of one file would collide.
+        if (std::exchange(writing_, true)) {
+            queued_ = token;
+            return;
+        }
+        const std::function<void(Status)> wrote = callback_on(
+            control_.strand(), weak_from_this(), [token](TokenHook& self, const Status& status) {
+                self.writing_ = false;
+                if (const auto next = std::exchange(self.queued_, std::nullopt)) return self.given(*next);
+                self.written(token, status);
             });
-        };
         run_on(control_.agent().pool,
                [wrote, file = use_.file, secret = token.secret(), dir = control_.context()->dir.path(),
                 task = control_.context()->task->name()] {
@@ -102,22 +117,21 @@ class TokenHook final : public LifeHook, public std::enable_shared_from_this<Tok
                });
     }
     void written(const client::Token& token, const Status& status) {
-        if (done_ && status) set_environment(token);
+        const int64_t pending = store_.pending(use_.name);
+        if (done_ && status) {
+            set_environment(token);
+            store_.acknowledge(use_.name, pending);
+        }
         if (done_) return finish(status);
         if (!status)
             return control_.show(events::hook_failed(
                 unix_now(),
                 fmt::format("{}: cannot write the new token: {}", use_.shown, status.error().message())));
         const auto why = fmt::format("{0}: new {0} token acquired", use_.shown);
-        if (use_.change_mode == "restart") return control_.restart(why, false);
-        if (use_.change_mode != "signal") return;
-        control_.signal(use_.change_signal, [weak = weak_from_this(), why](const Status& sent) {
-            const auto self = weak.lock();
-            if (self && !sent)
-                self->control_.show(events::hook_failed(
-                    unix_now(),
-                    fmt::format("{}, but the task could not be told: {}", why, sent.error().message())));
-        });
+        if (pending == 0) return;
+        notify_task(control_, weak_from_this(),
+                    {.pending = {{use_.name, pending}}, .mode = use_.change_mode, .signal = use_.change_signal,
+                     .reason = why, .signal_failure = why + ", but the task could not be told"});
     }
     void set_environment(const client::Token& token) {
         auto& context = *control_.context();
@@ -130,9 +144,11 @@ class TokenHook final : public LifeHook, public std::enable_shared_from_this<Tok
     }
 
     TaskControl& control_;
+    const TaskStore store_;
     const TokenUse use_;
     std::shared_ptr<TokenLife> life_;
-    std::string given_;  // that the task has, or gets
+    bool writing_ = false;
+    std::optional<client::Token> queued_;  // to be written next
     Done done_;          // of the prestart under way
 };
 
@@ -160,7 +176,7 @@ std::shared_ptr<LifeHook> make_vault_hook(TaskControl& control) {
     plan.login.space = interpolate(block.namespace_(), context.env);
     plan.may_expire = block.allow_token_expiration();
     const bool env = !block.has_env() || block.env();
-    TokenUse use{.name = "vault",
+    TokenUse use{.name = Tokens::kVault,
                  .shown = "Vault",
                  .identity = "vault_" + cluster,
                  .plan = plan,

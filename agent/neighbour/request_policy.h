@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+// The retry, redirect and stale-read policy of the Vault and Consul clients.
+#pragma once
+#include <cstdint>
+#include <string>
+
+#include "base/result.h"
+#include "http/client.h"
+
+namespace drover::agent {
+
+// Classifies an error response. Unavailable: sealed, rate-limited, lagging or without a leader.
+// PermissionDenied and InvalidArgument: rejected. Internal: any other server error.
+Code classify_response(const http::Response& response);
+
+// Whether the same request may succeed later. A task's start waits for such an error to pass.
+bool is_transient(Code code);
+// Whether a failed renewal proves that the credential is no longer valid. No other error replaces one.
+bool is_revoked(Code code);
+
+// Exponential backoff with jitter, so that rate-limited tasks do not retry in step.
+class RetryBackoff {
+ public:
+    // Returns the next delay. It shrinks as `time_left_ns` of a credential runs out, so that a server that
+    // returns in time can still renew it.
+    int64_t next(int64_t time_left_ns = 0);
+    void reset() { limit_ns_ = 0; }
+
+ private:
+    int64_t limit_ns_ = 0;
+};
+
+// A standby redirects to the active server with these statuses, which preserve method and body.
+inline bool is_standby_redirect(const http::Response& response) {
+    return response.status == 307 || response.status == 308;
+}
+// Returns the origin at which to repeat a request, token included. Refuses loops and a downgrade to HTTP.
+Result<std::string> redirect_origin(const std::string& origin, const http::Response& response, int followed);
+
+// Whether a stale read must be repeated on the leader: the server lags by more than `max_stale_ns`, or its
+// data is older than `known_index`. Vault reports this itself, with status 412.
+bool is_too_stale(const http::Response& response, int64_t max_stale_ns, uint64_t known_index);
+
+}  // namespace drover::agent

@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+// A handle to one task's record in the SecretKeep. Any thread; a change is stored when the call returns.
+#pragma once
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "agent/neighbour/tokens.h"
+#include "base/clock.h"
+
+namespace drover::agent {
+
+class TaskStore {
+ public:
+    TaskStore(std::shared_ptr<Tokens> tokens, Tokens::Owner owner)
+        : tokens_(std::move(tokens)), owner_(std::move(owner)) {}
+
+    client::TaskSecrets read() const { return tokens_->secrets().of(owner_); }
+    void change(const std::function<void(client::TaskSecrets&)>& edit) const {
+        tokens_->secrets().change(owner_, edit);
+    }
+    const Tokens::Owner& owner() const { return owner_; }
+
+    // Returns the time of the change that the task has not been notified of, or 0.
+    int64_t pending(const std::string& key) const { return pending_in(read(), key); }
+    void set_pending(const std::string& key) const {
+        change([&](client::TaskSecrets& record) { (*record.mutable_pending())[key] = unix_now(); });
+    }
+    // Marks the change that pending() returned as delivered. A later one stays pending.
+    void acknowledge(const std::string& key, int64_t time) const {
+        if (time == 0) return;
+        change([&](client::TaskSecrets& record) {
+            if (pending_in(record, key) == time) record.mutable_pending()->erase(key);
+        });
+    }
+
+ private:
+    static int64_t pending_in(const client::TaskSecrets& record, const std::string& key) {
+        const auto found = record.pending().find(key);
+        return found == record.pending().end() ? 0 : found->second;
+    }
+
+    std::shared_ptr<Tokens> tokens_;
+    Tokens::Owner owner_;
+};
+
+}  // namespace drover::agent

@@ -1,0 +1,184 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "agent/templates/update.h"
+
+#include <algorithm>
+
+#include "agent/failpoint.h"
+#include "base/uuid.h"
+#include "model/json/json.h"
+#include "proto/model/model.pb.h"
+#include "template/digest.h"
+
+namespace drover::agent {
+namespace {
+
+using templates::Answer;
+using templates::Question;
+
+void erase_everywhere(model::Value& value, const std::vector<std::string>& names) {
+    if (value.has_list_value())
+        for (auto& item : *value.mutable_list_value()->mutable_values()) erase_everywhere(item, names);
+    if (!value.has_map_value()) return;
+    auto& fields = *value.mutable_map_value()->mutable_fields();
+    for (const auto& name : names) fields.erase(name);
+    for (auto& [name, item] : fields)
+        if (name != "Meta") erase_everywhere(item, names);  // users choose the keys there
+}
+
+// Returns a response without the fields that change on every read or repeated registration.
+std::string stable_part(Question::Kind kind, const std::string& text) {
+    using Kind = Question::Kind;
+    const bool vault = kind == Kind::VaultSecret || kind == Kind::VaultSecrets;
+    const bool service = kind == Kind::Service || kind == Kind::ConsulHealth || kind == Kind::ConsulConnect;
+    if (!vault && !service) return text;
+    auto json = model::json::parse_value(text);
+    if (!json) return text;
+    if (vault) {
+        auto& fields = *json->mutable_map_value()->mutable_fields();
+        fields.erase("request_id");
+        auto& data = *fields["data"].mutable_map_value()->mutable_fields();
+        if (data.contains("last_vault_rotation")) data.erase("ttl");  // a countdown
+    } else {
+        erase_everywhere(*json, {"CreateIndex", "ModifyIndex"});
+        if (kind == Kind::Service) erase_everywhere(*json, {"Status", "Checks"});  // nomadService shows neither
+    }
+    return model::json::encode_value(*json);
+}
+
+client::TemplateDigests digests_of(const TemplateOutput& output, const std::string& key) {
+    auto input = templates::hmac_sha256(key, output.vault_token);
+    for (const auto& [question, answer] : output.read) {
+        input += templates::hmac_sha256(key, question.name);
+        input += answer.state == Answer::State::Here ? '+' : '-';
+        input += templates::hmac_sha256(key, stable_part(question.kind, answer.text));
+    }
+    client::TemplateDigests digests;
+    digests.set_input(templates::hmac_sha256(key, input));
+    digests.set_output(templates::hmac_sha256(key, output.text));
+    return digests;
+}
+
+class FileUpdater {
+ public:
+    FileUpdater(const model::Template& block, const TemplateUpdate& update, const TemplateTask& task,
+                const TaskStore& store)
+        : block_(block), update_(update), task_(task), store_(store), stored_(store.read().templates()) {}
+
+    TemplateUpdated run(const TemplateAnswers& answers) {
+        output_ = render_template(block_, task_, answers);
+        auto& event = result_.event;
+        event.which = update_.which;
+        event.missing = output_.missing;
+        for (const auto& [question, answer] : output_.read) event.asked.insert(question);
+        if (!output_.error.empty()) {
+            fail(output_.error);
+        } else if (event.missing.empty()) {
+            if (const auto written = write(); !written) fail(written.error().message());
+        }
+        return std::move(result_);
+    }
+
+ private:
+    uint32_t index() const { return static_cast<uint32_t>(update_.which); }
+    bool has_digests() const { return stored_.digests().contains(index()); }
+
+    // An existing file outlasts errors that only an outage or an agent restart has exposed.
+    void fail(const std::string& error) {
+        const bool incomplete = std::ranges::any_of(
+            output_.read, [](const auto& entry) { return entry.second.state == Answer::State::Unknown; });
+        if (!update_.inherited && !(incomplete && has_digests())) {
+            result_.event.error = error;
+            return;
+        }
+        result_.event.missing = {block_.dest_path()};
+        if (!incomplete) result_.warning = fmt::format("Keeping the existing {}: {}", block_.dest_path(), error);
+    }
+
+    Status write() {
+        const auto digests = digests_of(output_, stored_.digest_key());
+        if (!has_digests() && update_.inherited && !update_.force) return adopt(digests);
+        auto before = has_digests() ? stored_.digests().at(index()) : client::TemplateDigests();
+        if (before.input() == digests.input() && !update_.force) return {};
+        const bool changed = before.output() != digests.output();
+        if (changed || before.input().empty() || update_.force) {
+            before.clear_input();  // the data may revert while the agent is down
+            if (has_digests()) save(before, false);
+            DROVER_CHECK(write_template(block_, task_, output_.text));
+            failpoint("template_written");
+        }
+        save(digests, changed && has_digests());
+        return {};
+    }
+
+    // Takes over the file of a task whose agent stored no digests. A different output need not mean different
+    // data, so the task is restarted only if a variable is newer than the file.
+    Status adopt(const client::TemplateDigests& digests) {
+        bool changed = false;
+        if (!output_.read.empty()) {
+            const bool outdated = reads_variable_newer_than(template_written_at(block_, task_).value_or(INT64_MAX));
+            DROVER_TRY(changed, write_template(block_, task_, output_.text));
+            const bool restarts = block_.change_mode().empty() || block_.change_mode() == "restart";
+            if (changed && restarts && !outdated) {
+                changed = false;
+                result_.warning = fmt::format(
+                    "Rewrote {} after an agent upgrade; restart the task if it needs the new content", block_.dest_path());
+            }
+        }
+        save(digests, changed);
+        return {};
+    }
+
+    bool reads_variable_newer_than(int64_t unix_ns) const {
+        return std::ranges::any_of(output_.read, [&](const auto& entry) {
+            model::Variable variable;
+            return entry.first.kind == Question::Kind::Variable && model::json::decode(entry.second.text, variable) &&
+                   variable.modify_time() > unix_ns;
+        });
+    }
+
+    void save(const client::TemplateDigests& digests, bool changed) {
+        result_.event.changed = changed;
+        store_.change([&](client::TaskSecrets& record) {
+            // The task may have ended meanwhile.
+            if (!record.has_templates() || record.templates().digest_key() != stored_.digest_key()) return;
+            (*record.mutable_templates()->mutable_digests())[index()] = digests;
+            if (changed && block_.change_mode() != "noop")
+                (*record.mutable_pending())[template_change_key(update_.which)] = unix_now();
+        });
+    }
+
+    const model::Template& block_;
+    const TemplateUpdate& update_;
+    const TemplateTask& task_;
+    const TaskStore& store_;
+    const client::RenderedTemplates stored_;
+    TemplateOutput output_;
+    TemplateUpdated result_;
+};
+
+}  // namespace
+
+std::set<size_t> open_template_digests(const TaskStore& store, const std::string& boot_id) {
+    std::set<size_t> written;
+    store.change([&](client::TaskSecrets& record) {
+        auto& stored = *record.mutable_templates();
+        if (stored.digest_key().empty() || stored.boot_id() != boot_id) {
+            stored.Clear();
+            stored.set_boot_id(boot_id);
+            stored.set_digest_key(new_uuid());
+        }
+        for (const auto& [which, digests] : stored.digests()) written.insert(which);
+    });
+    return written;
+}
+
+std::string template_change_key(size_t which) {
+    return fmt::format("template/{}", which);
+}
+
+TemplateUpdated update_template(const model::Template& block, const TemplateUpdate& update, const TemplateTask& task,
+                                const TemplateAnswers& answers, const TaskStore& store) {
+    return FileUpdater(block, update, task, store).run(answers);
+}
+
+}  // namespace drover::agent

@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+// The lifetime model for Vault responses: how long one is valid, and how it is extended. Pure.
+#pragma once
+#include <cstdint>
+#include <string>
+
+#include "proto/client/secrets.pb.h"
+
+namespace drover::agent {
+
+struct VaultResponse {
+    std::string body;
+    bool write = false;       // the request was a write
+    bool key_value = false;   // the data belongs to a user, so its field names mean nothing
+    int64_t received_at = 0;  // unix ns
+};
+
+struct VaultLifetime {
+    client::HeldAnswer secret;
+    // Repeating the request returns the same data, so the response need not be stored.
+    bool repeatable = false;
+};
+
+// A response that states no lifetime is polled every `poll_ns`.
+VaultLifetime vault_lifetime(const VaultResponse& response, int64_t poll_ns);
+
+// Returns when to renew the secret or request it again, in unix ns.
+int64_t refresh_at(const client::HeldAnswer& secret);
+
+}  // namespace drover::agent
