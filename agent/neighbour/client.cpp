@@ -38,12 +38,14 @@ struct RedirectableCall {
 
 void send_to(const std::string& origin, const std::shared_ptr<RedirectableCall>& call) {
     call->request.request.url = origin + call->path;
-    http::async_call(call->strand, call->client, call->request, [origin, call](Result<http::Response> response) {
-        if (!response || !is_standby_redirect(*response)) return call->done(std::move(response));
-        auto next = redirect_origin(origin, *response, call->redirects++);
-        if (!next) return call->done(std::move(next).error().with_retry(Retry::Yes));
-        send_to(*next, call);
-    });
+    http::async_call(call->strand, call->client, call->request,
+                     [origin, call](Result<http::Response> response) {
+                         if (!response || !is_standby_redirect(*response))
+                             return call->done(std::move(response));
+                         auto next = redirect_origin(origin, *response, call->redirects++);
+                         if (!next) return call->done(std::move(next).error().with_retry(Retry::Yes));
+                         send_to(*next, call);
+                     });
 }
 
 }  // namespace
@@ -74,8 +76,9 @@ void Neighbour::call(const Strand& strand, Request request,
         if (answer && answer->status >= 300 && answer->status != 404) answer = refusal(*who, *answer);
         done(std::move(answer));
     };
-    send_to(options_->url, std::make_shared<RedirectableCall>(RedirectableCall{
-                               strand, client_, std::move(asked), std::move(request.path), std::move(finish)}));
+    send_to(options_->url,
+            std::make_shared<RedirectableCall>(RedirectableCall{strand, client_, std::move(asked),
+                                                                std::move(request.path), std::move(finish)}));
 }
 
 }  // namespace drover::agent

@@ -52,11 +52,13 @@ Result<std::string> redirect_origin(const std::string& origin, const http::Respo
         return make_error(Code::Unavailable, "no active server after {} redirects", followed);
     DROVER_TRY(const auto from, http::parse_url(origin));
     const auto to = http::resolve_url(from, response.header("Location"));
-    if (!to) return make_error(Code::Unavailable, "invalid redirect from {}: {}", origin, to.error().message());
+    if (!to)
+        return make_error(Code::Unavailable, "invalid redirect from {}: {}", origin, to.error().message());
     if (from.tls && !to->tls)
-        return make_error(Code::FailedPrecondition,
-                          "{} redirects to {}, which would expose the token; advertise an https address there",
-                          origin, to->origin());
+        return make_error(
+            Code::FailedPrecondition,
+            "{} redirects to {}, which would expose the token; advertise an https address there", origin,
+            to->origin());
     return to->origin();
 }
 

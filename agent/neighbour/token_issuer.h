@@ -31,8 +31,8 @@ class TokenIssuer {
     virtual void renew(const Strand& strand, const client::Token& token, Done done) const = 0;
     // Extends the lease of a secret that `token` requested. Only Vault has such secrets.
     using LeaseDone = std::function<void(Result<client::Lease>)>;
-    virtual void renew_secret(const Strand& strand, const client::Token& token, const client::HeldAnswer& secret,
-                              LeaseDone done) const;
+    virtual void renew_secret(const Strand& strand, const client::Token& token,
+                              const client::HeldAnswer& secret, LeaseDone done) const;
     // Nobody can use it after that. Fine when it has ended already.
     virtual void give_back(const Strand& strand, const client::Token& token,
                            std::function<void(Status)> done) const = 0;

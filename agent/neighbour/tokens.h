@@ -54,7 +54,8 @@ class Tokens : public std::enable_shared_from_this<Tokens> {
     // The task needs none any more. They are given back now or as soon as somebody answers.
     void end(const Owner& owner);
     void end_alloc(const std::string& alloc);  // ends all its tasks
-    // At agent start: ends the tasks of unknown allocations, and resumes the unattended renewals of the others.
+    // At agent start: ends the tasks of unknown allocations, and resumes the unattended renewals of the
+    // others.
     void end_unknown(const std::function<bool(const std::string& alloc)>& is_known);
     // For an end after which nobody knows of them: waits until all is given back that can be, and forgets the
     // rest. Not on a thread of the io_context.

@@ -26,12 +26,14 @@ void save_start_environment(const RunnerContext& agent, const TaskContext& task)
     copy(task.env.as_written, *stored.mutable_as_written());
     copy(task.env.secrets, *stored.mutable_secrets());
     if (stored.ByteSizeLong() > kStartEnvironmentBytesMax) {
-        log::warn(kTaskLog, "environment is too large to survive an agent restart; move large values into files",
+        log::warn(kTaskLog,
+                  "environment is too large to survive an agent restart; move large values into files",
                   {{"alloc_id", task.alloc->id()}, {"task", task.task->name()}});
         stored.Clear();
     }
-    agent.tokens->secrets().change({task.alloc->id(), task.task->name()},
-                                   [&](client::TaskSecrets& record) { record.mutable_environment()->Swap(&stored); });
+    agent.tokens->secrets().change({task.alloc->id(), task.task->name()}, [&](client::TaskSecrets& record) {
+        record.mutable_environment()->Swap(&stored);
+    });
 }
 
 void restore_start_environment(const RunnerContext& agent, TaskContext& task) {

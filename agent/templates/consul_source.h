@@ -25,7 +25,7 @@ std::string consul_path(const templates::Question& question);
 // the index of an answer it waits for a newer one.
 struct ConsulAsker {
     std::shared_ptr<const ConsulClient> consul;
-    std::string token = {};  // of who asks; empty: the agent
+    std::string token = {};    // of who asks; empty: the agent
     int64_t max_stale_ns = 0;  // 0: only the leader may respond
 };
 void ask_consul(ConsulAsker asker, const Strand& strand, const templates::Question& question, uint64_t index,

@@ -199,7 +199,8 @@ void Follower::ask(const Question& question, uint64_t index) {
         auto& followed = followed_[question];
         followed.cancel = std::make_shared<ports::CancelToken>();
         const auto token = sources_.consul_token ? sources_.consul_token() : std::string();
-        return ask_consul({sources_.consul, token, sources_.consul_max_stale_ns}, strand_, question, index, followed.cancel,
+        return ask_consul({sources_.consul, token, sources_.consul_max_stale_ns}, strand_, question, index,
+                          followed.cancel,
                           [weak = weak_from_this(), question, serial = followed.serial](
                               uint64_t seen, Result<Answer> answer) {
                               if (const auto self = weak.lock())

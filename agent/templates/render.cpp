@@ -74,6 +74,8 @@ class TaskSources : public templates::Sources {
     std::optional<std::string> environment(std::string_view name) override {
         auto value = task_.variable(name);
         if (name == "VAULT_TOKEN") output_.vault_token = value.value_or("");
+        output_.lacks_secret |=
+            value ? value->find("${secret.") != value->npos : name.starts_with("NOMAD_TOKEN");
         return value;
     }
     int64_t now() override { return unix_now(); }
@@ -168,7 +170,8 @@ TemplateOutput render_template(const model::Template& block, const TemplateTask&
 
 Result<bool> write_template(const model::Template& block, const TemplateTask& task, const std::string& text) {
     DROVER_TRY(const auto at, place(block.dest_path(), task, "destination"));
-    return replace_beneath(at.root, at.path, text, look_of(block)).context("error rendering " + block.dest_path());
+    return replace_beneath(at.root, at.path, text, look_of(block))
+        .context("error rendering " + block.dest_path());
 }
 
 std::optional<int64_t> template_written_at(const model::Template& block, const TemplateTask& task) {

@@ -37,8 +37,9 @@ using TemplateAnswers = std::map<templates::Question, templates::Answer>;
 
 struct TemplateOutput {
     std::string text;
-    TemplateAnswers read;     // all data that it asked for, also before an error
-    std::string vault_token;  // if it read VAULT_TOKEN
+    TemplateAnswers read;       // all data that it asked for, also before an error
+    std::string vault_token;    // if it read VAULT_TOKEN
+    bool lacks_secret = false;  // it read an identity or a secret block's value that the environment lacks
     std::vector<std::string> missing;
     std::string error;
 };

@@ -57,9 +57,8 @@ void TemplateWatcher::on(const watch_event::Begin& event) {
     ready_ = false;
     tell_at_ = tick_.now_ns + kTellAfterNs;
     refresh_until_ = tick_.now_ns + kRefreshWaitNs;
-    const bool render_all = !begun_ || event.anew || new_token_;
+    const bool render_all = !begun_ || event.anew || event.new_environment;
     begun_ = true;
-    new_token_ = false;
     for (size_t i = 0; i < all_.size(); ++i) {
         auto& one = all_[i];
         one.written = !event.anew && (one.written || event.written.contains(i));
@@ -70,7 +69,8 @@ void TemplateWatcher::on(const watch_event::Begin& event) {
 void TemplateWatcher::check_ready() {
     if (refresh_until_ && *refresh_until_ <= tick_.now_ns) refresh_until_.reset();
     if (!begun_ || ready_ || !all_written()) return;
-    if (refresh_until_ && std::ranges::any_of(all_, [this](const One& one) { return refreshing(one); })) return;
+    if (refresh_until_ && std::ranges::any_of(all_, [this](const One& one) { return refreshing(one); }))
+        return;
     ready_ = true;
     tell_at_.reset();
     refresh_until_.reset();
@@ -165,7 +165,8 @@ void TemplateWatcher::on(const watch_event::Unanswered& event) {
         return !one.written && one.asked.contains(event.question);
     });
     const auto& retries = retries_for(event.question, retries_);
-    const bool last = event.retry == Retry::No || (retries.attempts > 0 && source.attempts >= retries.attempts);
+    const bool last =
+        event.retry == Retry::No || (retries.attempts > 0 && source.attempts >= retries.attempts);
     if (needed && last) {
         failed_ = true;
         actions_.emplace_back(watch_action::Fail{event.error});
@@ -189,7 +190,6 @@ void TemplateWatcher::on(const watch_event::Running& event) {
 
 // Drops Vault's responses, so that no file mixes secrets of both tokens and a restart waits for the new ones.
 void TemplateWatcher::on(const watch_event::VaultTokenReplaced&) {
-    new_token_ = true;
     for (auto& [question, source] : followed_) {
         if (!reads_vault(question)) continue;
         source = {};

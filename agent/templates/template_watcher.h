@@ -50,9 +50,10 @@ struct SourceRetries {
 };
 
 namespace watch_event {
-struct Begin {          // a start is prepared, or a task that runs was found again
-    bool anew = false;  // the files are rendered again, also where their data is the same
+struct Begin {                      // a start is prepared, or a task that runs was found again
+    bool anew = false;              // the files are rendered again, also where their data is the same
     std::set<size_t> written = {};  // by an earlier agent
+    bool new_environment = false;   // render again, but keep the files if their data is unavailable
 };
 struct Rendered {
     size_t which = 0;
@@ -78,9 +79,9 @@ struct Ended {};
 struct TimerFired {};
 }  // namespace watch_event
 
-using WatchInput =
-    std::variant<watch_event::Begin, watch_event::Rendered, watch_event::Answered, watch_event::Unanswered,
-                 watch_event::Running, watch_event::VaultTokenReplaced, watch_event::Ended, watch_event::TimerFired>;
+using WatchInput = std::variant<watch_event::Begin, watch_event::Rendered, watch_event::Answered,
+                                watch_event::Unanswered, watch_event::Running,
+                                watch_event::VaultTokenReplaced, watch_event::Ended, watch_event::TimerFired>;
 
 namespace watch_action {
 struct Render {
@@ -172,9 +173,8 @@ class TemplateWatcher {
     std::map<templates::Question, Source> followed_;
     uint64_t news_ = 0;  // answers so far
     bool begun_ = false, running_ = false, ready_ = false, failed_ = false;
-    std::set<size_t> changed_;       // files that the task has not been told of
-    std::optional<int64_t> act_at_;  // when it will be
-    bool new_token_ = false;  // the next start has another VAULT_TOKEN
+    std::set<size_t> changed_;              // files that the task has not been told of
+    std::optional<int64_t> act_at_;         // when it will be
     std::optional<int64_t> refresh_until_;  // after this, a start uses the files as they are
     std::optional<int64_t> tell_at_;
     std::string told_;

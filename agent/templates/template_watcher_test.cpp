@@ -227,7 +227,7 @@ TEST(TemplateWatcher, TheRestartForANewVaultTokenWaitsForItsSecrets) {
     EXPECT_EQ(watch(watch_event::VaultTokenReplaced{}), "forget db, follow db, render 0");
     watch(missing);
     watch(watch_event::Ended{});
-    EXPECT_EQ(watch(watch_event::Begin{}), "render 0");
+    EXPECT_EQ(watch(watch_event::Begin{.new_environment = true}), "render 0");
     EXPECT_EQ(watch(missing), "");
     EXPECT_EQ(watch(watch_event::Answered{secret}), "render 0");
     EXPECT_EQ(watch(written), "ready");

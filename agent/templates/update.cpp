@@ -40,7 +40,8 @@ std::string stable_part(Question::Kind kind, const std::string& text) {
         if (data.contains("last_vault_rotation")) data.erase("ttl");  // a countdown
     } else {
         erase_everywhere(*json, {"CreateIndex", "ModifyIndex"});
-        if (kind == Kind::Service) erase_everywhere(*json, {"Status", "Checks"});  // nomadService shows neither
+        if (kind == Kind::Service)
+            erase_everywhere(*json, {"Status", "Checks"});  // nomadService shows neither
     }
     return model::json::encode_value(*json);
 }
@@ -91,7 +92,8 @@ class FileUpdater {
             return;
         }
         result_.event.missing = {block_.dest_path()};
-        if (!incomplete) result_.warning = fmt::format("Keeping the existing {}: {}", block_.dest_path(), error);
+        if (!incomplete)
+            result_.warning = fmt::format("Keeping the existing {}: {}", block_.dest_path(), error);
     }
 
     Status write() {
@@ -114,14 +116,16 @@ class FileUpdater {
     // data, so the task is restarted only if a variable is newer than the file.
     Status adopt(const client::TemplateDigests& digests) {
         bool changed = false;
-        if (!output_.read.empty()) {
-            const bool outdated = reads_variable_newer_than(template_written_at(block_, task_).value_or(INT64_MAX));
+        const bool outdated =
+            reads_variable_newer_than(template_written_at(block_, task_).value_or(INT64_MAX));
+        if (outdated || (!output_.read.empty() && !output_.lacks_secret)) {
             DROVER_TRY(changed, write_template(block_, task_, output_.text));
             const bool restarts = block_.change_mode().empty() || block_.change_mode() == "restart";
             if (changed && restarts && !outdated) {
                 changed = false;
                 result_.warning = fmt::format(
-                    "Rewrote {} after an agent upgrade; restart the task if it needs the new content", block_.dest_path());
+                    "Rewrote {} after an agent upgrade; restart the task if it needs the new content",
+                    block_.dest_path());
             }
         }
         save(digests, changed);
@@ -131,8 +135,8 @@ class FileUpdater {
     bool reads_variable_newer_than(int64_t unix_ns) const {
         return std::ranges::any_of(output_.read, [&](const auto& entry) {
             model::Variable variable;
-            return entry.first.kind == Question::Kind::Variable && model::json::decode(entry.second.text, variable) &&
-                   variable.modify_time() > unix_ns;
+            return entry.first.kind == Question::Kind::Variable &&
+                   model::json::decode(entry.second.text, variable) && variable.modify_time() > unix_ns;
         });
     }
 
@@ -176,8 +180,9 @@ std::string template_change_key(size_t which) {
     return fmt::format("template/{}", which);
 }
 
-TemplateUpdated update_template(const model::Template& block, const TemplateUpdate& update, const TemplateTask& task,
-                                const TemplateAnswers& answers, const TaskStore& store) {
+TemplateUpdated update_template(const model::Template& block, const TemplateUpdate& update,
+                                const TemplateTask& task, const TemplateAnswers& answers,
+                                const TaskStore& store) {
     return FileUpdater(block, update, task, store).run(answers);
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Brings a template's file up to date. A template has changed only if both the data that it read and its output
-// differ from the stored digests, so timestamps, random values and edits on disk cause no restart.
+// Brings a template's file up to date. A template has changed only if both the data that it read and its
+// output differ from the stored digests, so timestamps, random values and edits on disk cause no restart.
 #pragma once
 #include <set>
 #include <string>
@@ -27,7 +27,8 @@ struct TemplateUpdated {
 };
 
 // Blocking. After a crash at any point, a change is either pending or detected again.
-TemplateUpdated update_template(const model::Template& block, const TemplateUpdate& update, const TemplateTask& task,
-                                const TemplateAnswers& answers, const TaskStore& store);
+TemplateUpdated update_template(const model::Template& block, const TemplateUpdate& update,
+                                const TemplateTask& task, const TemplateAnswers& answers,
+                                const TaskStore& store);
 
 }  // namespace drover::agent

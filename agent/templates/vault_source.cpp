@@ -77,8 +77,10 @@ void VaultSource::ask(const Question& question, uint64_t index, Done done) {
 
 template <class T>
 std::function<void(Result<T>)> VaultSource::guarded(const Question& question,
-    void (VaultSource::*then)(const Question&, Asked&, const Result<T>&)) {
-    return [weak = weak_from_this(), question, then, serial = asked_.at(question).serial = ++serials_](const Result<T>& result) {
+                                                    void (VaultSource::*then)(const Question&, Asked&,
+                                                                              const Result<T>&)) {
+    return [weak = weak_from_this(), question, then,
+            serial = asked_.at(question).serial = ++serials_](const Result<T>& result) {
         const auto self = weak.lock();
         if (!self) return;
         const auto found = self->asked_.find(question);
@@ -156,7 +158,7 @@ void VaultSource::found_mount(const Question& question, Asked& asked, const Resu
     const auto& said = mount.data();
     const auto version = said.options().find("version");
     asked.mount = Mount{said.path(), version != said.options().end() && version->second == "2",
- said.type() == "kv" || said.type() == "generic" || said.type() == "cubbyhole"};
+                        said.type() == "kv" || said.type() == "generic" || said.type() == "cubbyhole"};
     read(question, asked);
 }
 
@@ -168,8 +170,10 @@ void VaultSource::found(const Question& question, Asked& asked, const Result<htt
         asked.look_at = unix_now() + kLookForMissingNs;
         return end(asked, Answer{Answer::State::Absent});
     }
-    auto lifetime = vault_lifetime({.body = answer->body, .write = writes(question),
-                                    .key_value = asked.mount->key_value, .received_at = unix_now()},
+    auto lifetime = vault_lifetime({.body = answer->body,
+                                    .write = writes(question),
+                                    .key_value = asked.mount->key_value,
+                                    .received_at = unix_now()},
                                    task_.look_every_ns);
     asked.held = std::move(lifetime.secret);
     asked.look_at = refresh_at(asked.held);
@@ -180,7 +184,8 @@ void VaultSource::found(const Question& question, Asked& asked, const Result<htt
 // While the previous secret is valid, the caller keeps it and sees no error.
 void VaultSource::read_failed(const Question& question, Asked& asked, const Error& why) {
     const auto& held = asked.held;
-    if (held.has_lease() && !held.polled() && !is_over(held.lease(), unix_now())) return retry(question, asked);
+    if (held.has_lease() && !held.polled() && !is_over(held.lease(), unix_now()))
+        return retry(question, asked);
     end(asked, why);
 }
 

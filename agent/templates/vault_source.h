@@ -26,7 +26,7 @@ class VaultSource : public std::enable_shared_from_this<VaultSource> {
         std::shared_ptr<Tokens> tokens;
         Tokens::Owner owner;
         int64_t look_every_ns = 0;  // at what has no lease and may change all the same
-        bool read_once = false;     // for secret blocks: no polled response is reused, and LeaseRenewer renews
+        bool read_once = false;  // for secret blocks: no polled response is reused, and LeaseRenewer renews
     };
     static std::shared_ptr<VaultSource> create(const Strand& strand, Task task);
 
@@ -58,7 +58,8 @@ class VaultSource : public std::enable_shared_from_this<VaultSource> {
     // Wraps `then` in a callback that does nothing once the question is forgotten or has a newer request.
     template <class T>
     std::function<void(Result<T>)> guarded(const templates::Question& question,
-        void (VaultSource::*then)(const templates::Question&, Asked&, const Result<T>&));
+                                           void (VaultSource::*then)(const templates::Question&, Asked&,
+                                                                     const Result<T>&));
     using Then = void (VaultSource::*)(const templates::Question&, Asked&, const Result<http::Response>&);
     void call(const templates::Question& question, Neighbour::Request request, Then then);
     void wait(const templates::Question& question);

@@ -40,23 +40,28 @@ TEST(VaultSource, KnowsWhereEachQuestionIsAnswered) {
 std::string lifetime(const std::string& body, bool write = false, bool key_value = false) {
     const auto [secret, repeatable] = vault_lifetime({body, write, key_value, 0}, 5 * kMinute);
     if (refresh_at(secret) == INT64_MAX) return "unlimited";
-    return fmt::format("{} after {}{}{}", secret.lease().renewable() ? "renew" : "read", refresh_at(secret) / kSecond,
-                       ends_with_token(secret) ? ", ends with token" : "", repeatable ? ", not stored" : "");
+    return fmt::format("{} after {}{}{}", secret.lease().renewable() ? "renew" : "read",
+                       refresh_at(secret) / kSecond, ends_with_token(secret) ? ", ends with token" : "",
+                       repeatable ? ", not stored" : "");
 }
 
 TEST(VaultSource, DerivesTheLifetimeOfEachKindOfResponse) {
-    EXPECT_EQ(lifetime(R"({"lease_id":"a","lease_duration":1000,"renewable":true})"), "renew after 500, ends with token");
+    EXPECT_EQ(lifetime(R"({"lease_id":"a","lease_duration":1000,"renewable":true})"),
+              "renew after 500, ends with token");
     EXPECT_EQ(lifetime(R"({"auth":{"client_token":"t","lease_duration":1000,"renewable":true}})", true),
               "renew after 500, ends with token");
-    EXPECT_EQ(lifetime(R"({"auth":{"client_token":"t","lease_duration":1000,"orphan":true}})", true), "read after 900");
+    EXPECT_EQ(lifetime(R"({"auth":{"client_token":"t","lease_duration":1000,"orphan":true}})", true),
+              "read after 900");
     EXPECT_EQ(lifetime(R"({"wrap_info":{"token":"t","ttl":1000}})"), "read after 900");
     EXPECT_EQ(lifetime(R"({"data":{"expiration":1000}})", true), "read after 900");
     EXPECT_EQ(lifetime(R"({"data":{"secret_id":"s","secret_id_ttl":1000}})", true), "read after 900");
     EXPECT_EQ(lifetime(R"({"data":{"secret_id":"s","secret_id_ttl":0}})", true), "unlimited");
     EXPECT_EQ(lifetime(R"({"data":{"token":"t","ttl":1000}})"), "read after 900");
-    EXPECT_EQ(lifetime(R"({"data":{"rotation_schedule":"0 * * * *","ttl":10}})"), "read after 11, not stored");
+    EXPECT_EQ(lifetime(R"({"data":{"rotation_schedule":"0 * * * *","ttl":10}})"),
+              "read after 11, not stored");
     EXPECT_EQ(lifetime(R"({"data":{"ciphertext":"c"}})", true), "read after 300");
-    EXPECT_EQ(lifetime(R"({"lease_duration":9000,"data":{"secret_id":"s"}})", false, true), "read after 300, not stored");
+    EXPECT_EQ(lifetime(R"({"lease_duration":9000,"data":{"secret_id":"s"}})", false, true),
+              "read after 300, not stored");
 }
 
 }  // namespace

@@ -124,8 +124,8 @@ void VaultClient::renew(const Strand& strand, const client::Token& token, Done d
               token, std::move(done));
 }
 
-void VaultClient::renew_secret(const Strand& strand, const client::Token& token, const client::HeldAnswer& secret,
-                               LeaseDone done) const {
+void VaultClient::renew_secret(const Strand& strand, const client::Token& token,
+                               const client::HeldAnswer& secret, LeaseDone done) const {
     if (!secret.auth_token().empty()) {
         auto issued = token;
         issued.set_secret(secret.auth_token());

@@ -52,7 +52,8 @@ VaultLifetime vault_lifetime(const VaultResponse& response, int64_t poll_ns) {
         length = duration(data, "secret_id_ttl");
     } else if (has_text(data, "token") && duration(data, "ttl") > 0) {  // an OIDC identity token
         length = duration(data, "ttl");
-    } else if (duration(data, "rotation_period") > 0 || has_text(data, "rotation_schedule")) {  // a static role
+    } else if (duration(data, "rotation_period") > 0 ||
+               has_text(data, "rotation_schedule")) {  // a static role
         secret.set_polled(true);
         length = duration(data, "ttl") + kSecond;  // just after the rotation
         out.repeatable = true;

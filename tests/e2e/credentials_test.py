@@ -86,17 +86,18 @@ class Credentials(unittest.TestCase):
         self.assertEqual((len(leases), len(accessors)), (2, 2))
         lookups = [("/v1/sys/leases/lookup", {"lease_id": lease}) for lease in leases]
         lookups += [("/v1/auth/token/lookup-accessor", {"accessor": accessor}) for accessor in accessors]
-        wait_for("all are renewed", lambda: all(vault.put(*one)["data"].get("last_renewal") for one in lookups), every=0.5)
+        wait_for("all are renewed", lambda: all(vault.put(*one)["data"].get("last_renewal") for one in lookups),
+                 every=0.5)
         agent.delete("/v1/job/app")
         wait_for("all are revoked", lambda: not vault.leases() and not vault.token_accessors())
 
     def test_a_rate_limit_fails_no_start_and_replaces_no_token(self) -> None:
         vault = Vault(self)
         agent = self.connect(vault, token_period="24s")
+        vault.put("/v1/sys/quotas/rate-limit/renew", {"path": "auth/token/", "rate": 1, "interval": "1h"})
         app = RunningJob(agent, *(recorder(name, template("text"), Vault=ROLE) for name in "ab"))
         tokens = [(app.dir / name / "secrets/vault_token").read_text() for name in "ab"]
         vault.update_role(token_period="1h")
-        vault.put("/v1/sys/quotas/rate-limit/renew", {"path": "auth/token/", "rate": 1, "interval": "1h"})
         vault.put("/v1/sys/quotas/rate-limit/login", {"path": "auth/jwt-nomad/", "rate": 1, "interval": "1h"})
         agent.run_job(job("many", [task(Vault=ROLE)], count=3, **NO_RETRY))
         wait_for("a limited login", lambda: "answers 429" in self.events(agent, "many"))

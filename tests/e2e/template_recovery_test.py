@@ -12,6 +12,9 @@ from template_jobs import SECOND, RunningJob, recorder, template  # noqa: E402
 VALUE = "{{ with nomadVar `nomad/jobs/app` }}{{ .value }}{{ end }}"
 CONSTANT = "{{ with nomadVar `nomad/jobs` }}{{ .value }}{{ end }}"
 NOW = "{{ timestamp `15:04:05.000000000` }}"
+WORD = " {{ env `WORD` }}"
+SECRET = {"Secrets": [{"Name": "s", "Provider": "nomad", "Path": "nomad/jobs"}],
+          "Env": {"WORD": "${secret.s.value}"}, "Identity": {"Env": True}}
 PROGRESS = template(VALUE, "progress", ChangeMode="noop")  # shows that the task's templates have been rendered
 
 
@@ -36,10 +39,8 @@ class TemplateRecovery(unittest.TestCase):
             app.wait_text(name, value, "progress")
 
     def test_tasks_run_and_restart_without_servers(self) -> None:
-        secret = {"Secrets": [{"Name": "s", "Provider": "nomad", "Path": "nomad/jobs"}],
-                  "Env": {"WORD": "${secret.s.value}"}, "Identity": {"Env": True}}
-        app = RunningJob(self.client, recorder("stays", template(VALUE + " {{ env `WORD` }}", ChangeMode="noop"), **secret),
-                         recorder("restarts", template(CONSTANT), **secret))
+        app = RunningJob(self.client, recorder("stays", template(VALUE + WORD, ChangeMode="noop"), **SECRET),
+                         recorder("restarts", template(CONSTANT), **SECRET))
         self.server.kill9()
         self.client.kill9()
         self.client.start(ready=False)
@@ -54,10 +55,11 @@ class TemplateRecovery(unittest.TestCase):
 
     def check_only_new_data_restarts(self, digests: bool) -> None:
         templates = {"once": template(VALUE, Once=True), "clock": template(NOW), "edited": template("text"),
-                     "mixed": template(CONSTANT + NOW), "changed": template(VALUE)}
-        app = RunningJob(self.client, *(recorder(name, block, PROGRESS) for name, block in templates.items()))
+                     "mixed": template(CONSTANT + NOW), "secret": template(CONSTANT + WORD),
+                     "changed": template(VALUE + WORD)}
+        app = RunningJob(self.client, *(recorder(name, one, PROGRESS, **SECRET) for name, one in templates.items()))
         app.file("edited").write_text("edited")
-        kept = ["once", "clock", "edited"] + ["mixed"] * digests
+        kept = ["once", "clock", "edited", "secret"] + ["mixed"] * digests
         before = [app.file(name).read_text() for name in kept]
         self.client.kill9()
         if not digests:
@@ -65,7 +67,7 @@ class TemplateRecovery(unittest.TestCase):
                 path.unlink()
         self.put("two")
         self.client.start()
-        wait_for("the real change", lambda: app.starts("changed") == ["one", "two"])
+        wait_for("the real change", lambda: app.starts("changed") == ["one constant", "two constant"])
         self.advance(app, "three")
         self.assertEqual([name for name in templates if app.restarts(name)], ["changed"])
         self.assertEqual([app.file(name).read_text() for name in kept], before)

@@ -48,4 +48,5 @@ class RunningJob:
 
     def restarts(self, task_name: str) -> int:
         """Counts requested restarts in the client's log, which is ahead of the API."""
-        return sum("Restart Signaled" in line and f"task={task_name} " in line for line in self.client.log().splitlines())
+        lines = self.client.log().splitlines()
+        return sum("Restart Signaled" in line and f"task={task_name} " in line for line in lines)

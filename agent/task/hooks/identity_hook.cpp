@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The signed identities that a task asks for by its `identity` blocks, in its environment and in files: its
-// start waits for them, and those with an end are renewed after half of their life. They are stored on tmpfs, so
-// an agent restart renews none early.
+// start waits for them, and those with an end are renewed after half of their life. They are stored on tmpfs,
+// so an agent restart renews none early.
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/thread_pool.hpp>
 #include <random>
@@ -40,7 +40,8 @@ class IdentityHook final : public LifeHook, public std::enable_shared_from_this<
         for (const auto& block : task.identities()) add(block);
         const auto record = store_.read();
         for (auto& held : held_)
-            if (record.identities().contains(held.block.name())) hold(held, record.identities().at(held.block.name()));
+            if (record.identities().contains(held.block.name()))
+                hold(held, record.identities().at(held.block.name()));
     }
     ~IdentityHook() override { way_back_->close(); }
 
@@ -96,13 +97,14 @@ class IdentityHook final : public LifeHook, public std::enable_shared_from_this<
         held.ask_at = life > 0 ? std::max<int64_t>(since + life / 1000 * part(random_), 1) : 0;
     }
 
-    // Schedules the identities that a running task has but the store lacks. At the task's start each had at least
-    // half of its life left, which spares those with change_mode restart an early renewal.
+    // Schedules the identities that a running task has but the store lacks. At the task's start each had at
+    // least half of its life left, which spares those with change_mode restart an early renewal.
     void schedule_unknown() {
         const int64_t earliest = parse_int(control_.remembered(kIdentityHook)).value_or(0);
         for (auto& held : held_) {
             if (!held.token.empty() || held.block.ttl() <= 0) continue;
-            const int64_t due = std::max(earliest, control_.record().state().started_at() + held.block.ttl() / 100 * 45);
+            const int64_t due =
+                std::max(earliest, control_.record().state().started_at() + held.block.ttl() / 100 * 45);
             held.ask_at = mono_now() + std::max<int64_t>(due - unix_now(), 0);
         }
         arm();
@@ -117,7 +119,8 @@ class IdentityHook final : public LifeHook, public std::enable_shared_from_this<
             if (held_[i].ask_at <= mono_now()) ask(i);
         }
         if (!all) return;
-        for (const auto& held : held_) store_.acknowledge(held.change_key(), store_.pending(held.change_key()));
+        for (const auto& held : held_)
+            store_.acknowledge(held.change_key(), store_.pending(held.change_key()));
         write(held_, [](IdentityHook& self, const Status& written) {
             if (written && self.done_) self.set_environment();
             self.finish(written);
@@ -155,7 +158,8 @@ class IdentityHook final : public LifeHook, public std::enable_shared_from_this<
         *token.mutable_lease() = make_lease(unix_now(), proof->life_ns, false);
         store_.change([&](client::TaskSecrets& record) {
             (*record.mutable_identities())[held.block.name()] = token;
-            if (control_.record().phase() == client::RUNNING) (*record.mutable_pending())[held.change_key()] = unix_now();
+            if (control_.record().phase() == client::RUNNING)
+                (*record.mutable_pending())[held.change_key()] = unix_now();
         });
         hold(held, token);
         arm();
@@ -164,12 +168,13 @@ class IdentityHook final : public LifeHook, public std::enable_shared_from_this<
     }
 
     void deliver(const Held& held) {
-        write({held}, [block = held.block, key = held.change_key()](IdentityHook& self, const Status& written) {
-            if (written) return self.tell(block, key);
-            self.control_.show(events::hook_failed(
-                unix_now(), fmt::format("Identity \"{}\" was renewed, but not written: {}", block.name(),
-                                        written.error().message())));
-        });
+        write({held},
+              [block = held.block, key = held.change_key()](IdentityHook& self, const Status& written) {
+                  if (written) return self.tell(block, key);
+                  self.control_.show(events::hook_failed(
+                      unix_now(), fmt::format("Identity \"{}\" was renewed, but not written: {}",
+                                              block.name(), written.error().message())));
+              });
     }
 
     // The files of these; `then` on the strand, if this hook is still there.
@@ -217,8 +222,11 @@ class IdentityHook final : public LifeHook, public std::enable_shared_from_this<
         if (pending == 0) return;
         const auto why = fmt::format("Identity \"{}\" was renewed", block.name());
         notify_task(control_, weak_from_this(),
-                    {.pending = {{key, pending}}, .mode = block.change_mode(), .signal = block.change_signal(),
-                     .reason = why, .signal_failure = why + ", but the task was not told"});
+                    {.pending = {{key, pending}},
+                     .mode = block.change_mode(),
+                     .signal = block.change_signal(),
+                     .reason = why,
+                     .signal_failure = why + ", but the task was not told"});
     }
 
     int64_t next() const {

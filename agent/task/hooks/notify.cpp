@@ -19,11 +19,14 @@ void notify_task(TaskControl& control, std::weak_ptr<LifeHook> hook, const TaskC
         if (!control.record().restart_requested()) control.restart(change.reason, false);
         return;
     }
-    auto done = callback_on(control.strand(), std::move(hook), [&control, change](LifeHook&, const Status& sent) {
-        if (!sent && plugin_lost(sent.error())) return;
-        for (const auto& [key, time] : change.pending) task_store(control).acknowledge(key, time);
-        if (!sent) control.show(events::hook_failed(unix_now(), change.signal_failure + ": " + sent.error().message()));
-    });
+    auto done =
+        callback_on(control.strand(), std::move(hook), [&control, change](LifeHook&, const Status& sent) {
+            if (!sent && plugin_lost(sent.error())) return;
+            for (const auto& [key, time] : change.pending) task_store(control).acknowledge(key, time);
+            if (!sent)
+                control.show(
+                    events::hook_failed(unix_now(), change.signal_failure + ": " + sent.error().message()));
+        });
     if (change.mode != "signal") return done(Status());
     control.signal(change.signal, std::move(done));
 }

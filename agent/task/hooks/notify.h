@@ -23,8 +23,8 @@ struct TaskChange {
     std::string signal_failure;  // the start of the event for a signal that cannot be sent
 };
 
-// A restart stays pending until the hook's next prestart acknowledges it. So does any change while the task or
-// its driver is not running: `hook` repeats the call in running().
+// A restart stays pending until the hook's next prestart acknowledges it. So does any change while the task
+// or its driver is not running: `hook` repeats the call in running().
 void notify_task(TaskControl& control, std::weak_ptr<LifeHook> hook, const TaskChange& change);
 
 }  // namespace drover::agent

@@ -112,10 +112,12 @@ class SecretsHook final : public LifeHook, public std::enable_shared_from_this<S
         for (const auto& block : context.task->secrets())
             if (!is_of_plugin(block)) missing_[question_of(block, context)].insert(block.name());
         if (missing_.empty()) return ask_plugins_from(0);
-        follower_ = follow_for_task(
-            control_, SourceUse::SecretBlocks, [weak = weak_from_this()](const Question& question, Result<Answer> answer) {
-                if (const auto self = weak.lock()) self->answered(question, std::move(answer));
-            });
+        follower_ =
+            follow_for_task(control_, SourceUse::SecretBlocks,
+                            [weak = weak_from_this()](const Question& question, Result<Answer> answer) {
+                                if (const auto self = weak.lock())
+                                    self->answered(question, std::move(answer));
+                            });
         for (const auto& [question, names] : missing_) follower_->follow(question);
     }
     void cancel() override { finish(make_error(Code::Cancelled, "the task is to end")); }
@@ -143,7 +145,8 @@ class SecretsHook final : public LifeHook, public std::enable_shared_from_this<S
             const auto prefix = fmt::format("secret.{}.", block.name());
             for (const auto& entry : record.environment().secrets()) {
                 if (!entry.name().starts_with(prefix)) continue;
-                auto& values = is_of_plugin(block) ? of_plugins_[block.name()] : known_[question_of(block, context)];
+                auto& values =
+                    is_of_plugin(block) ? of_plugins_[block.name()] : known_[question_of(block, context)];
                 values[entry.name().substr(prefix.size())] = entry.value();
             }
         }

@@ -24,7 +24,7 @@ std::shared_ptr<VaultSource> vault_of(TaskControl& control, SourceUse use) {
                                                   .tokens = agent.tokens,
                                                   .owner = {context.alloc->id(), context.task->name()},
                                                   .look_every_ns = usual > 0 ? usual : 5 * kMinute,
-.read_once = use == SourceUse::SecretBlocks});
+                                                  .read_once = use == SourceUse::SecretBlocks});
 }
 
 }  // namespace
@@ -51,7 +51,7 @@ std::shared_ptr<Follower> follow_for_task(TaskControl& control, SourceUse use, F
                           .consul = find_consul(agent.consuls, context.consul_cluster()),
                           .consul_token = std::move(consul_token),
                           .vault = vault_of(control, use),
-.consul_max_stale_ns = context.client->template_().max_stale()},
+                          .consul_max_stale_ns = context.client->template_().max_stale()},
         std::move(identity), std::move(version), std::move(told));
 }
 

@@ -76,7 +76,8 @@ SourceRetries retries_of(const agentconfig::Template& client) {
         TemplateRetries out;
         if (block.has_attempts()) out.attempts = block.attempts();
         if (block.has_backoff()) out.backoff_ns = block.backoff();
-        if (block.has_max_backoff()) out.backoff_max_ns = block.max_backoff() > 0 ? block.max_backoff() : kHour;
+        if (block.has_max_backoff())
+            out.backoff_max_ns = block.max_backoff() > 0 ? block.max_backoff() : kHour;
         return out == TemplateRetries() ? fallback : out;
     };
     const auto nomad = read(client.nomad_retry(), {});
@@ -151,16 +152,20 @@ class TemplatesHook final : public LifeHook, public std::enable_shared_from_this
         if (first) open();
         const bool anew = context_->task->restart_policy().render_templates();
         if (anew) inherited_.clear();
-        force_ = first || anew;
-        task_ = std::make_shared<const TemplateTask>(task_of(*control_.context()));
+        // A task that was recovered without its environment may have incomplete files.
+        force_ = std::exchange(environment_lost_, false) || first || anew;
+        const auto before =
+            std::exchange(task_, std::make_shared<const TemplateTask>(task_of(*control_.context())));
+        const bool new_token = before && before->variable("VAULT_TOKEN") != task_->variable("VAULT_TOKEN");
         step(watch_event::Ended{});
-        step(watch_event::Begin{.anew = anew, .written = inherited_});
+        step(watch_event::Begin{.anew = anew, .written = inherited_, .new_environment = force_ || new_token});
     }
     void cancel() override { finish(make_error(Code::Cancelled, "the task is to end")); }
     void running() override {
         const bool recovered = !watcher_;
         if (recovered) {
             open();
+            environment_lost_ = store_.read().environment().env().empty();
             for (int i = 0; i < blocks_.size(); ++i) inherited_.insert(i);  // also those without digests
             task_ = std::make_shared<const TemplateTask>(task_of(*control_.context()));
             step(watch_event::Begin{.written = inherited_});
@@ -208,7 +213,8 @@ class TemplatesHook final : public LifeHook, public std::enable_shared_from_this
         const auto record = store_.read();
         std::map<int, int64_t> all;
         for (int i = 0; i < blocks_.size(); ++i)
-            if (const auto key = template_change_key(i); record.pending().contains(key)) all[i] = record.pending().at(key);
+            if (const auto key = template_change_key(i); record.pending().contains(key))
+                all[i] = record.pending().at(key);
         return all;
     }
 
@@ -222,25 +228,27 @@ class TemplatesHook final : public LifeHook, public std::enable_shared_from_this
     // Runs `work` on the pool and `then` with what it gave on the strand, if this hook is still there.
     template <class Work, class Then>
     void on_pool(Work work, Then then) {
-        run_on(control_.agent().pool, [weak = weak_from_this(), strand = control_.strand(), generation = generation_, work, then] {
-            run_on(strand, [weak, generation, then, result = work()]() mutable {
-                if (const auto self = weak.lock(); self && self->generation_ == generation) then(*self, std::move(result));
-            });
-        });
+        run_on(control_.agent().pool,
+               [weak = weak_from_this(), strand = control_.strand(), generation = generation_, work, then] {
+                   run_on(strand, [weak, generation, then, result = work()]() mutable {
+                       if (const auto self = weak.lock(); self && self->generation_ == generation)
+                           then(*self, std::move(result));
+                   });
+               });
     }
 
     void perform(const watch_action::Render& action) {
-        const TemplateUpdate update{.which = action.which, .force = force_, .inherited = inherited_.contains(action.which)};
-        on_pool(
-            [block = blocks_[static_cast<int>(action.which)], update, task = task_, answers = answers_, store = store_] {
-                return update_template(block, update, *task, answers, store);
-            },
-            [](TemplatesHook& self, const TemplateUpdated& updated) {
-                if (updated.event.missing.empty()) self.inherited_.erase(updated.event.which);
-                if (!updated.warning.empty() && std::exchange(self.warned_, updated.warning) != updated.warning)
-                    self.perform(watch_action::Tell{updated.warning});
-                self.step(updated.event);
-            });
+        const TemplateUpdate update{
+            .which = action.which, .force = force_, .inherited = inherited_.contains(action.which)};
+        on_pool([block = blocks_[static_cast<int>(action.which)], update, task = task_, answers = answers_,
+                 store = store_] { return update_template(block, update, *task, answers, store); },
+                [](TemplatesHook& self, const TemplateUpdated& updated) {
+                    if (updated.event.missing.empty()) self.inherited_.erase(updated.event.which);
+                    if (!updated.warning.empty() &&
+                        std::exchange(self.warned_, updated.warning) != updated.warning)
+                        self.perform(watch_action::Tell{updated.warning});
+                    self.step(updated.event);
+                });
     }
 
     void perform(const watch_action::Follow& action) {
@@ -338,7 +346,10 @@ class TemplatesHook final : public LifeHook, public std::enable_shared_from_this
         });
     }
     void perform(const watch_action::Signal& action) {
-        TaskChange change{.pending = {}, .mode = "signal", .signal = action.signal, .reason = {},
+        TaskChange change{.pending = {},
+                          .mode = "signal",
+                          .signal = action.signal,
+                          .reason = {},
                           .signal_failure = "Template could not send signal " + action.signal};
         for (const auto& [which, time] : pending())
             if (blocks_[which].change_mode() == "signal" && blocks_[which].change_signal() == action.signal)
@@ -355,7 +366,8 @@ class TemplatesHook final : public LifeHook, public std::enable_shared_from_this
         if (control_.record().phase() != client::RUNNING) return;
         const auto key = template_change_key(action.which);
         store_.set_pending(key);  // run_on_first_render has no change behind it
-        const auto done = [this, told, key, time = store_.pending(key), fails = script.fail_on_error()](const Result<int>& code) {
+        const auto done = [this, told, key, time = store_.pending(key),
+                           fails = script.fail_on_error()](const Result<int>& code) {
             if (!code && plugin_lost(code.error())) return;  // running() repeats it
             store_.acknowledge(key, time);
             script_ended(told, fails, code);
@@ -364,11 +376,10 @@ class TemplatesHook final : public LifeHook, public std::enable_shared_from_this
         if (!session) return done(session.error());
         auto& running = scripts_[action.which];  // an earlier run that has not ended yet is ended
         running = std::make_shared<Script>(control_.strand(), std::move(*session));
-        running->start(script.timeout(),
-                       [this, done, which = action.which](const Result<int>& code) {
-                           const auto ended = scripts_.extract(which);
-                           done(code);
-                       });
+        running->start(script.timeout(), [this, done, which = action.which](const Result<int>& code) {
+            const auto ended = scripts_.extract(which);
+            done(code);
+        });
     }
     void script_ended(const std::vector<std::string>& command, bool fails, const Result<int>& code) {
         const auto what = fmt::format("{} with arguments: [{}]", command[0],
@@ -408,7 +419,7 @@ class TemplatesHook final : public LifeHook, public std::enable_shared_from_this
     std::optional<TemplateWatcher> watcher_;  // between open() and stop()
     uint64_t generation_ = 0;                 // of watcher_
     std::set<size_t> inherited_;              // see TemplateUpdate
-    bool force_ = false;
+    bool force_ = false, environment_lost_ = false;
     std::string warned_;
     std::shared_ptr<void> token_listener_;
     boost::asio::steady_timer timer_;

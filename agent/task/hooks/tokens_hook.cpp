@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The tokens that a task has from Vault (its `vault` block) and Consul, for who it is: in a file of its
-// secrets/ and in its environment before it starts, kept good while it runs, revoked when its allocation ends. When
-// one had to be replaced the task is told as the block says.
+// secrets/ and in its environment before it starts, kept good while it runs, revoked when its allocation
+// ends. When one had to be replaced the task is told as the block says.
 #include <boost/asio/thread_pool.hpp>
 
 #include "agent/allocdir/beneath.h"
@@ -30,7 +30,8 @@ struct TokenUse {
 
 class TokenHook final : public LifeHook, public std::enable_shared_from_this<TokenHook> {
  public:
-    TokenHook(TaskControl& control, TokenUse use) : control_(control), store_(task_store(control)), use_(std::move(use)) {}
+    TokenHook(TaskControl& control, TokenUse use)
+        : control_(control), store_(task_store(control)), use_(std::move(use)) {}
     ~TokenHook() override {
         if (life_) life_->cancel();
     }
@@ -104,8 +105,8 @@ class TokenHook final : public LifeHook, public std::enable_shared_from_this<Tok
             queued_ = token;
             return;
         }
-        const std::function<void(Status)> wrote = callback_on(
-            control_.strand(), weak_from_this(), [token](TokenHook& self, const Status& status) {
+        const std::function<void(Status)> wrote =
+            callback_on(control_.strand(), weak_from_this(), [token](TokenHook& self, const Status& status) {
                 self.writing_ = false;
                 if (const auto next = std::exchange(self.queued_, std::nullopt)) return self.given(*next);
                 self.written(token, status);
@@ -130,8 +131,11 @@ class TokenHook final : public LifeHook, public std::enable_shared_from_this<Tok
         const auto why = fmt::format("{0}: new {0} token acquired", use_.shown);
         if (pending == 0) return;
         notify_task(control_, weak_from_this(),
-                    {.pending = {{use_.name, pending}}, .mode = use_.change_mode, .signal = use_.change_signal,
-                     .reason = why, .signal_failure = why + ", but the task could not be told"});
+                    {.pending = {{use_.name, pending}},
+                     .mode = use_.change_mode,
+                     .signal = use_.change_signal,
+                     .reason = why,
+                     .signal_failure = why + ", but the task could not be told"});
     }
     void set_environment(const client::Token& token) {
         auto& context = *control_.context();
@@ -149,7 +153,7 @@ class TokenHook final : public LifeHook, public std::enable_shared_from_this<Tok
     std::shared_ptr<TokenLife> life_;
     bool writing_ = false;
     std::optional<client::Token> queued_;  // to be written next
-    Done done_;          // of the prestart under way
+    Done done_;                            // of the prestart under way
 };
 
 TokenLife::Plan plan_of(const TaskContext& context, const std::string& issuer) {
