@@ -5,6 +5,7 @@
 
 #include "base/hash.h"
 #include "base/strings.h"
+#include "model/equal.h"
 #include "model/status.h"
 #include "server-lite/scheduler/device_match.h"
 #include "server-lite/scheduler/shortage.h"
@@ -271,6 +272,32 @@ std::string GroupFeasibility::node_reason(const model::Node& node) const {
         if (!check_constraint(*c, node)) return constraint_text(*c);
     if (!devices_.wishes.empty() && !offer_hardware(devices_, hardware_of(node), {}))
         return "missing devices";
+    return network_or_volume_reason(node);
+}
+
+std::vector<const model::Constraint*> GroupFeasibility::constraints() const {
+    auto all = by_class_constraints_;
+    all.insert(all.end(), by_node_constraints_.begin(), by_node_constraints_.end());
+    return all;
+}
+
+bool GroupFeasibility::allows_update(const model::Node& node, const GroupFeasibility& before) const {
+    // A restarted agent reports these attributes only once their source has responded.
+    static constexpr std::string_view kReportedLate[] = {"${attr.vault.", "${attr.consul.",
+                                                         "${attr.unique.consul.", "${attr.driver."};
+    for (const auto* constraint : constraints()) {
+        if (check_constraint(*constraint, node)) continue;
+        const auto& target = constraint->l_target();
+        const bool unreported =
+            std::ranges::any_of(kReportedLate, [&](auto prefix) { return target.starts_with(prefix); }) &&
+            !resolve_target(target, node);
+        const auto same = [&](const auto* old) { return model::same_message(*old, *constraint); };
+        if (!unreported || std::ranges::none_of(before.constraints(), same)) return false;
+    }
+    return network_or_volume_reason(node).empty();
+}
+
+std::string GroupFeasibility::network_or_volume_reason(const model::Node& node) const {
     for (const auto& network : group_.networks()) {
         const auto& mode = network.mode();
         bool found = mode.empty() || mode == "host" || mode == "none";

@@ -48,6 +48,9 @@ class GroupFeasibility {
     GroupFeasibility(const model::Job& job, const model::TaskGroup& group, const State* state = nullptr);
     // Empty when feasible, else the reason as metrics show it ("missing drivers", "${attr.x} = y", ...).
     const std::string& reason(const model::Node& node);
+    // Like reason().empty(), for an allocation that was placed under `before` and is updated in place. It
+    // keeps running while its drivers, device plugins, Vault or Consul are unavailable.
+    bool allows_update(const model::Node& node, const GroupFeasibility& before) const;
     // Notes what the node has in place of what it lacks, for a reason that reason() gave for it.
     void explain(const std::string& reason, const model::Node& node, Shortages& lacking) const;
     bool same_for_a_kind() const;  // reason() is, for the nodes of one Roster::Kind
@@ -58,6 +61,8 @@ class GroupFeasibility {
  private:
     std::string class_reason(const model::Node& node) const;
     std::string node_reason(const model::Node& node) const;
+    std::string network_or_volume_reason(const model::Node& node) const;
+    std::vector<const model::Constraint*> constraints() const;
 
     const model::TaskGroup& group_;
     std::vector<const model::Constraint*> by_class_constraints_, by_node_constraints_;

@@ -91,6 +91,8 @@ inline void fill_node(model::Node& n, const std::string& name, Args& args) {
             topology.mutable_cores()->rbegin()->set_node_id(id);
         }
     }
+    n.mutable_attributes()->erase("vault.version");
+    if (args.contains("vault")) (*n.mutable_attributes())["vault.version"] = args["vault"];
     if (args.contains("pool")) n.set_node_pool(args["pool"]);
     if (args.contains("csi")) {  // "healthy", or anything else
         auto& plugin = (*n.mutable_csi_node_plugins())["disks"];

@@ -185,8 +185,9 @@ void Placer::describe_hardware(GroupView& v) const {
     }
 }
 
-Placer::Room Placer::room(const GroupView& v, const Column& column, const NodeUsage& usage) const {
-    if (!v.volumes.empty())
+Placer::Room Placer::room(const GroupView& v, const Column& column, const NodeUsage& usage,
+                          const AllocRecord* updated) const {
+    if (!v.volumes.empty() && !(updated && csi_plugin_down(*column.node, *updated->alloc)))
         if (VolumeMatch::Trouble trouble; !v.volumes.on(*column.node, usage, &trouble))
             return {trouble.reason};
     if (column.allocs_max > 0 && usage.allocs >= column.allocs_max) return {"max allocs"};
@@ -210,7 +211,7 @@ Placer::Room Placer::room(const GroupView& v, const Column& column, const NodeUs
         }
     }
     Room out;
-    if (!v.hardware.tasks.empty()) {
+    if (!v.hardware.tasks.empty() && !(updated && device_plugin_down(*column.node, *updated->alloc))) {
         out.hardware = offer_hardware(v.hardware, *column.hardware, usage, &out.exhausted);
         if (!out.hardware) return out;
     }

@@ -67,8 +67,8 @@ class Placer {
 
     // Whether the node has room for it now.
     bool fits(const PlaceRequest& request, const model::Node& node);
-    // Whether the node could ever run the group.
-    bool suits(const model::TaskGroup& group, const model::Node& node);
+    // Whether the allocation's node could ever run this version of its group.
+    bool suits(const model::TaskGroup& group, const model::Node& node, const AllocRecord& record);
     // Which of the group's allocations could be placed where they are under the new job, each next to those
     // before it.
     AllocSet staying(const model::TaskGroup& group, const std::vector<AllocPtr>& records);
@@ -96,7 +96,9 @@ class Placer {
     void describe(GroupView& group);
     void describe_hardware(GroupView& group) const;
     // Whether the group fits on the node next to `usage`.
-    Room room(const GroupView& group, const Column& column, const NodeUsage& usage) const;
+    // `updated`: an allocation that is updated in place. It keeps volumes and devices whose plugin is down.
+    Room room(const GroupView& group, const Column& column, const NodeUsage& usage,
+              const AllocRecord* updated = nullptr) const;
     Scored score(const GroupView& group, const Column& column, const NodeUsage& usage) const;
 
     // place_rank.cpp: all nodes in order

@@ -11,6 +11,11 @@ namespace drover::server {
 int64_t mhz_per_core(const model::Node& node);
 // The first and last port that are given to whoever asks for any.
 std::pair<int64_t, int64_t> dynamic_ports(const model::Node& node);
+// Whether the plugin of one of the allocation's CSI volumes is missing from the node, or unhealthy.
+bool csi_plugin_down(const model::Node& node, const model::Allocation& alloc);
+// Whether one of the allocation's device groups has no healthy instance. If the devices have failed, and not
+// their plugin, the client fails the task.
+bool device_plugin_down(const model::Node& node, const model::Allocation& alloc);
 
 struct Placer::Column {
     NodePtr node;

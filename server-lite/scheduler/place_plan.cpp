@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the plan does while it is made: who leaves, who comes, and who may stay where it is under the new
 // version of the job. Part of Placer.
+#include "model/job_compare.h"
+#include "model/status.h"
 #include "server-lite/scheduler/place_inside.h"
 #include "server-lite/scheduler/preempt.h"
 
@@ -72,8 +74,36 @@ std::vector<AllocPtr> Placer::preemptible(const Column& column) const {
     return out;
 }
 
-bool Placer::suits(const model::TaskGroup& group, const model::Node& node) {
-    return in_pool(job_, node) && in_datacenters(job_, node) && view(group).feasibility.reason(node).empty();
+bool csi_plugin_down(const model::Node& node, const model::Allocation& alloc) {
+    for (const auto& [block, volume] : alloc.volumes()) {
+        if (volume.csi_plugin().empty()) continue;
+        const auto plugin = node.csi_node_plugins().find(volume.csi_plugin());
+        if (plugin == node.csi_node_plugins().end() || !plugin->second.healthy()) return true;
+    }
+    return false;
+}
+
+bool device_plugin_down(const model::Node& node, const model::Allocation& alloc) {
+    const auto is_reported = [&](const model::AllocatedDeviceResource& held) {
+        return std::ranges::any_of(node.node_resources().devices(), [&](const auto& group) {
+            return group.vendor() == held.vendor() && group.type() == held.type() &&
+                   group.name() == held.name() &&
+                   std::ranges::any_of(group.instances(), [](const auto& one) { return one.healthy(); });
+        });
+    };
+    for (const auto& [name, task] : alloc.allocated_resources().tasks())
+        if (!std::ranges::all_of(task.devices(), is_reported)) return true;
+    return false;
+}
+
+bool Placer::suits(const model::TaskGroup& group, const model::Node& node, const AllocRecord& record) {
+    if (!in_pool(job_, node) || !in_datacenters(job_, node)) return false;
+    auto& feasibility = view(group).feasibility;
+    if (feasibility.reason(node).empty()) return true;
+    const auto& before = *record.job;
+    return model::group_update(before, job_, group.name()) == model::GroupUpdate::InPlace &&
+           feasibility.allows_update(node,
+                                     GroupFeasibility(before, *model::find_group(before, group.name())));
 }
 
 AllocSet Placer::staying(const model::TaskGroup& group, const std::vector<AllocPtr>& records) {
@@ -83,7 +113,8 @@ AllocSet Placer::staying(const model::TaskGroup& group, const std::vector<AllocP
     for (const auto& record : records) {
         const auto* column = column_of(record->alloc->node_id());
         v.volumes.set_name(record->alloc->name());
-        if (!column || !suits(group, *column->node) || !room(v, *column, *column->usage).exhausted.empty())
+        if (!column || !suits(group, *column->node, *record) ||
+            !room(v, *column, *column->usage, record.get()).exhausted.empty())
             continue;
         restored(*record);
         out.emplace(record->alloc->id(), record);

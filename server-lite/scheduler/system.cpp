@@ -50,7 +50,7 @@ void settle(Work& work, const model::TaskGroup& group, const AllocPtr& record, S
         sorted.keep.emplace(alloc.id(), record);
         return;
     }
-    if (!node_ready(*node) || !work.placer->suits(group, *node)) return stop(why::kNotNeeded);
+    if (!node_ready(*node) || !work.placer->suits(group, *node, *record)) return stop(why::kNotNeeded);
     if (model::group_update(*record->job, *work.job, group.name()) == model::GroupUpdate::InPlace)
         sorted.in_place.push_back(record);
     else
