@@ -17,12 +17,8 @@ TaskRunner::Moment TaskRunner::moment() const {
 void TaskRunner::tell_hooks(const Moment& before) {
     const Moment now = moment();
     if (now.phase == client::SETUP && machine_->record().kill() && hooks_) hooks_->cancel();
-    if (now.phase == client::RUNNING && now.attached && (before.phase != now.phase || !before.attached)) {
-        if (!hooks_) hooks_ = make_task_hooks(*this, context_.pool);
-        hooks_->make();
-        hooks_->running();
-        if (!hooks_->any()) hook_context_.reset();
-    }
+    if (now.phase == client::RUNNING && now.attached && (before.phase != now.phase || !before.attached))
+        tell_hooks_running();
     if (!hooks_) return;
     if (now.ends && !before.ends) hooks_->before_kill();
     if (now.phase == before.phase) return;
@@ -60,16 +56,36 @@ void TaskRunner::stop_made_hooks() {
     });
 }
 
-void TaskRunner::update_hooks() {
-    if (!hooks_) return;
+// Also applies an in-place update that arrived while the task was being set up or recovered.
+void TaskRunner::tell_hooks_running() {
+    if (!hooks_) hooks_ = make_task_hooks(*this, context_.pool);
     if (!hook_context_) return begin_hooks();
-    auto context =
-        std::make_shared<TaskContext>(*hook_context_);  // a step on another thread may read the old one
+    const bool outdated = hook_context_->alloc != alloc_;
+    if (outdated) update_hook_context();
+    hooks_->ask_again();
+    hooks_->running();
+    if (outdated) hooks_->updated();
+    if (!hooks_->any()) hook_context_.reset();
+}
+
+void TaskRunner::update_hooks() {
+    const Moment now = moment();
+    // Setup steps write to the context on other threads; a copy would lose their mounts and variables.
+    if (!hooks_ || now.phase == client::SETUP) return;
+    if (!hook_context_) return begin_hooks();
+    const bool first_service = hook_context_->task->services().empty() && !task_->services().empty();
+    if (first_service && now.phase == client::RUNNING && now.attached && !now.ends)
+        return tell_hooks_running();
+    update_hook_context();
+    hooks_->updated();
+}
+
+void TaskRunner::update_hook_context() {
+    auto context = std::make_shared<TaskContext>(*hook_context_);  // another thread may read the old one
     context->alloc = alloc_;
     context->group = group_;
     context->task = task_;
     hook_context_ = std::move(context);
-    hooks_->updated();
 }
 
 // No hook has gone on with the task. The first service of a job is what may change that in place.
@@ -82,9 +98,7 @@ void TaskRunner::begin_hooks() {
             !machine.attached())
             return;
         self.hook_context_ = self.context_of_running(std::move(*capabilities));
-        self.hooks_->ask_again();
-        self.hooks_->running();
-        if (!self.hooks_->any()) self.hook_context_.reset();
+        self.tell_hooks_running();
     }));
 }
 

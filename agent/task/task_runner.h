@@ -127,7 +127,9 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     Moment moment() const;
     void tell_hooks(const Moment& before);
     void stop_made_hooks();
+    void tell_hooks_running();
     void update_hooks();
+    void update_hook_context();
     void begin_hooks();
     std::shared_ptr<TaskContext> context_of_running(sdk::Capabilities capabilities) const;
     void setup_failed(model::TaskEvent event, Retry retry);
