@@ -1,0 +1,141 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Matrix columns. A fault is a generator that begins the fault, yields, and ends it."""
+import os
+import signal
+from dataclasses import dataclass, replace
+from typing import Callable, Iterator
+
+from drover import ApiError, wait_for
+from matrix_cluster import VAULT_TTL, Cluster
+from workload import nothing
+
+PLUGINS = ("drover-driver-raw_exec", "drover-driver-exec", "drover-device-mock", "csi-dirs")
+
+
+@dataclass(frozen=True)
+class Disturbance:
+    name: str
+    faults: tuple[Callable[[Cluster], Iterator[None]], ...] = ()  # begun in this order, ended in reverse
+    unwritable: tuple[str, ...] = ()  # systems that accept no change meanwhile
+    ticks: int = 8  # its duration; see Cluster.wait_ticks
+    prepare: Callable[[Cluster], None] = nothing
+    changes: str = "during"  # the timing of the workloads that are changed meanwhile
+
+
+def agent_killed(cluster: Cluster) -> Iterator[None]:
+    cluster.client.kill9()
+    yield
+    cluster.client.start()
+
+
+def agent_stopped(cluster: Cluster) -> Iterator[None]:
+    cluster.client.stop(signal.SIGTERM)
+    yield
+    cluster.client.start()
+
+
+def agent_restarted(cluster: Cluster) -> Iterator[None]:
+    cluster.client.kill9()
+    cluster.client.start(ready=False)
+    cluster.wait_ticks(2)
+    yield
+
+
+def plugins_killed(cluster: Cluster) -> Iterator[None]:
+    for pid, in [cluster.client.wait_processes(rf"^\S*{name} ", 1) for name in PLUGINS]:
+        os.kill(pid, signal.SIGKILL)
+    yield
+
+
+def servers_down(cluster: Cluster) -> Iterator[None]:
+    for server in cluster.servers:
+        server.kill9()
+    yield
+    cluster.start_servers(cluster.servers)
+
+
+def no_leader(cluster: Cluster) -> Iterator[None]:
+    survivor, *others = cluster.servers
+    for server in others:
+        server.kill9()
+    wait_for("no leader", lambda: not survivor.get("/v1/status/leader?stale"))
+    yield
+    cluster.start_servers(others)
+
+
+def vault_down(cluster: Cluster) -> Iterator[None]:
+    cluster.vault.stop()
+    yield
+    cluster.vault.start()
+
+
+def vault_sealed(cluster: Cluster) -> Iterator[None]:
+    cluster.vault.seal()
+    yield
+    cluster.vault.unseal()
+
+
+def vault_rate_limiting(cluster: Cluster) -> Iterator[None]:
+    def limited() -> bool:
+        try:
+            cluster.vault.get("/v1/secret/config")
+        except ApiError as error:
+            return bool(error.code == 429)
+        return False
+    quota = "sys/quotas/rate-limit/all"
+    cluster.vault.put("/v1/sys/quotas/config", {"rate_limit_exempt_paths": [quota]})
+    cluster.vault.put(f"/v1/{quota}", {"rate": 1, "interval": "1h"})
+    wait_for("Vault responds with 429", limited)
+    yield
+    cluster.vault.request("DELETE", f"/v1/{quota}")
+
+
+def consul_down(cluster: Cluster) -> Iterator[None]:
+    cluster.proxy.stop()
+    cluster.consul.stop()
+    yield
+    cluster.proxy.start()  # first, so that the client sees Consul's errors during startup
+    cluster.consul.start()
+
+
+def consul_rate_limiting(cluster: Cluster) -> Iterator[None]:
+    cluster.proxy.limiting = True
+    yield
+    cluster.proxy.limiting = False
+
+
+def wait_renewals_near(cluster: Cluster) -> None:
+    """Times an outage so that Vault tokens and leases become due for renewal during it."""
+    def ttl(accessor: str) -> int:
+        return int(cluster.vault_token(accessor)["ttl"])
+    if accessors := cluster.vault.token_accessors():
+        oldest = min(accessors, key=ttl)
+        wait_for("a token is nearly due for renewal", lambda: ttl(oldest) <= VAULT_TTL / 2 + 6, every=0.5)
+
+
+def vault_outage(fault: Callable[[Cluster], Iterator[None]]) -> Disturbance:
+    return Disturbance(fault.__name__, (fault,), ("vault",), ticks=15, prepare=wait_renewals_near)
+
+
+def with_agent_restart(outage: Disturbance) -> Disturbance:
+    return replace(outage, name=f"{outage.name}_and_restart", faults=(*outage.faults, agent_restarted))
+
+
+OUTAGES = [
+    Disturbance("plugins_killed", (plugins_killed,), ticks=1),
+    Disturbance("servers_down", (servers_down,), ("servers",)),
+    Disturbance("no_leader", (no_leader,), ("servers",)),
+    vault_outage(vault_down),
+    vault_outage(vault_sealed),
+    vault_outage(vault_rate_limiting),
+    Disturbance("consul_down", (consul_down,), ("consul",)),
+    Disturbance("consul_rate_limiting", (consul_rate_limiting,)),
+    Disturbance("all_down", (vault_down, consul_down, servers_down), ("servers", "vault", "consul")),
+    Disturbance("second_update", ticks=1, changes="before"),
+]
+DISTURBANCES = [
+    Disturbance("agent_killed", (agent_killed,), ticks=0),
+    Disturbance("agent_stopped", (agent_stopped,), ticks=0),
+    *OUTAGES,
+    *map(with_agent_restart, OUTAGES),
+]
