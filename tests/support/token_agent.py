@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """An Agent whose HTTP requests and CLI commands carry an ACL token."""
 import json
+import ssl
 import urllib.error
 import urllib.request
 from typing import Any, Optional
@@ -10,6 +11,7 @@ from drover import DEADLINE, Agent, ApiError
 
 class TokenAgent(Agent):  # type: ignore[misc]
     token = ""  # used by calls that pass none; empty is anonymous
+    tls_context: Optional[ssl.SSLContext] = None
 
     def request(self, method: str, path: str, body: Any = None, timeout: float = DEADLINE,
                 token: Optional[str] = None) -> Any:
@@ -18,7 +20,7 @@ class TokenAgent(Agent):  # type: ignore[misc]
         if secret := self.token if token is None else token:
             request.add_header("X-Nomad-Token", secret)
         try:
-            with urllib.request.urlopen(request, timeout=timeout) as response:
+            with urllib.request.urlopen(request, timeout=timeout, context=self.tls_context) as response:
                 data = response.read()
                 return json.loads(data) if data and "json" in response.headers.get("Content-Type", "") else data
         except urllib.error.HTTPError as error:
