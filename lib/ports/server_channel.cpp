@@ -65,8 +65,10 @@ grpc::ChannelArguments arguments() {
     out.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 100);
     out.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, 2000);  // that a connection may take: it may be a long way
     out.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 2000);
+    // Servers ping more often than this, so a healthy connection needs no ping from here. Older servers
+    // answer frequent pings with GOAWAY. The timeout also limits how long sent data may stay unacknowledged.
     out.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, 30000);
-    out.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, 10000);
+    out.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, 5000);
     return out;
 }
 

@@ -3,6 +3,7 @@
 
 #include <grpcpp/grpcpp.h>
 
+#include <climits>
 #include <deque>
 #include <shared_mutex>
 
@@ -16,6 +17,9 @@ namespace {
 constexpr size_t kWaitingMax = 256;
 constexpr size_t kWaitingBytesMax = 96u << 20;  // more than one of the largest entries
 constexpr int kMessageBytesMax = 72 << 20;
+// For a connection attempt, and for TCP to acknowledge data. Reconnecting is faster than TCP's backoff, which
+// grows with the length of a partition.
+constexpr int kUnreachableMs = 2000;
 
 }  // namespace
 
@@ -88,6 +92,11 @@ class GrpcNetwork::Stream final : public grpc::ClientWriteReactor<raftwire::Enve
         arguments.SetInt(GRPC_ARG_ENABLE_RETRIES, 0);
         arguments.SetInt(GRPC_ARG_ENABLE_CHANNELZ, 0);
         arguments.SetInt(GRPC_ARG_MINIMAL_STACK, 1);
+        arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, kUnreachableMs);
+        // With any finite keepalive time, gRPC uses the timeout as TCP_USER_TIMEOUT. Raft's messages are the
+        // probes: older servers answer frequent pings with GOAWAY.
+        arguments.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, INT_MAX - 1);
+        arguments.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, kUnreachableMs);
         arguments.SetMaxSendMessageSize(kMessageBytesMax);
         stream->stub_ = raftwire::Peers::NewStub(tls->connect(address, region, arguments));
         stream->self_ = stream;

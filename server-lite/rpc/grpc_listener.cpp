@@ -26,8 +26,9 @@ using For = ports::ClusterTls::For;
 using google::protobuf::Message;
 using google::protobuf::MethodDescriptor;
 
-constexpr char kTlsBegins = 0x16;           // a handshake
-constexpr char kGrpcBegins = 'P';           // "PRI * HTTP/2.0"
+constexpr char kTlsBegins = 0x16;  // a handshake
+constexpr char kGrpcBegins = 'P';  // "PRI * HTTP/2.0"
+constexpr int kKeepaliveMs = 15'000;
 constexpr int kMessageBytesMax = 72 << 20;  // the largest entry of the log on its way, and what is around it
 
 // "/drover.cluster.Job/Register"; null when there is no such method.
@@ -201,6 +202,12 @@ Result<std::unique_ptr<GrpcListener>> GrpcListener::start(std::unique_ptr<TcpLis
                                limits.handshake_ms > 0 ? static_cast<int>(limits.handshake_ms) : INT_MAX);
     builder.AddChannelArgument(GRPC_ARG_ENABLE_CHANNELZ, 0);
     builder.AddChannelArgument(GRPC_ARG_ENABLE_PER_MESSAGE_COMPRESSION, 0);
+    // Frees the connections of vanished peers. Callers of every version accept pings at any rate.
+    builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_TIME_MS, kKeepaliveMs);
+    builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, kKeepaliveMs);
+    builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
+    builder.AddChannelArgument(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
+    builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, kKeepaliveMs);
     builder.SetMaxReceiveMessageSize(kMessageBytesMax);
     builder.SetMaxSendMessageSize(kMessageBytesMax);
     builder.RegisterCallbackGenericService(&impl->service);

@@ -1,0 +1,43 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Servers close their connections during a partition, so that none waits for TCP's backoff after it."""
+import os
+import subprocess
+import sys
+import unittest
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
+from drover import job, task, wait_for  # noqa: E402
+from network import Network, parted  # noqa: E402
+from require import require  # noqa: E402
+from servers import Server, agree, wait_voters  # noqa: E402
+
+
+def send_queues(server: Server, selector: str) -> list[int]:
+    """Returns the unacknowledged bytes of each matching connection on the server's host."""
+    output = subprocess.check_output([*server.host.enter, "ss", "-Htn", "state", "established", selector], text=True)
+    return [int(line.split()[1]) for line in output.splitlines()]
+
+
+class Keepalive(unittest.TestCase):
+    def test_both_ends_close_partitioned_connections(self) -> None:
+        servers = [Server(name, host) for name, host in zip("abc", Network(3).hosts)]
+        for server in servers:
+            self.addCleanup(server.destroy)
+            server.expect(3, servers)
+            server.start(ready=False)
+        wait_voters(servers, 3)
+        leader = agree(servers)
+        outgoing = " or ".join(f"dst {server.rpc_address}" for server in servers)
+        incoming = f"src {leader.rpc_address}"
+        wait_for("connections", lambda: send_queues(leader, outgoing) and send_queues(leader, incoming))
+        with parted(*({server.host} for server in servers)):
+            wait_for("the leader steps down", lambda: not leader.leader())
+            wait_for("no connection retransmits", lambda: not any(send_queues(leader, outgoing)), every=0.5)
+            wait_for("accepted connections are closed", lambda: not send_queues(leader, incoming), every=0.5)
+        wait_for("a write succeeds", lambda: leader.run_job(job("after", [task()])))
+
+
+if __name__ == "__main__":
+    require(os.geteuid() == 0, "needs root")
+    unittest.main(verbosity=2)
