@@ -18,7 +18,8 @@ drover_room(NAME server-lite PCH FULL SUBS etcd gossip
     leader/health.cpp leader/heartbeats.cpp leader/janitor.cpp leader/launcher.cpp leader/plan_applier.cpp leader/region_copy.cpp leader/restart_turns.cpp leader/term.cpp leader/variable_locks.cpp
     known_servers.cpp leader/region_rollouts.cpp leader/upgrade_watcher.cpp leader/workers.cpp
     login/claims.cpp login/oidc.cpp login/proof.cpp login/providers.cpp
-    raft/core.cpp raft/follow.cpp raft/lead.cpp raft/log.cpp
+    raft/core.cpp raft/follow.cpp raft/lead.cpp raft/log.cpp raft/recover.cpp
+    raft_io/raft_addresses.cpp raft_io/raft_snapshots.cpp raft_io/store_watermark.cpp raft_io/watermark.cpp
     raft_io/network.cpp raft_io/raft_calls.cpp raft_io/raft_log.cpp raft_io/raft_store.cpp raft_io/replace_members.cpp raft_io/snapshot_file.cpp raft_io/wire.cpp
     rpc/access_endpoint.cpp rpc/alloc_endpoint.cpp rpc/cluster_endpoint.cpp rpc/connection_counts.cpp rpc/deployment_endpoint.cpp rpc/dispatch_endpoint.cpp rpc/door.cpp rpc/endpoints.cpp rpc/eval_endpoint.cpp rpc/event_endpoint.cpp
     rpc/grpc_listener.cpp rpc/page.cpp rpc/tcp_listener.cpp

@@ -20,6 +20,7 @@ Result<std::unique_ptr<raft::Consensus>> open_log(Core& core, raft::Network* net
     if (config.log().engine() == "etcd") return etcd::open(core, options.dir, options.snapshot_threshold);
     DROVER_CHECK(etcd::check_not_in_etcd(options.dir));
     if (!options.dir.empty()) DROVER_CHECK(use_peers_file(options.dir));
+    options.expects_peers = config.bootstrap_expect() > 1;
     if (config.raft_trailing_logs() > 0)
         options.trailing_entries = static_cast<uint64_t>(config.raft_trailing_logs());
     options.founds = config.bootstrap_expect() <= 1;

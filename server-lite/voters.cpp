@@ -94,6 +94,10 @@ void Voters::look() {
     else if (core_.log->peers().empty())
         found(known);
     core_.key_exchange->look();
+    std::vector<raft::Peer> alive;
+    for (const auto& [id, server] : known)
+        if (!server.failed) alive.push_back(server.peer);
+    if (!core_.leader()) core_.log->suggest_addresses(alive);
     look_later();
 }
 

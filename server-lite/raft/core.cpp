@@ -21,7 +21,9 @@ Core::Core(Options options, Stored stored)
       vote_(stored.state.term == term_ ? stored.state.vote : ServerId()),
       commit_(std::max(snapshot_.index, std::min(stored.state.commit, log_.last_index()))),
       handed_(snapshot_.index) {
-    saved_ = writing_ = {stored.state.term, stored.state.vote, commit_};
+    saved_ = writing_ = {stored.state.term, stored.state.vote, commit_, stored.state.recovering};
+    if (stored.state.recovering) recovery_ = options_.nonce();
+    if (!stored.commit_exact) read_floor_ = {log_.last_term(), log_.last_index()};
     follow(term_, {});
 }
 
@@ -44,6 +46,7 @@ void Core::step(Message message) {
         return send(message.from, VoteReply{request->pre, false});
     if (message.term < term_) return refuse_old(message);
     if (message.term > term_) follow(message.term, {});
+    if (message.recovery != 0) track_peer_recovery(message);
     std::visit([&](auto& body) { on(message.from, body); }, message.body);
 }
 
@@ -57,7 +60,7 @@ void Core::refuse_old(const Message& message) {
 }
 
 void Core::send(const ServerId& to, decltype(Message::body) body) {
-    messages_.push_back({options_.id, to, term_, std::move(body)});
+    messages_.push_back({options_.id, to, term_, std::move(body), recovery_});
 }
 
 Ready Core::ready(bool news) {
@@ -76,6 +79,8 @@ Ready Core::ready(bool news) {
     todo.piece = std::exchange(piece_, std::nullopt);
     todo.install = std::exchange(install_, std::nullopt);
     writing_ = {term_, vote_, std::min(commit_, log_.saved())};
+    writing_.recovering = recovering();
+    if (writing_.recovering != saved_.recovering) todo.state = writing_;
     if (writing_.term != saved_.term || writing_.vote != saved_.vote || !todo.entries.empty() || todo.install)
         todo.state = writing_;
     todo.messages = std::exchange(messages_, {});
@@ -112,6 +117,7 @@ void Core::follow(uint64_t term, const ServerId& leader) {
     elapsed_ = 0;
     timeout_ = options_.election_ticks + options_.random(options_.election_ticks);
     votes_.clear();
+    recovering_voters_.clear();
     followers_.clear();
     transfer_to_.clear();
     uncommitted_bytes_ = 0;
@@ -141,19 +147,20 @@ void Core::campaign(Vote vote) {
         vote_ = options_.id;
     for (const auto& member : log_.members())
         if (member.voter && member.id != options_.id)
-            send(member.id,
-                 RequestVote{log_.last_index(), log_.last_term(), pre_vote_, vote == Vote::Transfer});
+            send(member.id, RequestVote{log_.last_index(), log_.last_term(), pre_vote_,
+                                        vote == Vote::Transfer, recovery_});
     count_votes();
 }
 
 void Core::count_votes() {
-    size_t voters = 0, granted = 0;
+    size_t voters = 0, granted = 0, untrusted = 0;
     for (const auto& member : log_.members()) {
         if (!member.voter) continue;
         ++voters;
         const auto found = votes_.find(member.id);
-        if (found != votes_.end() && found->second) ++granted;
+        if (found != votes_.end() && found->second) ++(trusted(member.id) ? granted : untrusted);
     }
+    if (granted + untrusted == voters && unanimity_suffices()) granted = voters;
     if (granted <= voters / 2) return;
     if (pre_vote_)
         campaign(Vote::Real);
@@ -166,22 +173,23 @@ void Core::count_votes() {
 void Core::on(const ServerId& from, const RequestVote& request) {
     const bool up_to_date =
         std::pair(request.last_term, request.last_index) >= std::pair(log_.last_term(), log_.last_index());
-    if (request.pre) return send(from, VoteReply{true, up_to_date});
+    if (request.pre) return send(from, VoteReply{true, up_to_date, request.nonce});
     const bool granted = up_to_date && (vote_.empty() || vote_ == from);
     if (granted) {
         vote_ = from;
         elapsed_ = 0;
     }
-    send(from, VoteReply{false, granted});
+    send(from, VoteReply{false, granted, request.nonce});
 }
 
 void Core::on(const ServerId& from, const VoteReply& reply) {
-    if (role_ != Role::Candidate || reply.pre != pre_vote_) return;
+    if (role_ != Role::Candidate || reply.pre != pre_vote_ || reply.nonce != recovery_) return;
     votes_[from] = reply.granted;
     count_votes();
 }
 
 void Core::on(const ServerId& from, const TimeoutNow&) {
+    if (recovering()) return;  // without a pre-vote it might lead a forgotten term again
     if (role_ == Role::Follower && leader_ == from && may_campaign()) campaign(Vote::Transfer);
 }
 

@@ -21,12 +21,13 @@
 //       `- TimeoutNow: straight to the vote
 //
 // core.cpp: terms and elections. follow.cpp: what a follower does with its leader's log. lead.cpp: what a
-// leader does with its followers.
+// leader does with its followers. recover.cpp: recovery from rolled-back storage.
 #pragma once
 #include <deque>
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 
 #include "base/result.h"
 #include "server-lite/raft/consensus.h"
@@ -46,6 +47,8 @@ struct Options {
     size_t uncommitted_bytes_max = 128u << 20;  // proposals beyond it are refused
     size_t trailing_bytes_max = 32u << 20;
     uint64_t trailing_entries = 10'000;  // kept behind a snapshot for followers that are a little late
+    // Returns a nonzero number that this server has never used, even before a rollback of its storage.
+    std::function<uint64_t()> nonce = {};
 };
 
 // Must be on disk before this server speaks about it. `commit` only speeds up a start; it never passes what
@@ -54,12 +57,14 @@ struct HardState {
     uint64_t term = 0;
     ServerId vote;
     uint64_t commit = 0;
+    bool recovering = false;  // the storage may have lost votes or acknowledged entries
 };
 
 struct Stored {
     HardState state;
     SnapshotMeta snapshot;
     std::vector<LogEntry> entries;  // without gaps; may begin before the snapshot's end
+    bool commit_exact = false;      // no entry after state.commit was ever applied here
 };
 
 struct ReadAnswer {
@@ -130,6 +135,13 @@ class Core {
     uint64_t commit() const { return commit_; }
     const Log& log() const { return log_; }
     uint64_t snapshot_index() const { return snapshot_.index; }
+    const SnapshotMeta& snapshot() const { return snapshot_; }
+    bool recovering() const { return recovery_ != 0; }
+    bool unanimity_suffices() const;  // recovering servers count if all voters agree
+    // Whether the state at index `applied` may be older than one that this server has had before.
+    bool outdated(uint64_t applied) const;
+    // Of a leader: whether that server is accepting entries, and needs neither a snapshot nor recovery.
+    bool replicates_to(const ServerId& id) const;
     // Of a leader: the first entry of its term, and how much of the log another server has for sure.
     uint64_t term_start() const { return term_start_; }
     uint64_t match(const ServerId& id) const;
@@ -157,6 +169,8 @@ class Core {
         size_t flying_bytes = 0;
         uint64_t offset = 0;  // of the next piece; 0 until the follower has answered
         bool piece_sent = false;
+        uint64_t recovery = 0;  // the nonce of its latest recovery
+        uint64_t barrier = 0;   // the entry that completes that recovery
     };
     struct Incoming {
         ServerId from;
@@ -202,6 +216,11 @@ class Core {
     bool lacks_news(const Follower& follower) const;
     bool takes_entries(const Follower& follower) const;
     bool may_wait(const Follower& follower) const;
+    // recover.cpp
+    void track_own_recovery(const AppendEntries& request);
+    void track_peer_recovery(const Message& message);
+    void end_recovery();
+    bool trusted(const ServerId& id) const;
 
     Options options_;
     SnapshotMeta snapshot_;
@@ -211,7 +230,9 @@ class Core {
     uint64_t commit_ = 0;
     uint64_t handed_ = 0;  // committed entries up to here went out in a Ready
     HardState saved_, writing_;
-    bool busy_ = false;  // between ready() and advance()
+    bool busy_ = false;                         // between ready() and advance()
+    uint64_t recovery_ = 0;                     // the nonce; 0: not recovering
+    std::pair<uint64_t, uint64_t> read_floor_;  // term and index; a state before it is outdated
 
     Role role_ = Role::Follower;
     bool pre_vote_ = false;
@@ -219,6 +240,7 @@ class Core {
     uint32_t elapsed_ = 0;  // ticks since word of the leader; of a leader, since it last checked its quorum
     uint32_t timeout_ = 0;
     std::map<ServerId, bool> votes_;
+    std::set<ServerId> recovering_voters_;  // among votes_
     std::vector<Message> messages_;
 
     std::optional<Incoming> incoming_;

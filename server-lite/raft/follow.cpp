@@ -24,6 +24,7 @@ void Core::on(const ServerId& from, AppendEntries& request) {
     if (role_ == Role::Candidate) follow(term_, from);
     leader_ = from;
     elapsed_ = 0;
+    track_own_recovery(request);
     // What is committed is the same everywhere; a late message has nothing to say about it.
     if (request.prev_index < commit_) return send(from, AppendReply{true, commit_, 0, 0, request.round});
     if (log_.term_at(request.prev_index) != request.prev_term) {

@@ -21,6 +21,8 @@ size_t voters_apart(const Members& members, const Members& others) {
 }  // namespace
 
 void Core::lead() {
+    if (recovering()) end_recovery();
+    recovering_voters_.clear();
     role_ = Role::Leader;
     leader_ = options_.id;
     elapsed_ = heartbeat_ = 0;
@@ -122,12 +124,14 @@ void Core::lead_tick() {
 void Core::check_quorum() {
     elapsed_ = 0;
     transfer_to_.clear();
-    size_t voters = 0, active = 0;
+    size_t voters = 0, active = 0, untrusted = 0;
     for (const auto& member : log_.members()) {
         if (!member.voter) continue;
         ++voters;
-        if (member.id == options_.id || followers_[member.id].active) ++active;
+        if (member.id == options_.id || followers_[member.id].active)
+            ++(trusted(member.id) ? active : untrusted);
     }
+    if (active + untrusted == voters && unanimity_suffices()) active = voters;
     if (active <= voters / 2) return follow(term_, {});
     for (auto& [id, follower] : followers_) {
         if (!follower.active) follower.offset = 0;
@@ -135,14 +139,19 @@ void Core::check_quorum() {
     }
 }
 
-// The highest value that a majority of the voters has reached.
+// The highest value that a majority of the voters has reached. Recovering ones count only if all have.
 uint64_t Core::agreed(uint64_t own, uint64_t Follower::*value) const {
     std::vector<uint64_t> values;
-    for (const auto& member : log_.members())
-        if (member.voter) values.push_back(member.id == options_.id ? own : followers_.at(member.id).*value);
+    uint64_t unanimous = UINT64_MAX;
+    for (const auto& member : log_.members()) {
+        if (!member.voter) continue;
+        const uint64_t reached = member.id == options_.id ? own : followers_.at(member.id).*value;
+        values.push_back(trusted(member.id) ? reached : 0);
+        unanimous = std::min(unanimous, reached);
+    }
     const auto middle = values.begin() + static_cast<std::ptrdiff_t>(values.size() / 2);
     std::nth_element(values.begin(), middle, values.end(), std::greater<>());
-    return *middle;
+    return unanimous > *middle && unanimity_suffices() ? unanimous : *middle;
 }
 
 void Core::count_commit() {
@@ -233,6 +242,8 @@ bool Core::send_entries(const ServerId& id, Follower& follower, bool news, std::
     }
     request.commit = follower.commit = commit_;
     request.round = round_;
+    request.match = follower.match;
+    if (follower.recovery != 0 && trusted(id)) request.recovered = follower.recovery;
     follower.due = false;
     out.push_back({options_.id, id, term_, std::move(request)});
     return true;
@@ -242,7 +253,8 @@ void Core::on(const ServerId& from, const AppendReply& reply) {
     const auto found = followers_.find(from);
     if (role_ != Role::Leader || found == followers_.end()) return;
     Follower& follower = found->second;
-    follower.active = true;
+    // A follower that rejects what it has acknowledged cannot help to commit.
+    if (reply.ok || reply.index > follower.match) follower.active = true;
     follower.round = std::max(follower.round, std::min(reply.round, round_));
     if (reply.ok) {
         if (reply.index > log_.last_index()) return;  // not of this cluster
@@ -307,6 +319,10 @@ void Core::compact(SnapshotMeta snapshot) {
 uint64_t Core::match(const ServerId& id) const {
     const auto found = followers_.find(id);
     return found == followers_.end() ? 0 : found->second.match;
+}
+
+bool Core::replicates_to(const ServerId& id) const {
+    return match(id) > 0 && followers_.at(id).state != Follower::State::Snapshot && trusted(id);
 }
 
 bool Core::sends_snapshot() const {

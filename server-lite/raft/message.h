@@ -42,10 +42,12 @@ struct RequestVote {
     uint64_t last_term = 0;
     bool pre = false;       // only asks whether an election could be won; binds nobody (9.6)
     bool transfer = false;  // the leader itself wants it: its being alive is no reason to refuse (4.2.3)
+    uint64_t nonce = 0;     // echoed, so that a candidate ignores replies from before a rollback
 };
 struct VoteReply {
     bool pre = false;
     bool granted = false;
+    uint64_t nonce = 0;
 };
 // Without entries it is the heartbeat, and the probe for where two logs part.
 struct AppendEntries {
@@ -54,6 +56,8 @@ struct AppendEntries {
     uint64_t commit = 0;
     uint64_t round = 0;  // comes back in the reply: who led when it was sent still leads (6.4)
     std::vector<LogEntry> entries;
+    uint64_t match = 0;      // the last entry that the follower has acknowledged to this leader
+    uint64_t recovered = 0;  // the follower's recovery with this nonce is complete
 };
 struct AppendReply {
     bool ok = false;
@@ -82,6 +86,7 @@ struct Message {
     std::variant<RequestVote, VoteReply, AppendEntries, AppendReply, InstallSnapshot, SnapshotReply,
                  TimeoutNow>
         body;
+    uint64_t recovery = 0;  // a nonce while the sender is recovering (recover.cpp), else 0
 };
 
 }  // namespace drover::server::raft

@@ -113,6 +113,25 @@ TEST(LogFiles, NoticesAMissingOrDamagedSnapshot) {
     EXPECT_EQ(open_error(dir.path), "");
 }
 
+TEST(LogFiles, ACopyOfALoneServerLeadsUnlessItExpectsPeers) {
+    const LogDir original, copy;
+    fill(original.path, 5, 8192);
+    // File timestamps are coarse, so an immediate copy may have the original's birth time.
+    ASSERT_TRUE(eventually([&] {
+        for (const char* name : {"/raft.db", "/raft.watermark"})
+            EXPECT_TRUE(write_file_durable(copy.path + name, *read_file(original.path + name)));
+        return RaftStore::open(copy.path, "").value()->take_stored().state.recovering;
+    }));
+    Diary unused, machine;
+    const auto refused =
+        RaftLog::open({.dir = copy.path, .expects_peers = true}, system_runtime(), nullptr, unused);
+    ASSERT_FALSE(refused);
+    EXPECT_NE(refused.error().message().find("second cluster"), std::string::npos);
+    const auto log = open(copy.path, 8192, machine).value();
+    EXPECT_TRUE(propose(*log, "more"));
+    EXPECT_FALSE(log->standing().outdated);
+}
+
 TEST(LogFiles, ReadsASnapshotOfAnySize) {
     LogDir dir;
     fill(dir.path, 60, 20);

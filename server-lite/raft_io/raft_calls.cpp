@@ -67,6 +67,8 @@ void RaftLog::set_peer(Peer peer, Done done) {
             members.push_back({peer.id, peer.address, false});
         } else if (*found == peer) {
             return answer(applied_);
+        } else if (peer.voter && !found->voter && !core_->replicates_to(peer.id)) {
+            return answer(make_error(Code::Unavailable, "{} is not replicating the log yet", peer.id));
         } else {
             if (peer.voter && !found->voter && core_->match(peer.id) + kCaughtUp < core_->commit())
                 return answer(make_error(Code::Unavailable, "{} has not caught up yet", peer.id));

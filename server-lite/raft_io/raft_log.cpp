@@ -8,14 +8,9 @@
 namespace drover::server::raft {
 namespace {
 
-constexpr std::string_view kRaftComponent = "server.raft";
-constexpr size_t kLogBytesMax = 128u << 20;      // in memory; more makes a snapshot due, however few they are
-constexpr uint64_t kSmallStateBytes = 8u << 20;  // written in no time
-constexpr size_t kSpeakersMax = 1000;
 // What is committed now is told with the entries that come until then.
 constexpr int64_t kNewsLaterNs = 2'000'000;
-constexpr int64_t kSilentNs = 2'000'000'000;  // after it a server may have moved to another address
-constexpr uint64_t kTermsMax = 1ull << 32;    // that nobody can have missed: one a second for 136 years
+constexpr int64_t kWatermarkSyncNs = 1'000'000'000;
 
 Error lost() {
     return {Code::Cancelled, "leadership was lost"};
@@ -55,10 +50,17 @@ Result<std::unique_ptr<RaftLog>> RaftLog::open(RaftLogOptions options, Runtime& 
     if (members.size() == 1 && members[0].id == log->self_.id &&
         since <= std::max({uint64_t{1}, stored.state.commit, stored.snapshot.index}))
         stored.state.commit = UINT64_MAX;
-    if (stored.snapshot.index > 0) DROVER_CHECK(log->store_->restore(machine));
+    if (stored.snapshot.index > 0)
+        if (auto restored = log->store_->restore(machine); !restored)
+            return with_repair_advice(std::move(restored).error());
     log->applied_ = log->snapshot_tried_ = stored.snapshot.index;
     log->snapshot_bytes_ = log->store_->snapshot_bytes();
     DROVER_CHECK(log->open_core(std::move(stored)));
+    if (log->core_->recovering() && log->alone() && log->options_.expects_peers)
+        return with_repair_advice(make_error(Code::DataLoss,
+                                             "{} is a copy from when this server was the only voter, but "
+                                             "bootstrap_expect is above 1, so it might lead a second cluster",
+                                             log->options_.dir));
     return log;
 }
 
@@ -67,11 +69,12 @@ Status RaftLog::open_core(Stored stored) {
     Options options;
     options.id = self_.id;
     options.random = [this](uint32_t below) { return static_cast<uint32_t>(runtime_.random() % below); };
+    options.nonce = [this] { return runtime_.random() | 1U; };
     options.heartbeat_ticks = 2;
     options.trailing_entries = options_.trailing_entries;
     core_.emplace(std::move(options), std::move(stored));
     for (todo_ = core_->ready(); !todo_->empty(); todo_ = core_->ready()) {
-        DROVER_CHECK(store_->write(*todo_));
+        DROVER_CHECK(store_todo());
         DROVER_CHECK(apply());
         core_->advance();
     }
@@ -86,8 +89,8 @@ Status RaftLog::found(Members members) {
     Ready first;
     first.entries = {Core::first_entry(std::move(members))};
     first.state = HardState{core_->term() + 1, {}, 0};
-    DROVER_CHECK(store_->write(first));
-    return open_core({*first.state, {}, first.entries});
+    DROVER_CHECK(store_->write(first, false));
+    return open_core({*first.state, {}, first.entries, true});
 }
 
 // Then there is nobody to hear from, and no time passes for the core.
@@ -136,7 +139,9 @@ void RaftLog::schedule_tick() {
     timers_->schedule(runtime_.mono_now() + options_.tick_ns, [this] {
         thread_.post([this] {
             ticks_ = false;
-            if (!thread_.gave_up()) core_->tick();
+            if (thread_.gave_up()) return;
+            core_->tick();
+            report_unreachable();
         });
     });
 }
@@ -152,6 +157,7 @@ int64_t RaftLog::turn() {
 }
 
 void RaftLog::work(bool news) {
+    report_recovery();
     for (;;) {
         if (!todo_) {
             todo_ = core_->ready(news);
@@ -161,7 +167,7 @@ void RaftLog::work(bool news) {
         if (!write()) return;
         send(todo_->messages);
         if (auto applied = apply(); !applied) return give_up(applied.error());
-        if (todo_->piece && todo_->piece->last && !store_->check_incoming())
+        if (todo_->piece && todo_->piece->last && !accept_incoming_snapshot())
             core_->refuse_snapshot();
         else
             core_->advance();
@@ -173,13 +179,42 @@ void RaftLog::work(bool news) {
     maybe_snapshot();
 }
 
+void RaftLog::report_recovery() {
+    if (std::exchange(recovering_, core_->recovering()) == core_->recovering() || alone()) return;
+    if (recovering_)
+        log::warn(kRaftComponent,
+                  "the log was copied or rolled back; this server does not count for a majority until it has "
+                  "recovered",
+                  {{"dir", options_.dir}, {"see", "docs/operating/repair.md"}});
+    else
+        log::info(kRaftComponent, "the log has recovered", {{"index", core_->log().last_index()}});
+}
+
+Status RaftLog::store_todo() {
+    uint64_t applied = todo_->install ? todo_->install->index : applied_;
+    if (!todo_->committed.empty()) applied = todo_->committed.back().index;
+    return store_->write(*todo_, core_->outdated(applied));
+}
+
+// On another thread, so that a write costs one sync and not two.
+void RaftLog::sync_watermark_later() {
+    if (!store_->stores() || sync_scheduled_.exchange(true)) return;
+    timers_->schedule(runtime_.mono_now() + kWatermarkSyncNs, [this] {
+        snapshotter_->post([this] {
+            sync_scheduled_ = false;
+            store_->sync_watermark();
+        });
+    });
+}
+
 // False: there is no room. What waits is told so, and the same write is tried again with the next event.
 bool RaftLog::write() {
     Status status;
     if (options_.before_write && (todo_->state || !todo_->entries.empty())) status = options_.before_write();
-    if (status) status = store_->write(*todo_);
+    if (status) status = store_todo();
     if (status) {
         full_ = false;
+        if (todo_->state) sync_watermark_later();
         return true;
     }
     if (status.error().code() != Code::ResourceExhausted) {
@@ -217,38 +252,17 @@ void RaftLog::receive(const std::string& address, Message message) {
                       {{"address", address}, {"reason", believed.error().message()}});
         return;
     }
+    if (std::holds_alternative<InstallSnapshot>(message.body) && runtime_.mono_now() < snapshot_retry_at_)
+        return;
     const auto from = message.from;
     core_->step(std::move(message));
     if (core_->leader() == from) contact_ = runtime_.mono_now();
 }
 
-// Two servers of one id would have two votes: the first that speaks is heard until it is silent.
-Status RaftLog::believe(const std::string& address, const Message& message) {
-    if (message.from == self_.id)
-        return Error(Code::FailedPrecondition,
-                     "it has this server's id: its data_dir is a copy of this one's");
-    if (message.term > core_->term() && message.term - core_->term() > kTermsMax)
-        return make_error(Code::InvalidArgument, "it speaks of term {}, and this is {}", message.term,
-                          core_->term());
-    if (speakers_.size() >= kSpeakersMax) speakers_.clear();
-    auto& speaker = speakers_[message.from];
-    const int64_t now = runtime_.mono_now();
-    if (speaker.address != address && speaker.heard != 0 && now < speaker.heard + kSilentNs)
-        return make_error(Code::FailedPrecondition,
-                          "the server at {} has the same id: the data_dir of one is a copy of the other's",
-                          speaker.address);
-    speaker = {address, now};
-    return {};
-}
-
 void RaftLog::send(std::vector<Message>& messages) {
     if (!network_) return;
     for (auto& message : messages) {
-        if (auto* piece = std::get_if<InstallSnapshot>(&message.body))
-            if (auto status = store_->fill(*piece); !status) {
-                log::warn(kRaftComponent, "a snapshot cannot be sent", {{"error", status.error().message()}});
-                continue;
-            }
+        if (auto* piece = std::get_if<InstallSnapshot>(&message.body); piece && !fill_piece(*piece)) continue;
         const auto to = message.to;
         network_->send(peer(to).address, std::move(message));
     }
@@ -312,14 +326,11 @@ void RaftLog::follow_leadership() {
     if (leading_ != 0 && (!leads || core_->term() != leading_)) end_term();
     if (leads && leading_ == 0 && leadership_ && applied_ >= core_->term_start()) {
         leading_ = core_->term();
-        // Others must find this server where it is now.
+        // Others must find each server where it is now.
         auto members = core_->log().members();
         for (auto& member : members)
-            if (member.id == self_.id && member.address != self_.address) {
-                member.address = self_.address;
-                (void)core_->change_members(members);
-                break;
-            }
+            member.address = member.id == self_.id ? self_.address : peer(member.id).address;
+        if (members != core_->log().members()) (void)core_->change_members(std::move(members));
         publish();
         leadership_->begin(leading_);
     }
@@ -351,68 +362,11 @@ void RaftLog::end_term() {
     if (led) leadership_->end();
 }
 
-size_t RaftLog::log_bytes_max() const {
-    return std::max<size_t>(kLogBytesMax, snapshot_bytes_ / 2);
-}
-
-// The larger a state, the more entries come between two writings of it: else a busy server would do little
-// else.
-bool RaftLog::snapshot_due() const {
-    if (core_->log().bytes() > log_bytes_max()) return applied_ > snapshot_tried_;
-    return applied_ - snapshot_tried_ >= options_.snapshot_threshold &&
-           (snapshot_bytes_ <= kSmallStateBytes || applied_bytes_ >= snapshot_bytes_ / 2);
-}
-
-void RaftLog::maybe_snapshot() {
-    if (!snapshot_due() || snapshot_running_) return;
-    if (!store_->stores()) return forget();
-    if (core_->sends_snapshot() && core_->log().bytes() < 4 * log_bytes_max()) return;
-    const auto snapshot = core_->snapshot_at(applied_);
-    if (!snapshot) return;
-    snapshot_running_ = true;
-    snapshot_tried_ = applied_;  // one that failed is not tried again at once
-    applied_bytes_ = 0;
-    snapshotter_->post([this, snapshot = *snapshot, writer = machine_.capture()] {
-        auto written = std::make_shared<Status>(store_->write_snapshot(snapshot, writer));
-        thread_.post([this, snapshot, written] {
-            snapshot_running_ = false;
-            if (thread_.gave_up()) return;
-            // One from the leader may have been faster.
-            if (*written && !core_->snapshot_at(snapshot.index)) return;
-            if (*written) {
-                core_->compact(snapshot);
-                *written = store_->adopt_snapshot(snapshot, core_->log().first_index());
-                snapshot_bytes_ = store_->snapshot_bytes();
-            }
-            if (!*written)
-                log::error(kRaftComponent, "failed to write a snapshot",
-                           {{"error", written->error().message()}});
-        });
-    });
-}
-
-// Without a disk there is nothing that could be sent instead of old entries: only who is alone needs none.
-void RaftLog::forget() {
-    const auto snapshot = core_->snapshot_at(applied_);
-    if (!snapshot || !leads_alone()) return;
-    core_->compact(*snapshot);
-    snapshot_tried_ = applied_;
-}
-
-Peer RaftLog::peer(const ServerId& id) const {
-    Peer found{id, "", false};
-    for (const auto& member : core_->log().members())
-        if (member.id == id) found = member;
-    if (id == self_.id && !self_.address.empty()) found.address = self_.address;
-    if (const auto known = speakers_.find(id); known != speakers_.end() && !known->second.address.empty())
-        found.address = known->second.address;
-    return found;
-}
-
 void RaftLog::publish() {
     Standing now;
     now.id = self_.id;
     now.term = core_->term();
+    now.outdated = core_->outdated(applied_);
     now.role = leading_ != 0                      ? Role::Leader
                : core_->role() == Role::Candidate ? Role::Candidate
                                                   : Role::Follower;

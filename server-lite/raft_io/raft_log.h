@@ -3,6 +3,7 @@
 // with its disk (RaftStore), the other servers (Network) and the state machine; all proposals that wait
 // become one write. Calls from outside are events for that thread.
 #pragma once
+#include <atomic>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -26,6 +27,7 @@ struct RaftLogOptions {
     int64_t tick_ns = 50'000'000;  // a follower misses its leader after 10 to 20 of them
     // Simulations let time pass here before entries or a vote are written, or fail that write.
     std::function<Status()> before_write = {};
+    bool expects_peers = false;  // the configuration says that this server is one of several
 };
 
 class RaftLog final : public Consensus {
@@ -41,12 +43,15 @@ class RaftLog final : public Consensus {
     void barrier(Done done) override;
     Standing standing() const override;
     std::vector<Peer> peers() const override;
+    void suggest_addresses(const std::vector<Peer>& servers) override;
     void bootstrap(std::vector<Peer> peers, Done done) override;
     void set_peer(Peer peer, Done done) override;
     void remove_peer(std::string id, Done done) override;
     void transfer(std::string id, Done done) override;
 
  private:
+    static constexpr std::string_view kRaftComponent = "server.raft";
+    static constexpr size_t kSpeakersMax = 1000;
     struct Waiting {
         uint64_t term = 0;
         Done done;
@@ -66,9 +71,11 @@ class RaftLog final : public Consensus {
     int64_t turn();
     void work(bool news = false);
     void receive(const std::string& address, Message message);
-    Status believe(const std::string& address, const Message& message);
     void send(std::vector<Message>& messages);
     bool write();
+    Status store_todo();
+    void sync_watermark_later();
+    void report_recovery();
     Status apply();
     void answer(const Entry& entry, Status result);
     void answer_reads();
@@ -77,11 +84,19 @@ class RaftLog final : public Consensus {
     void give_up(const Error& error);
     void propose_members(Members members, Done done);
     void wait_for(Result<uint64_t> index, Done done);
+    void publish();
+    // raft_snapshots.cpp
     size_t log_bytes_max() const;
     bool snapshot_due() const;
     void maybe_snapshot();
     void forget();
-    void publish();
+    bool fill_piece(InstallSnapshot& piece);
+    void verify_snapshot();
+    bool accept_incoming_snapshot();
+    // raft_addresses.cpp
+    Status believe(const std::string& address, const Message& message);
+    bool silent(const ServerId& id) const;
+    void report_unreachable();
     Peer peer(const ServerId& id) const;
 
     const RaftLogOptions options_;
@@ -116,7 +131,12 @@ class RaftLog final : public Consensus {
     std::map<uint64_t, Done> reads_;             // by ticket
     std::multimap<uint64_t, Done> ready_reads_;  // by the index that must be applied
     std::optional<std::pair<ServerId, Done>> transfer_;
-    bool snapshot_running_ = false;
+    bool recovering_ = false;                   // as last logged
+    int64_t report_at_ = 0;                     // when to log unreachable voters
+    std::atomic<bool> sync_scheduled_ = false;  // of the watermark; cleared by the snapshotter
+    bool snapshot_running_ = false;             // one is being written or verified
+    bool snapshot_damaged_ = false;
+    int64_t snapshot_retry_at_ = 0;
     uint64_t snapshot_tried_ = 0;
     uint64_t snapshot_bytes_ = 0;  // of the file
     uint64_t applied_bytes_ = 0;   // of the commands since that state was taken

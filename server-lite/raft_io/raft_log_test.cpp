@@ -174,6 +174,36 @@ TEST_F(Three, GrowFromTheLogOfAServerAlone) {
     EXPECT_EQ(leader().log->peers().size(), 3u) << id;
 }
 
+TEST_F(Three, ReplaceADamagedSnapshotAndPromoteOnlyAServerThatReplicates) {
+    Node &first = nodes[0], &second = nodes[1];
+    ASSERT_NO_FATAL_FAILURE(write_first_release(first.dir.path, {"a", "b", "c"}, 3));
+    ASSERT_NO_FATAL_FAILURE(start_all());
+    write("d");
+    auto bytes = *read_file(first.dir.path + "/snapshot");
+    ++bytes[bytes.size() / 2];
+    ASSERT_TRUE(write_file(first.dir.path + "/snapshot", bytes));
+    const auto set_peer = [&, peer = second.peer()] {
+        return result_of([&](auto done) { first.log->set_peer(peer, std::move(done)); });
+    };
+    second.stop();
+    ASSERT_TRUE(eventually([&] { return set_peer().has_value(); }));  // adds it without a vote
+    const auto promoted = set_peer();
+    ASSERT_FALSE(promoted);
+    ASSERT_EQ(promoted.error().code(), Code::Unavailable);
+    ASSERT_NO_FATAL_FAILURE(second.start());
+    ASSERT_TRUE(eventually([&] { return second.commands() == first.commands(); }));
+    EXPECT_TRUE(eventually([&] { return set_peer().has_value(); }));
+}
+
+TEST(RaftWire, OlderVersionsReadTheVoteOfARecoveringServerAsARefusal) {
+    raftwire::Envelope envelope;
+    to_wire({"a", "b", 2, VoteReply{false, true}, 7}, envelope);
+    EXPECT_FALSE(envelope.vote_reply().granted());
+    const auto message = from_wire(envelope).value_or(Message{});
+    EXPECT_TRUE(std::get<VoteReply>(message.body).granted);
+    EXPECT_EQ(message.recovery, 7U);
+}
+
 TEST_F(Three, RemoveOneAndRefuseStrangers) {
     ASSERT_NO_FATAL_FAILURE(found());
     write("a");

@@ -3,7 +3,6 @@
 
 #include <fcntl.h>
 #include <sqlite3.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/files.h"
@@ -58,6 +57,14 @@ Status replace_file(const std::string& dir, const std::string& from, const std::
 
 }  // namespace
 
+Error with_repair_advice(Error error) {
+    if (error.code() != Code::DataLoss) return error;
+    return make_error(Code::DataLoss,
+                      "{}. If the other servers have a leader, move this directory aside and start again; "
+                      "otherwise see docs/operating/repair.md",
+                      error.message());
+}
+
 void RaftStore::CloseDb::operator()(sqlite3* db) const {
     sqlite3_close_v2(db);
 }
@@ -67,9 +74,12 @@ Result<std::unique_ptr<RaftStore>> RaftStore::open(std::string dir, const std::s
     store->id_ = new_id;
     if (store->dir_.empty()) return store;
     DROVER_CHECK(make_dirs(store->dir_, 0700));
-    DROVER_CHECK(store->open_db());
-    DROVER_CHECK(store->load());
-    return store;
+    auto opened = store->open_db();
+    if (opened) opened = store->load();
+    if (opened) return store;
+    // A checkpoint would discard everything behind a damaged WAL frame.
+    if (store->db_) sqlite3_db_config(store->db_.get(), SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, nullptr);
+    return with_repair_advice(std::move(opened).error());
 }
 
 RaftStore::~RaftStore() {
@@ -88,9 +98,8 @@ Error RaftStore::db_error(std::string_view what) const {
     switch (sqlite3_errcode(db_.get()) & 0xff) {
         case SQLITE_CORRUPT:
         case SQLITE_NOTADB:
-            return make_error(Code::DataLoss,
-                              "log {} is damaged: {}: {} (the file is kept; restore it from a backup)", file,
-                              what, text);
+            return make_error(Code::DataLoss, "log {} is damaged: {}: {} (the file is kept)", file, what,
+                              text);
         case SQLITE_BUSY:
         case SQLITE_LOCKED:
             return make_error(Code::Unavailable, "log {} is in use by another process", file);
@@ -113,6 +122,8 @@ Status RaftStore::exec(const std::string& sql) {
 
 Status RaftStore::open_db() {
     const auto file = path("raft.db");
+    // Before SQLite opens it, which deletes the WAL of an empty database.
+    if (file_bytes("raft.db") == 0) DROVER_CHECK(check_unused({"snapshot", kWatermarkName, "raft.db-wal"}));
     DROVER_CHECK(make_private_file(file));
     sqlite3* raw = nullptr;
     const int rc = sqlite3_open_v2(file.c_str(), &raw,
@@ -137,7 +148,10 @@ Status RaftStore::open_db() {
         return make_error(Code::FailedPrecondition,
                           "log {} has format {}, this version reads up to {}: use a newer drover", file,
                           format_, kRaftFormat);
-    if (format_ == 0) DROVER_CHECK(take_over());
+    if (format_ == 0) {
+        DROVER_CHECK(check_unused({"snapshot", kWatermarkName}));
+        DROVER_CHECK(take_over());
+    }
     hold_disk_reserve(db_.get(), file);
     return format_ == kRaftFormat ? prepare() : Status();
 }
@@ -213,7 +227,8 @@ Status RaftStore::load() {
         stored_.snapshot.term = info.term;
     }
     if (format_ == kRaftFormat) DROVER_CHECK(load_members());
-    return load_entries();
+    DROVER_CHECK(load_entries());
+    return load_watermark();
 }
 
 Status RaftStore::load_members() {
@@ -269,8 +284,9 @@ Status RaftStore::load_entries() {
     return {};
 }
 
-Status RaftStore::write(const Ready& todo) {
+Status RaftStore::write(const Ready& todo, bool outdated) {
     if (!db_) return {};
+    DROVER_CHECK(lower_watermark(todo));
     if (todo.install || todo.state || !todo.entries.empty()) {
         auto status = write_log(todo);
         sqlite3_reset(insert_);
@@ -289,6 +305,7 @@ Status RaftStore::write(const Ready& todo) {
         DROVER_CHECK(replace_file(dir_, path("snapshot.incoming"), path("snapshot")));
         DROVER_CHECK(exec("DELETE FROM meta WHERE key='installing'"));
     }
+    if (format_ == kRaftFormat) DROVER_CHECK(raise_watermark(todo, outdated));
     return todo.piece ? write_piece(*todo.piece) : Status();
 }
 
@@ -314,7 +331,7 @@ Status RaftStore::write_log(const Ready& todo) {
     return exec("COMMIT");
 }
 
-// What is committed only speeds up a start, so it need not be written with each entry.
+// The watermark has the current commit index, so it need not be written with each entry.
 bool RaftStore::is_news(const HardState& state) const {
     return state.term != written_.term || state.vote != written_.vote ||
            state.commit >= written_.commit + kCommitEvery;
@@ -362,6 +379,11 @@ Status RaftStore::check_incoming() const {
     return {};
 }
 
+Status RaftStore::check_snapshot() const {
+    DROVER_CHECK(read_snapshot_file(path("snapshot"), [](const RecordSource&) { return Status(); }));
+    return {};
+}
+
 Status RaftStore::restore(StateMachine& machine) const {
     DROVER_CHECK(read_snapshot_file(path("snapshot"),
                                     [&](const RecordSource& source) { return machine.restore(source); }));
@@ -383,8 +405,7 @@ Status RaftStore::adopt_snapshot(const SnapshotMeta& snapshot, uint64_t first_in
 }
 
 uint64_t RaftStore::snapshot_bytes() const {
-    struct stat info {};
-    return db_ && ::stat(path("snapshot").c_str(), &info) == 0 ? static_cast<uint64_t>(info.st_size) : 0;
+    return db_ ? file_bytes("snapshot") : 0;
 }
 
 Status RaftStore::fill(InstallSnapshot& piece) const {

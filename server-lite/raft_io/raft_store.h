@@ -4,17 +4,22 @@
 //
 // The first release's directory, that of a server alone, is opened as it is, and taken over by the first
 // write: that release does not read it any more then. After a crash anywhere the last finished write is
-// there. A file that cannot be trusted is an Error naming it; it is kept.
+// there. A file that cannot be trusted is an Error naming it; it is kept. So is a log that is behind its
+// watermark (watermark.h).
 #pragma once
 #include <memory>
 #include <string>
 
 #include "server-lite/raft/core.h"
+#include "server-lite/raft_io/watermark.h"
 
 struct sqlite3;
 struct sqlite3_stmt;
 
 namespace drover::server::raft {
+
+// Adds the operator's next step to a DataLoss error.
+Error with_repair_advice(Error error);
 
 class RaftStore {
  public:
@@ -26,10 +31,12 @@ class RaftStore {
     Stored take_stored() { return std::move(stored_); }  // what it was opened with; once
 
     // Durable when it returns. After ResourceExhausted nothing was written and it may be called again; after
-    // any other error nobody knows what is on the disk.
-    Status write(const Ready& todo);
+    // any other error nobody knows what is on the disk. `outdated`: Core::outdated() once `todo` is applied.
+    Status write(const Ready& todo, bool outdated = true);
+    void sync_watermark() const { watermark_.sync(); }  // any thread
     // Of what is_last() said true: the snapshot that came is whole. Else DataLoss.
     Status check_incoming() const;
+    Status check_snapshot() const;  // the same for the stored one; any thread
     Status restore(StateMachine& machine) const;
 
     // A snapshot of this server's own: first its file, on any thread, then it takes the place of the older
@@ -45,10 +52,11 @@ class RaftStore {
     bool stores() const { return db_ != nullptr; }
 
  private:
+    static constexpr std::string_view kWatermarkName = "raft.watermark";
     struct CloseDb {
         void operator()(sqlite3* db) const;
     };
-    explicit RaftStore(std::string dir) : dir_(std::move(dir)) {}
+    explicit RaftStore(std::string dir) : dir_(std::move(dir)), watermark_(path(kWatermarkName)) {}
     Status open_db();
     Status take_over();
     Status prepare();
@@ -66,6 +74,12 @@ class RaftStore {
     Status exec(const std::string& sql);
     Error db_error(std::string_view what) const;
     std::string path(std::string_view name) const;
+    // store_watermark.cpp
+    uint64_t file_bytes(std::string_view name) const;
+    Status check_unused(std::initializer_list<std::string_view> evidence) const;
+    Status load_watermark();
+    Status lower_watermark(const Ready& todo);
+    Status raise_watermark(const Ready& todo, bool outdated);
 
     const std::string dir_;
     std::unique_ptr<sqlite3, CloseDb> db_;
@@ -76,6 +90,8 @@ class RaftStore {
     HardState written_;        // the same
     ServerId id_;
     Stored stored_;
+    WatermarkFile watermark_;
+    Watermark mark_;
 };
 
 }  // namespace drover::server::raft

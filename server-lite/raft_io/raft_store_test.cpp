@@ -85,6 +85,72 @@ TEST_F(Stores, FindWhatIsMissing) {
     EXPECT_NE(refusal().find("entry 5 follows 0"), std::string::npos) << "the snapshot has gone";
 }
 
+TEST_F(Stores, FindALostTail) {
+    damage("DELETE FROM entries WHERE idx = 5");
+    EXPECT_NE(refusal().find("has lost acknowledged writes"), std::string::npos);
+}
+
+TEST_F(Stores, FindALostVote) {
+    damage("DELETE FROM meta WHERE key = 'vote'");
+    EXPECT_NE(refusal().find("has lost acknowledged writes"), std::string::npos);
+}
+
+TEST_F(Stores, FindAMissingLog) {
+    ASSERT_TRUE(remove_tree(dir.path + "/raft.db"));
+    EXPECT_NE(refusal().find("is missing or empty"), std::string::npos);
+    EXPECT_FALSE(path_exists(dir.path + "/raft.db"));
+}
+
+TEST_F(Stores, FindADamagedWalAndKeepIt) {
+    const LogDir crashed;
+    const auto store = RaftStore::open(dir.path, kId).value();
+    for (uint64_t index = 6; index <= 20; ++index) {
+        Ready todo;
+        todo.entries = {command(index, 2)};
+        ASSERT_TRUE(store->write(todo));
+    }
+    for (const char* name : {"/raft.db", "/raft.watermark"})
+        ASSERT_TRUE(write_file(crashed.path + name, *read_file(dir.path + name)));
+    auto wal = *read_file(dir.path + "/raft.db-wal");
+    ++wal[wal.size() / 2];
+    ASSERT_TRUE(write_file(crashed.path + "/raft.db-wal", wal));
+    const auto refused = RaftStore::open(crashed.path, kId);
+    ASSERT_FALSE(refused);
+    EXPECT_NE(refused.error().message().find("records entry 20"), std::string::npos);
+    EXPECT_TRUE(*read_file(crashed.path + "/raft.db-wal") == wal);
+}
+
+TEST_F(Stores, RecoverFromADamagedWatermarkUntilMembersAreReplaced) {
+    ASSERT_TRUE(write_file(dir.path + "/raft.watermark", "damaged"));
+    ASSERT_TRUE(RaftStore::open(dir.path, kId).value()->write({}));
+    {
+        const auto store = RaftStore::open(dir.path, kId).value();
+        auto stored = store->take_stored();
+        EXPECT_TRUE(stored.state.recovering);
+        ASSERT_TRUE(store->replace_members({{kId, "10.0.0.1:4647", true}}, std::move(stored)));
+    }
+    EXPECT_FALSE(RaftStore::open(dir.path, kId).value()->take_stored().state.recovering);
+}
+
+TEST_F(Stores, KnowTheAppliedIndexExactlyExceptAfterAPowerFailure) {
+    const auto file = dir.path + "/raft.watermark", boot = dir.path + "/boot_id";
+    const auto reopen = [&] { return RaftStore::open(dir.path, kId).value()->take_stored(); };
+    ASSERT_TRUE(write_file(boot, kId));
+    ::setenv("DROVER_BOOT_ID_FILE", boot.c_str(), 1);
+    auto store = RaftStore::open(dir.path, kId).value();
+    ::unsetenv("DROVER_BOOT_ID_FILE");
+    Ready todo;
+    todo.committed = {command(4, 2)};
+    ASSERT_TRUE(store->write(todo, false));
+    const auto while_open = *read_file(file);
+    store.reset();
+    EXPECT_EQ(reopen().state.commit, 4U);
+    EXPECT_TRUE(reopen().commit_exact);
+    ASSERT_TRUE(write_file(file, while_open));
+    EXPECT_FALSE(reopen().commit_exact);
+    EXPECT_FALSE(reopen().state.recovering);
+}
+
 // Each step of taking over a leader's snapshot, then a kill.
 TEST_F(Stores, FinishAnInstallationThatWasCutOff) {
     const std::string incoming = dir.path + "/snapshot.incoming";

@@ -10,7 +10,8 @@ namespace drover::server::raft {
 Status RaftStore::replace_members(const Members& members, Stored stored) {
     Ready same;
     same.state = stored.state;
-    DROVER_CHECK(write(same));  // the first release's log has no place for members before
+    same.state->recovering = false;  // the operator accepts this log as it is
+    DROVER_CHECK(write(same));       // the first release's log has no place for members before
     stored.snapshot.members = members;
     DROVER_CHECK(put_members(stored.snapshot));
     const auto first = std::find_if(stored.entries.begin(), stored.entries.end(),

@@ -108,9 +108,7 @@ Result<SnapshotInfo> read_snapshot_file(const std::string& path,
         return Error::from_errno(fmt::format("open {}", path));
     const auto size = static_cast<uint64_t>(::ftello(file.get()));
     auto damaged = [&](std::string_view what) {
-        return make_error(Code::DataLoss,
-                          "snapshot {} is damaged: {} (the file is kept; restore it from a backup)", path,
-                          what);
+        return make_error(Code::DataLoss, "snapshot {} is damaged: {} (the file is kept)", path, what);
     };
     auto read = [&](uint64_t length) -> Result<std::string> {
         std::string bytes(length, '\0');

@@ -28,11 +28,14 @@ void put(const RequestVote& body, raftwire::Envelope& out) {
     one.set_last_term(body.last_term);
     one.set_pre(body.pre);
     one.set_transfer(body.transfer);
+    one.set_nonce(body.nonce);
 }
 
 void put(const VoteReply& body, raftwire::Envelope& out) {
     out.mutable_vote_reply()->set_pre(body.pre);
-    out.mutable_vote_reply()->set_granted(body.granted);
+    out.mutable_vote_reply()->set_granted(body.granted && out.recovery() == 0);
+    out.mutable_vote_reply()->set_granted_in_recovery(body.granted && out.recovery() != 0);
+    out.mutable_vote_reply()->set_nonce(body.nonce);
 }
 
 void put(const AppendEntries& body, raftwire::Envelope& out) {
@@ -40,6 +43,8 @@ void put(const AppendEntries& body, raftwire::Envelope& out) {
     one.set_prev_index(body.prev_index);
     one.set_prev_term(body.prev_term);
     one.set_commit(body.commit);
+    one.set_match(body.match);
+    one.set_recovered(body.recovered);
     one.set_round(body.round);
     for (const auto& entry : body.entries) {
         auto& added = *one.add_entries();
@@ -81,6 +86,8 @@ void put(const TimeoutNow&, raftwire::Envelope& out) {
 
 std::optional<AppendEntries> take(raftwire::AppendEntries& body) {
     AppendEntries out{body.prev_index(), body.prev_term(), body.commit(), body.round(), {}};
+    out.match = body.match();
+    out.recovered = body.recovered();
     for (auto& entry : *body.mutable_entries()) {
         if (entry.kind() > static_cast<uint32_t>(LogEntry::Kind::Members)) return std::nullopt;
         LogEntry one{entry.index(), entry.term(), static_cast<LogEntry::Kind>(entry.kind()), nullptr, {}};
@@ -98,20 +105,24 @@ void to_wire(const Message& message, raftwire::Envelope& out) {
     out.set_from(message.from);
     out.set_to(message.to);
     out.set_term(message.term);
+    out.set_recovery(message.recovery);
     std::visit([&](const auto& body) { put(body, out); }, message.body);
 }
 
 std::optional<Message> from_wire(raftwire::Envelope& envelope) {
-    Message out{envelope.from(), envelope.to(), envelope.term(), TimeoutNow{}};
+    Message out{envelope.from(), envelope.to(), envelope.term(), TimeoutNow{}, envelope.recovery()};
     switch (envelope.body_case()) {
         case raftwire::Envelope::kRequestVote: {
             const auto& body = envelope.request_vote();
-            out.body = RequestVote{body.last_index(), body.last_term(), body.pre(), body.transfer()};
+            out.body =
+                RequestVote{body.last_index(), body.last_term(), body.pre(), body.transfer(), body.nonce()};
             break;
         }
-        case raftwire::Envelope::kVoteReply:
-            out.body = VoteReply{envelope.vote_reply().pre(), envelope.vote_reply().granted()};
+        case raftwire::Envelope::kVoteReply: {
+            const auto& body = envelope.vote_reply();
+            out.body = VoteReply{body.pre(), body.granted() || body.granted_in_recovery(), body.nonce()};
             break;
+        }
         case raftwire::Envelope::kAppendEntries: {
             auto body = take(*envelope.mutable_append_entries());
             if (!body) return std::nullopt;

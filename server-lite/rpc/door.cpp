@@ -166,8 +166,10 @@ void Door::enter(const VisitPtr& visit) {
         const auto choice = visit->sent_to.empty() ? choice_ : core_.runtime.random();
         return pass_on(visit, (*servers)[choice % servers->size()]);
     }
-    if (visit->any_server) return answer(visit);
     const auto standing = core_.log->standing();
+    // An outdated state could revive a deleted token, so only status requests are answered locally.
+    const bool is_status = visit->policy.answers() == cluster::ANY && visit->policy.right() == "open";
+    if (visit->any_server && (is_status || !standing.outdated)) return answer(visit);
     if (standing.role == raft::Role::Leader) {
         const auto* query = options_of<cluster::QueryOptions>(*visit->request, "query");
         if (!query || !query->consistent()) return answer(visit);

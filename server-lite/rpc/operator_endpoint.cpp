@@ -203,7 +203,7 @@ void register_operator_endpoints(Endpoints& e) {
         ProgressResponse response;
         response.set_feature_level(model::kFeatureLevel);
         response.set_last_contact_ns(standing.last_contact_ns);
-        response.set_last_term(standing.term);
+        response.set_last_term(standing.outdated ? 0 : standing.term);  // 0 makes it unhealthy
         response.set_last_index(standing.last_index);
         done(std::move(response));
     });

@@ -17,6 +17,39 @@ static bool has(const Disk& disk, uint64_t index, uint64_t term) {
     return term == 0 || disk.entries[index - disk.entries.front().index].term == term;
 }
 
+// An acknowledgement may arrive after a rollback has removed the entry.
+static bool had(const Server& server, uint64_t index, uint64_t term) {
+    return has(server.disk, index, term) ||
+           std::any_of(server.former_disks.begin(), server.former_disks.end(),
+                       [&](const Disk& disk) { return has(disk, index, term); });
+}
+
+std::string names(const server::raft::Members& members) {
+    std::string text;
+    for (const auto& member : members)
+        text += (text.empty() ? "" : " ") + member.id + (member.voter ? "" : "-");
+    return text;
+}
+
+size_t voters(const server::raft::Members& members) {
+    return static_cast<size_t>(
+        std::count_if(members.begin(), members.end(), [](const auto& member) { return member.voter; }));
+}
+
+std::string Cluster::describe() const {
+    std::string text;
+    for (const auto& [id, server] : servers_) {
+        if (!server->up()) continue;
+        const auto& core = server->core();
+        text += fmt::format("\n  {} {} term {} log {}..{} commit {} applied {} members {}{}", id,
+                            core.role() == Role::Leader ? "leads" : "follows", core.term(),
+                            core.log().first_index(), core.log().last_index(), core.commit(),
+                            server->machine().index, names(core.log().members()),
+                            core.recovering() ? " (recovering)" : "");
+    }
+    return text;
+}
+
 Server& Cluster::add(server::raft::Options options) {
     auto id = options.id;
     return *(servers_[id] = std::make_unique<Server>(std::move(options), *this));
@@ -41,6 +74,7 @@ void Cluster::check_promise(const server::raft::Message& message) {
     const bool current = message.term == disk.state.term;
     const auto* vote = std::get_if<server::raft::VoteReply>(&message.body);
     if (vote && vote->granted && !vote->pre) {
+        votes_cast_.insert({message.term, {message.from, message.to}});
         const auto& known = votes_.try_emplace({message.term, message.from}, message.to).first->second;
         if (known != message.to || (current && disk.state.vote != message.to))
             violation("{} votes for {} in term {}, its disk says '{}', and it has voted for {}", message.from,
@@ -52,7 +86,7 @@ void Cluster::check_promise(const server::raft::Message& message) {
     if (std::holds_alternative<server::raft::TimeoutNow>(message.body)) {
         const uint64_t last = at(message.from).core().log().last_index();
         const auto& heir = at(message.to).disk;
-        if (heir.state.term == message.term && !has(heir, last, 0))
+        if (heir.state.term == message.term && !had(at(message.to), last, 0))
             violation("{} hands over to {}, which lacks entry {}", message.from, message.to, last);
     }
 }
@@ -83,10 +117,19 @@ void Cluster::crash(Server& server, size_t parts) {
                   server.id(), index);
 }
 
+void Cluster::roll_back(Server& server, Disk copy) {
+    if (server.up()) crash(server);
+    std::erase_if(votes_, [&](const auto& vote) { return vote.first.second == server.id(); });
+    if (!copy.state.recovering) server.shown = 0;  // it cannot know until a leader tells it
+    server.former_disks.push_back(std::exchange(server.disk, std::move(copy)));
+}
+
 void Cluster::check(Server& server) {
     if (!server.up()) return;
     const auto& core = server.core();
     const auto& log = core.log();
+    if (core.commit() < server.shown && !core.outdated(core.commit()))
+        violation("{} would serve index {} after it has served {}", server.id(), core.commit(), server.shown);
     const uint64_t named = log.members_index();
     const std::array seen{core.term(),
                           core.commit(),
@@ -136,8 +179,7 @@ void Cluster::check_elected(const Server& server) {
                       core.term(), index, commits_[index].term, commits_[index].by);
     const auto votes = [&](const auto& id) {
         if (id == server.id()) return server.disk.state.term == core.term() && server.disk.state.vote == id;
-        const auto vote = votes_.find({core.term(), id});
-        return vote != votes_.end() && vote->second == server.id();
+        return votes_cast_.contains({core.term(), {id, server.id()}});
     };
     // The first entry that it appends names no members: they are those that voted.
     if (!majority(log.members(), votes))
@@ -152,13 +194,14 @@ void Cluster::check_committed(const Server& server) {
     // Only an entry of its own term keeps those without it from being elected (figure 8 of the paper).
     if (term != core.term())
         violation("{} commits entry {} of term {} in term {}", server.id(), core.commit(), term, core.term());
-    if (!majority(log.members(), [&](const auto& id) { return has(at(id).disk, core.commit(), term); }))
+    if (!majority(log.members(), [&](const auto& id) { return had(at(id), core.commit(), term); }))
         violation("{} commits entry {}, which no majority has on disk", server.id(), core.commit());
     while (commits_.size() <= core.commit()) {
         const uint64_t index = commits_.size();
         commits_.push_back({log.term_at(index).value_or(0), core.term()});
         if (index >= log.first_index() && log.at(index).kind == LogEntry::Kind::Members)
             members_ = log.at(index).members;
+        if (voters(members_) < 3) last_without_redundancy_ = index;
     }
     committed_ = core.commit();
 }
@@ -175,12 +218,14 @@ void Cluster::stored(const server::raft::LogEntry& entry, uint64_t prev_term) {
 }
 
 void Cluster::removed(const server::raft::ServerId& id, const server::raft::LogEntry& entry) {
+    if (at(id).disk.state.recovering) return;  // it may follow a deposed leader, but counts for no majority
     if (entry.index < commits_.size() && commits_[entry.index].term == entry.term)
         violation("{} removes entry {} of term {}, which is committed", id, entry.index, entry.term);
 }
 
 void Cluster::applied(const server::raft::ServerId& id, const Machine& machine) {
     if (machine.index > committed_) violation("{} applied {}, which no leader committed", id, machine.index);
+    at(id).shown = std::max(at(id).shown, machine.index);
     if (sums_.size() <= machine.index) sums_.resize(machine.index + 1);
     auto& sum = sums_[machine.index];
     if (sum == 0) sum = machine.sum;

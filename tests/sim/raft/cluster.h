@@ -20,10 +20,14 @@ namespace drover::sim {
 //   membership             the members are those of the newest entry about them, and a leader is one of them
 //   state machine safety   the same state at the same index everywhere
 //   linearizable reads     a read sees what was committed before it began
+//   monotonic state        a server whose state is older than it once was reports it as outdated
 //   answers                every read is answered, unless its server crashes
 struct Violation : std::runtime_error {
     using std::runtime_error::runtime_error;
 };
+
+std::string names(const server::raft::Members& members);  // learners end in "-"
+size_t voters(const server::raft::Members& members);
 
 class Cluster final : public Observer {
  public:
@@ -38,6 +42,8 @@ class Cluster final : public Observer {
     void receive(server::raft::Message message);
     void read(Server& server);
     void crash(Server& server, size_t parts = 0);
+    void roll_back(Server& server, Disk copy);  // crashes it, and replaces its disk
+    std::string describe() const;
     void check(Server& server);  // after each thing that a server does
 
     std::set<Link> cut;  // one way each
@@ -46,7 +52,9 @@ class Cluster final : public Observer {
     }
     uint64_t committed() const { return committed_; }
     const server::raft::Members& members() const { return members_; }  // the newest that are committed
-    uint64_t read_index() const { return read_index_; }                // of the newest answer
+    // Whether the cluster has had at least three voters from that index on.
+    bool redundant_since(uint64_t index) const { return index > last_without_redundancy_; }
+    uint64_t read_index() const { return read_index_; }  // of the newest answer
     size_t reads_open() const { return reads_.size(); }
     size_t reads_answered() const { return reads_answered_; }
     size_t reads_refused() const { return reads_refused_; }
@@ -69,11 +77,13 @@ class Cluster final : public Observer {
     std::map<server::raft::ServerId, std::unique_ptr<Server>> servers_;
     std::map<uint64_t, server::raft::ServerId> leaders_;
     std::map<std::pair<uint64_t, server::raft::ServerId>, server::raft::ServerId>
-        votes_;  // by term and voter
+        votes_;                                       // by term and voter
+    std::set<std::pair<uint64_t, Link>> votes_cast_;  // including those that a rollback erased
     std::map<std::pair<uint64_t, uint64_t>, std::pair<uint64_t, std::string>> entries_;
     std::vector<Commit> commits_{{}};  // by index
     std::vector<uint64_t> sums_{0};
     uint64_t committed_ = 0;
+    uint64_t last_without_redundancy_ = 0;
     server::raft::Members members_;
     struct Read {
         const Server* asked = nullptr;

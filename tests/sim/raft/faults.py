@@ -62,7 +62,7 @@ class Builder:
         self.compiler = next(line for line in reversed(lines) if "drover_raft_sim.dir" in line and " -c " in line)
         self.linker = lines[-1]
         shutil.rmtree(FOLDER, ignore_errors=True)
-        here = [os.path.join(HERE, f"{name}.cpp") for name in ("cluster", "server", "simulation")]
+        here = [os.path.join(HERE, f"{name}.cpp") for name in ("cluster", "rollbacks", "server", "simulation")]
         self.simulation = self.compile(os.path.join(FOLDER, "simulation"), here)
 
     def compile(self, folder: str, sources: list[str]) -> str:
@@ -80,7 +80,7 @@ class Builder:
         with open(os.path.join(folder, fault.file), "w", encoding="utf-8") as file:
             file.write(fault.text())
         core = self.compile(folder, [os.path.join(folder if name == fault.file else CORE, name)
-                                     for name in ("core.cpp", "follow.cpp", "lead.cpp", "log.cpp")])
+                                     for name in ("core.cpp", "follow.cpp", "lead.cpp", "log.cpp", "recover.cpp")])
         link = self.linker.replace("tests/sim/raft/libdrover_raft_sim.a", f"{self.simulation} {core}")
         subprocess.run(link.replace("-o tests/sim/raft/raft_sim_test", f"-o {folder}/test"), cwd=BUILD, check=True,
                        shell=True)

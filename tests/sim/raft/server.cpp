@@ -56,6 +56,13 @@ bool Server::replaces() const {
             todo_->entries.front().index <= disk.entries.back().index);
 }
 
+// A crash is likeliest where it tells most: a disk is half changed, a vote might be given twice.
+uint32_t Server::danger() const {
+    if (replaces()) return 50;
+    const bool elects = core().leader().empty() && !disk.state.vote.empty();
+    return elects ? 10 : writing() ? 1 : 0;
+}
+
 bool Server::work() {
     switch (next_) {
         case Step::Ask:

@@ -42,14 +42,17 @@ class Observer {
 class Server {
  public:
     Server(server::raft::Options options, Observer& observer)
-        : options_(std::move(options)), observer_(observer) {}
+        : options_(std::move(options)), observer_(observer) {
+        options_.nonce = [this] { return ++nonces_; };
+    }
 
     void start();
     // Everything in memory is gone. Of a write that is under way the first `parts` parts are on the disk.
     void crash(size_t parts = 0);
     bool up() const { return core_.has_value(); }
     bool writing() const { return next_ == Step::Write && todo_; }
-    bool replaces() const;  // what is being written takes the place of something
+    bool replaces() const;    // what is being written takes the place of something
+    uint32_t danger() const;  // the relative chance of a crash now
 
     // One step of the loop; false when there is nothing to do.
     bool work();
@@ -64,6 +67,8 @@ class Server {
     const server::raft::Core& core() const { return *core_; }
     const Machine& machine() const { return machine_; }
     Disk disk;
+    std::vector<Disk> former_disks;     // as they were before each rollback
+    uint64_t shown = 0;                 // the highest index that it has ever applied
     bool news = true;                   // what its core is asked with
     uint64_t installed = 0;             // snapshots of leaders
     std::array<uint64_t, 7> checked{};  // how Cluster saw it last
@@ -82,6 +87,7 @@ class Server {
     std::optional<server::raft::Ready> todo_;
     Step next_ = Step::Ask;
     Machine machine_;
+    uint64_t nonces_ = 0;
 };
 
 }  // namespace drover::sim

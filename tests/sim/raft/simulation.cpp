@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/raft/simulation.h"
 
-#include "tests/sim/raft/cluster.h"
+#include "tests/sim/raft/rollbacks.h"
 
 namespace drover::sim {
 namespace {
@@ -22,6 +22,7 @@ class Simulation {
     Simulation(uint64_t seed, bool trace)
         : random_(seed * 0x9e3779b97f4a7c15 + 1),
           trace_(trace),
+          rolls_back_(seed % 2 == 0),
           cluster_([this](Message m) { post(std::move(m)); }) {
         const uint32_t count = 1 + below(7);
         const uint32_t founders = 1 + below(count);
@@ -52,16 +53,18 @@ class Simulation {
         for (; now_ < kTroubleTicks; ++now_) {
             trouble();
             pass();
-            if (trace_ && state() != told_) say("{}", told_ = state());
+            if (trace_ && cluster_.describe() != told_) say("{}", told_ = cluster_.describe());
         }
         say("the trouble ends");
         heal();
+        if (rollbacks_.needs_operator()) return outcome_;
         read_without_writing();
         replace_lost();
         write_everywhere();
         hand_over();
         write_everywhere();
         stay_calm();
+        if (rolls_back_) roll_back_undetected(*any().server);
         if (cluster_.reads_open() > 0)
             throw Violation(fmt::format("{} reads were never answered", cluster_.reads_open()));
         outcome_.committed = cluster_.committed();
@@ -96,10 +99,6 @@ class Simulation {
     Host& any() { return hosts_[below(static_cast<uint32_t>(hosts_.size()))]; }
     static ServerId name(size_t number) { return ServerId(1, static_cast<char>('a' + number)); }
     Host& host(const ServerId& id) { return hosts_[static_cast<size_t>(id[0] - 'a')]; }
-
-    static auto voters(const Members& members) {
-        return std::count_if(members.begin(), members.end(), [](const auto& member) { return member.voter; });
-    }
 
     template <class... Args>
     void say(fmt::format_string<Args...> format, Args&&... args) {
@@ -157,7 +156,7 @@ class Simulation {
             uint32_t steps = healing_ ? 30 : hangs ? 0 : below(12);
             for (; steps > 0 && server.work(); --steps) {
                 cluster_.check(server);
-                if (!healing_ && crashes_ > 0 && below(1000) < danger(server) * crashes_) {
+                if (!healing_ && crashes_ > 0 && below(1000) < server.danger() * crashes_) {
                     crash(host);
                     break;
                 }
@@ -184,13 +183,6 @@ class Simulation {
                 if (message.to == host.id()) hear(message);
     }
 
-    // A crash is likeliest where it tells most: a disk is half changed, a vote might be given twice.
-    static uint32_t danger(const Server& server) {
-        if (server.replaces()) return 50;
-        const bool elects = server.core().leader().empty() && !server.disk.state.vote.empty();
-        return elects ? 10 : server.writing() ? 1 : 0;
-    }
-
     bool leads_unheard(Host& host) const {
         const auto& core = host.server->core();
         if (core.role() != Role::Leader || voters(core.log().members()) < 2) host.heard = now_;
@@ -211,6 +203,26 @@ class Simulation {
         if (chance(2 * hangs_)) hang(any());
         if (below(1000) < 2 * losses_) lose(any());
         if (chance(5)) any().speed = 50 + below(100);
+        if (rolls_back_ && chance(10)) rollbacks_.copy(*any().server);
+        if (rolls_back_ && chance(4)) roll_back(any());
+    }
+
+    void roll_back(Host& host) {
+        if (host.lost || !lost_.empty() || !rollbacks_.restore(*host.server)) return;
+        say("{} is rolled back", host.id());
+        ++outcome_.rollbacks;
+        if (chance(80)) start(host);
+    }
+
+    // As with a disk image: only the leader can tell.
+    void roll_back_undetected(Server& server) {
+        if (&server == only_leader()) return;
+        Disk image = server.disk;
+        write_everywhere();
+        if (!server.up()) return;
+        cluster_.roll_back(server, std::move(image));
+        server.start();
+        write_everywhere();
     }
 
     void propose() {
@@ -258,6 +270,7 @@ class Simulation {
     // One at a time, and only while the others are a majority: who loses more must restore a backup.
     void lose(Host& host) {
         if (host.lost || !lost_.empty() || voters(cluster_.members()) < 3 || changes_under_way()) return;
+        if (rollbacks_.recovering()) return;
         say("{} is lost", host.id());
         lost_ = host.id();
         host.lost = true;
@@ -368,7 +381,8 @@ class Simulation {
             if (leader && done(*leader)) return;
             pass();
         }
-        throw Violation(fmt::format("{}: no progress after the trouble ended: {}", what, state()));
+        throw Violation(
+            fmt::format("{}: no progress after the trouble ended: {}", what, cluster_.describe()));
     }
 
     Server* only_leader() {
@@ -410,7 +424,8 @@ class Simulation {
             }
             const auto& members = core.log().members();
             return std::all_of(members.begin(), members.end(), [&](const auto& member) {
-                return host(member.id).server->machine().index >= index;
+                const Server& server = *host(member.id).server;
+                return server.machine().index >= index && !server.core().outdated(server.machine().index);
             });
         });
     }
@@ -432,7 +447,7 @@ class Simulation {
             return false;
         });
         if (host(to).server->core().term() != term + 1 && !stranger)
-            throw Violation(fmt::format("{} was not elected at once: {}", to, state()));
+            throw Violation(fmt::format("{} was not elected at once: {}", to, cluster_.describe()));
     }
 
     // Who was away for a while, does not hear the leader or is no member does not disturb the others.
@@ -450,32 +465,12 @@ class Simulation {
             cluster_.cut.clear();
         }
         if (only_leader() != leader || leader->core().term() != term)
-            throw Violation(
-                fmt::format("{} lost its leadership without a reason: {}", leader->id(), state()));
-    }
-
-    static std::string names(const Members& members) {
-        std::string text;
-        for (const auto& member : members)
-            text += (text.empty() ? "" : " ") + member.id + (member.voter ? "" : "-");
-        return text;
-    }
-
-    std::string state() {
-        std::string text;
-        for (auto& host : hosts_) {
-            if (!host.server->up()) continue;
-            const auto& core = host.server->core();
-            text += fmt::format("\n  {} {} term {} log {}..{} commit {} applied {} members {}", host.id(),
-                                core.role() == Role::Leader ? "leads" : "follows", core.term(),
-                                core.log().first_index(), core.log().last_index(), core.commit(),
-                                host.server->machine().index, names(core.log().members()));
-        }
-        return text;
+            throw Violation(fmt::format("{} lost its leadership without a reason: {}", leader->id(),
+                                        cluster_.describe()));
     }
 
     uint64_t random_;
-    bool trace_;
+    bool trace_, rolls_back_;
     std::string told_;
     uint64_t now_ = 0;
     server::raft::Options options_;                            // what all have in common
@@ -488,6 +483,7 @@ class Simulation {
     bool healing_ = false;
     uint64_t commands_ = 0;
     Cluster cluster_;
+    Rollbacks rollbacks_{cluster_};
     Outcome outcome_;
 };
 

@@ -14,6 +14,7 @@ struct Outcome {
     uint64_t changes = 0;    // of the members
     uint64_t transfers = 0;
     uint64_t losses = 0;  // of servers, for good
+    uint64_t rollbacks = 0;
 };
 
 // Throws Violation. With `trace`, tells on stdout what happens.

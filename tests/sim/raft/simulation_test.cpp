@@ -54,6 +54,12 @@ class Trio : public ::testing::Test {
                 while (server->up() && server->work()) cluster_.check(*server);
         } while (!wire_.empty());
     }
+    void run(int ticks) {  // of server a
+        for (; ticks > 0; --ticks) {
+            of("a").core().tick();
+            settle();
+        }
+    }
     uint64_t write() {
         const uint64_t index = of("a").core().propose("x").value();
         settle();
@@ -84,6 +90,60 @@ TEST_F(Trio, WhenTheQuickestFailsOneWriteWaitsForTheNews) {
     of("a").news = false;
     const uint64_t next = write();
     EXPECT_EQ(of("a").core().commit(), next);
+}
+
+TEST_F(Trio, ARecoveringServerDoesNotCompleteAMajority) {
+    Disk copy = of("b").disk;
+    copy.state.recovering = true;
+    of("a").news = true;
+    of("c").crash();
+    const uint64_t acknowledged = write();
+    cluster_.roll_back(of("b"), copy);
+    of("b").start();
+    write();
+    run(30);
+    EXPECT_EQ(of("a").core().commit(), acknowledged);
+    EXPECT_NE(of("a").core().role(), server::raft::Role::Leader);
+    EXPECT_TRUE(of("b").core().recovering());
+    of("c").start();
+    run(30);
+    EXPECT_FALSE(of("b").disk.state.recovering);
+    EXPECT_GT(of("b").machine().index, acknowledged);
+}
+
+TEST_F(Trio, ServersThatAreAllRecoveringElectUnanimously) {
+    const uint64_t index = write();
+    for (const auto& [id, server] : cluster_.servers()) {
+        server->crash();
+        server->disk.state.recovering = true;
+        server->start();
+    }
+    run(30);
+    for (const auto& [id, server] : cluster_.servers()) {
+        EXPECT_FALSE(server->core().recovering()) << id;
+        EXPECT_GT(server->machine().index, index) << id;
+    }
+}
+
+TEST_F(Trio, ARecoveringServerDoesNotCommitAChangeToTwoVoters) {
+    of("a").news = true;
+    of("b").crash();
+    of("b").disk.state.recovering = true;
+    of("b").start();
+    const uint64_t index = of("a").core().change_members({{"a", "", true}, {"b", "", true}}).value();
+    run(60);
+    EXPECT_LT(of("a").core().commit(), index);
+}
+
+// As a rolled-back follower of an older version does.
+TEST_F(Trio, ALeaderStepsDownIfItsMajorityRejectsAcknowledgedEntries) {
+    const uint64_t index = write();
+    auto& leader = of("a").core();
+    for (int i = 0; i < 30; ++i) {
+        leader.step({"b", "a", leader.term(), server::raft::AppendReply{false, index, 1, 1, 0}});
+        leader.tick();
+    }
+    EXPECT_NE(leader.role(), server::raft::Role::Leader);
 }
 
 // One seed of 40,000 comes to this.
@@ -122,6 +182,7 @@ TEST(RaftSimulation, KeepsItsPromisesWhateverHappens) {
             all.changes += one.changes;
             all.transfers += one.transfers;
             all.losses += one.losses;
+            all.rollbacks += one.rollbacks;
         } catch (const std::exception& violation) {
             ADD_FAILURE() << "seed " << seed << ": " << violation.what()
                           << "\nagain, step by step: RAFT_SEED=" << seed << " "
@@ -131,8 +192,9 @@ TEST(RaftSimulation, KeepsItsPromisesWhateverHappens) {
     }
     fmt::print(
         "{} seeds: {} entries committed, {} reads, {} crashes, {} snapshots installed, {} changes of "
-        "members, {} transfers, {} servers lost\n",
-        count, all.committed, all.reads, all.crashes, all.snapshots, all.changes, all.transfers, all.losses);
+        "members, {} transfers, {} servers lost, {} rolled back\n",
+        count, all.committed, all.reads, all.crashes, all.snapshots, all.changes, all.transfers, all.losses,
+        all.rollbacks);
     if (count < 100) return;
     // A simulation in which nothing happens proves nothing.
     EXPECT_GT(all.committed, count * 50);
@@ -142,6 +204,7 @@ TEST(RaftSimulation, KeepsItsPromisesWhateverHappens) {
     EXPECT_GT(all.changes, count);
     EXPECT_GT(all.transfers, count / 10);
     EXPECT_GT(all.losses, count / 10);
+    EXPECT_GT(all.rollbacks, count / 2);
 }
 
 }  // namespace
