@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 # Servers and clients on a network of their own, and what may happen to them.
 drover_python_test(NAME cluster_faults LABEL e2e SCRIPT faults_test.py TIMEOUT 1200 PROCESSORS 2)
+drover_python_test(NAME cluster_keepalive LABEL e2e SCRIPT keepalive_test.py TIMEOUT 600)
+drover_python_test(NAME cluster_repair LABEL e2e SCRIPT repair_test.py TIMEOUT 900)
 drover_python_test(NAME cluster_histories LABEL e2e SCRIPT history_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_disks LABEL e2e SCRIPT disks_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_faults_long LABEL long SCRIPT faults_test.py ARGS --seed 2 --rounds 5 TIMEOUT 3600
