@@ -72,8 +72,8 @@ struct Collector {
         bool all = true;
         for (const auto& record : state.eval_allocs(e.id())) {
             const bool old = job && record->job->job_modify_index() < job->job_modify_index();
-            if ((keep && !old) || !alloc_collectible(*record, job, cutoff) ||
-                is_volume_claim(record, job) || needed_for_handover(state, *record))
+            if ((keep && !old) || !alloc_collectible(*record, job, cutoff) || is_volume_claim(record, job) ||
+                needed_for_handover(state, *record))
                 all = false;
             else
                 allocs.emplace(record->brief.id);

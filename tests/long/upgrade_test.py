@@ -13,11 +13,10 @@ import unittest
 from pathlib import Path
 from typing import Iterator
 
-TESTS = Path(__file__).resolve().parents[1]
-sys.path[:0] = [str(TESTS / "support"), str(TESTS / "e2e")]
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
 from drover import DROVER, ApiError, wait_for  # noqa: E402
+from etcd_server import Etcd  # noqa: E402
 from secure_cluster import SecureAgent, SecureCluster, SecureServer, secure_cluster  # noqa: E402
-from servers_in_etcd_test import Etcd  # noqa: E402
 
 
 @contextlib.contextmanager
@@ -68,8 +67,9 @@ class Upgrade(unittest.TestCase):
         a, b, c = cluster.servers
         with write_load(cluster) as acknowledged:
             # The third step is a rollback, which works until the last server is upgraded.
-            for agent, program in ((a, DROVER), (b, DROVER), (a, self.old), (a, DROVER), (c, DROVER),
-                                   (cluster.client, DROVER)):
+            steps: list[tuple[SecureAgent, str]] = [(a, DROVER), (b, DROVER), (a, self.old), (a, DROVER), (c, DROVER),
+                                                    (cluster.client, DROVER)]
+            for agent, program in steps:
                 restart(cluster, agent, program)
                 target = len(acknowledged) + 50
                 wait_for("writes continue", lambda: len(acknowledged) > target)
@@ -114,7 +114,7 @@ class Upgrade(unittest.TestCase):
         leader = cluster.leader()
         shutil.rmtree(old.data_dir)
         old.launch()
-        wait_for("the leader gives the reason", lambda: "c.global is refused: it supports feature level 1" in leader.log())
+        wait_for("the reason", lambda: "c.global is refused: it supports feature level 1" in leader.log())
         self.assertEqual(len(leader.get("/v1/operator/raft/configuration")["Servers"]), 2)
         restart(cluster, old, DROVER)
         cluster.assert_intact()
