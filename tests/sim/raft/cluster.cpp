@@ -219,7 +219,10 @@ void Cluster::stored(const server::raft::LogEntry& entry, uint64_t prev_term) {
 
 void Cluster::removed(const server::raft::ServerId& id, const server::raft::LogEntry& entry) {
     if (at(id).disk.state.recovering) return;  // it may follow a deposed leader, but counts for no majority
-    if (entry.index < commits_.size() && commits_[entry.index].term == entry.term)
+    // A server that has not reached the committing term was not in its majority, and a delayed message of an
+    // earlier leader may still replace the entry there (figure 8 of the paper).
+    if (entry.index < commits_.size() && commits_[entry.index].term == entry.term &&
+        at(id).disk.state.term >= commits_[entry.index].by)
         violation("{} removes entry {} of term {}, which is committed", id, entry.index, entry.term);
 }
 
