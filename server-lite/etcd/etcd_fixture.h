@@ -65,7 +65,11 @@ class EtcdProcess {
                  "--initial-cluster=test=" + peers, "--initial-advertise-peer-urls=" + peers});
         start();
     }
-    void signal(int number) const { ::kill(pid_, number); }
+    void signal(int number) const {
+        ::kill(pid_, number);
+        // kill() returns before all threads have stopped.
+        if (number == SIGSTOP) EXPECT_EQ(::waitpid(pid_, nullptr, WUNTRACED), pid_);
+    }
     // etcdctl, as operators use it; its output.
     std::string control(std::vector<std::string> arguments) const {
         static const std::vector<std::string> environment = {"ETCDCTL_API=3"};
