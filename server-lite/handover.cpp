@@ -20,6 +20,7 @@ AllocPtr linked_alloc(const State& state, const AllocRecord& record, int link) {
 
 // An allocation that has started a task has finished its own handover, so chains end there.
 bool has_started_task(const AllocRecord& record) {
+    if (record.brief.client_status == model::kAllocClientRunning) return true;
     if (!record.brief.has_task_states) return false;
     const auto alloc = record.alloc.without(kAllocMetrics | kAllocResources);
     return std::ranges::any_of(alloc.task_states(),
