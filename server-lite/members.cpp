@@ -141,7 +141,7 @@ model::ServerMembers server_members(const Core& core) {
     for (const auto& member : gossip->members())
         (member.name() == own ? first : *out.add_members()) =
             shown(member.name(), {member.host(), static_cast<int>(member.port())}, serf_status(member),
-                  Tags(member.tags().begin(), member.tags().end()));
+                  member.name() == own ? own_tags(core) : Tags(member.tags().begin(), member.tags().end()));
     return out;
 }
 
