@@ -51,6 +51,9 @@ def restart(cluster: SecureCluster, agent: SecureAgent, program: str) -> None:
         agent.stop(signal.SIGTERM)
     agent.launch(program)
     wait_for("the agent is healthy", lambda: agent.get("/v1/agent/health"))
+    if 'engine = "etcd"' in Path(agent.config).read_text():
+        wait_for("three peers", lambda: len(cluster.leader().get("/v1/operator/raft/configuration")["Servers"]) == 3)
+        return
     wait_for("the servers are healthy", lambda: cluster.leader().get("/v1/operator/autopilot/health")["Healthy"])
 
 
