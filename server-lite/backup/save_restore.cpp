@@ -5,16 +5,19 @@
 
 #include <future>
 
+#include "base/clock.h"
 #include "base/log.h"
 #include "proto/cluster/operator.pb.h"
 #include "server-lite/backup/key_bundle.h"
 #include "server-lite/keyring/key_exchange.h"
 #include "server-lite/leader/term.h"
+#include "server-lite/state/feature_level.h"
 
 namespace drover::server {
 namespace {
 
 constexpr size_t kRestoreEntryBytes = 1u << 20;
+constexpr int64_t kFeatureLevelWaitNs = 15 * kSecond;
 
 // Calls `start` with a callback, and blocks until that gets its result.
 template <class T, class Start>
@@ -40,6 +43,24 @@ Status gather_root_keys(Core& core, std::vector<std::string> ids, Keyring& into)
     return {};
 }
 
+// A new cluster raises its level only when the leader has heard from every server, and a restore is often its
+// first request.
+Status await_feature_level(const Core& core, uint32_t level) {
+    const auto deadline = core.runtime.mono_now() + kFeatureLevelWaitNs;
+    while (state::feature_level(*core.store.snapshot()) < level) {
+        const auto term = core.term();
+        if (!term) return Core::not_leading();
+        // Never Unavailable: the caller would retry with an upload that is already consumed.
+        if (core.runtime.mono_now() > deadline)
+            return Error(Code::FailedPrecondition, term->upgrades.refusal(level, "this snapshot").message());
+        const auto tick = std::make_shared<std::promise<void>>();
+        const auto ticked = tick->get_future();
+        term->after(50 * kMillisecond, [tick] { tick->set_value(); });
+        ticked.wait_for(std::chrono::seconds(1));  // the timer is dropped if the term ends
+    }
+    return {};
+}
+
 // Reads the whole file and changes nothing. Returns the IDs of the state's root keys that are now in `keys`.
 Result<std::vector<std::string>> check_restorable(Core& core, int fd, const cluster::RestoreRequest& request,
                                                   Keyring& keys) {
@@ -47,6 +68,7 @@ Result<std::vector<std::string>> check_restorable(Core& core, int fd, const clus
     cmd::KeyBundle bundle;
     DROVER_CHECK(read_archive(fd, "the snapshot", reader, &bundle));
     const auto saved = reader.take();
+    DROVER_CHECK(await_feature_level(core, state::feature_level(saved)));
     const bool has_keys = !bundle.wrapped_key().empty();
     if (has_keys && !request.data_key().empty()) {
         DROVER_TRY(const auto data_key, Key::from(request.data_key()));
