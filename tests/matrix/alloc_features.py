@@ -96,7 +96,7 @@ def toggle_health(w: Workload) -> None:
 
 
 def health_reported(w: Workload) -> None:
-    checks = w.cluster.client.get(f"/v1/client/allocation/{w.alloc['ID']}/checks")
+    checks = w.cluster.client.get(f"/v1/client/allocation/{w.alloc['ID']}/checks") or {}  # null after a restart
     expect("checks", [check["Status"] for check in checks.values()], ["success" if is_healthy(w) else "failure"])
 
 

@@ -23,7 +23,8 @@ secret "s" {
 }
 env { SECRET = "${secret.s.value}" }
 """
-# Renewing the first identity must not renew the second.
+# Renewing the first identity must not renew the second. Its signal can arrive before the task has set its trap, so it
+# is one that processes ignore by default.
 IDENTITIES = """
 identity {
   name          = "short"
@@ -32,7 +33,7 @@ identity {
   file          = true
   filepath      = "local/value"
   change_mode   = "signal"
-  change_signal = "SIGHUP"
+  change_signal = "SIGWINCH"
 }
 identity {
   name        = "long"

@@ -36,7 +36,7 @@ job "@id" {
 # Appends an event, and the value that the task sees at that moment, to the allocation's journal.
 RECORD = "echo %s $VALUE $(cat local/value) >> $NOMAD_ALLOC_DIR/journal"
 SCRIPT = f"""
-trap '{RECORD % "notified"}' HUP
+trap '{RECORD % "notified"}' HUP WINCH
 trap '{RECORD % "stopping"}; while [ -e $NOMAD_ALLOC_DIR/hold ]; do sleep 1; done; exit' INT TERM
 sleep infinity &
 {RECORD % "started"}
