@@ -65,9 +65,16 @@ bool Core::unanimity_suffices() const {
     return remaining >= 3 || remaining >= voters(log_.members_at(log_.members_index() - 1));
 }
 
-// The floor's entry may never be committed. An applied entry of a later term then passes it.
 bool Core::outdated(uint64_t applied) const {
-    return recovering() || std::pair(log_.term_at(applied).value_or(0), applied) < read_floor_;
+    const auto term = log_.term_at(applied);
+    if (recovering() || !term) return true;
+    // A server that lost its storage rejoins under a new ID. The entry that adds it follows all it has
+    // served.
+    const auto& members = log_.members_at(applied);
+    const auto is_self = [&](const Peer& member) { return member.id == options_.id; };
+    if (std::none_of(members.begin(), members.end(), is_self)) return true;
+    // The floor's entry may never be committed. An applied entry of a later term then passes it.
+    return std::pair(*term, applied) < read_floor_;
 }
 
 }  // namespace drover::server::raft

@@ -172,7 +172,11 @@ void Door::enter(const VisitPtr& visit) {
     const auto standing = core_.log->standing();
     // An outdated state could revive a deleted token, so only status requests are answered locally.
     const bool is_status = visit->policy.answers() == cluster::ANY && visit->policy.right() == "open";
-    if (visit->any_server && (is_status || !standing.outdated)) return answer(visit);
+    // With ACLs off there are no tokens, and the agent's own routes must work without a leader.
+    const bool is_trivial_authorization =
+        !standing.leader && !core_.callers.enabled() && visit->method.service()->name() == "Access";
+    if (visit->any_server && (!standing.outdated || is_status || is_trivial_authorization))
+        return answer(visit);
     if (standing.role == raft::Role::Leader) {
         const auto* query = options_of<cluster::QueryOptions>(*visit->request, "query");
         if (!query || !query->consistent()) return answer(visit);

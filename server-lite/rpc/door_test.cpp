@@ -6,6 +6,7 @@
 #include <regex>
 
 #include "base/uuid.h"
+#include "proto/cluster/access.pb.h"
 #include "proto/cluster/dispatch.pb.h"
 #include "proto/cluster/policy.pb.h"
 #include "proto/cluster/restart.pb.h"
@@ -32,10 +33,15 @@ class Follower final : public raft::Consensus {
         leader_ = std::move(address);
         leads_ = true;
     }
+    void set_outdated() {
+        const std::lock_guard lock(mutex_);
+        outdated_ = true;
+    }
     raft::Standing standing() const override {
         std::lock_guard lock(mutex_);
         raft::Standing out;
         out.id = "this";
+        out.outdated = outdated_;
         if (leads_) {
             out.role = raft::Role::Leader;
             out.leader = raft::Peer{"this", "", true};
@@ -65,7 +71,7 @@ class Follower final : public raft::Consensus {
     static void refuse(const Done& done) { done(Error(Code::Unavailable, "this server does not lead")); }
     mutable std::mutex mutex_;
     std::string leader_;
-    bool leads_ = false;
+    bool leads_ = false, outdated_ = false;
 };
 
 class DoorTest : public ::testing::Test {
@@ -152,6 +158,21 @@ TEST_F(DoorTest, AFollowerPassesWritesAndReadsOnToTheLeader) {
     EXPECT_EQ(jobs_at(leader_->port()), 1u);
     EXPECT_EQ(jobs_at(*door_), 1u);
     EXPECT_EQ(jobs_at(*door_, "", true), 0u) << "a stale answer is this server's own";
+}
+
+TEST_F(DoorTest, OutdatedServerForwardsStaleReads) {
+    ask<JobRegisterResponse>(leader_->port(), "Job.Register", registration("web"));
+    log_->set_outdated();
+    EXPECT_EQ(jobs_at(*door_, "", true), 1u);
+}
+
+TEST_F(DoorTest, OutdatedServerWithoutAclsAuthorizesAgentRoutesWithoutALeader) {
+    log_->set_outdated();
+    log_->follow("");
+    cluster::JudgeRequest request;
+    request.set_right("agent:read");
+    request.mutable_query()->set_allow_stale(true);
+    EXPECT_TRUE(ask<cluster::JudgeResponse>(*door_, "Access.Judge", request).everything());
 }
 
 TEST_F(DoorTest, AnswersSayHowOldTheyMayBe) {

@@ -276,7 +276,9 @@ class Simulation {
         host.lost = true;
         if (host.server->up()) cluster_.crash(*host.server);
         ++outcome_.losses;
+        const uint64_t shown = host.server->shown;
         add({});
+        hosts_.back().server->shown = shown;  // clients reach the replacement at the same address
     }
 
     // On a disk, in a memory or in a message that may still arrive.
