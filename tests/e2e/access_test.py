@@ -64,7 +64,8 @@ class Access(unittest.TestCase):
         self.refused(reader, "job", "run", "-json", path)
         self.cli(self.management, "job", "run", "-json", "-detach", path, ok=True)
         self.assertIn("web", self.cli(reader, "job", "status", ok=True).stdout)
-        found = json.loads(self.cli(reader, "job", "allocs", "-json", "web", ok=True).stdout)[0]["ID"]
+        found = wait_for("a running allocation", lambda: [one["ID"] for one in json.loads(
+            self.cli(reader, "job", "allocs", "-json", "web", ok=True).stdout) if one["ClientStatus"] == "running"])[0]
         wait_for("its log", lambda: "hello" in self.cli(reader, "alloc", "logs", found).stdout)
         for verb in (["alloc", "fs", found], ["alloc", "exec", found, "/bin/true"], ["alloc", "stop", found],
                      ["job", "stop", "-yes", "web"], ["node", "status"], ["acl", "token", "list"], ["system", "gc"]):
