@@ -139,7 +139,9 @@ client {{
   state_dir          = "{state}/client"
 }}
 """) as agent:
-            logs = sorted(os.listdir(f"{state}/log"))  # the oldest first, the one in use last
+            # Oldest first, the active file last. It is missing for a moment during each rotation.
+            logs = wait_for("the active log", lambda: "drover.log" in (names := os.listdir(f"{state}/log"))
+                            and sorted(names))
             self.assertRegex(" ".join(logs), r"^(drover-\d+\.log )+drover\.log$")
             with open(f"{state}/log/{logs[0]}") as f:
                 self.assertIn("do nothing in this version: keys=enable_syslog", f.read())
@@ -188,8 +190,7 @@ client {{
         with Agent("leave_on_interrupt = true\n") as agent:
             agent.run_job(job("stays", [task()]))
             agent.wait_running("stays", 1)
-            tasks = agent.find_processes(r"sleep 3600")
-            self.assertEqual(len(tasks), 1)
+            tasks = agent.wait_processes(r"sleep 3600", 1)
             self.assertEqual(agent.stop(signal.SIGTERM), 1)
             agent.start()
             agent.wait_running("stays", 1)
@@ -206,6 +207,7 @@ client {{
                 Agent(drain, server=False, servers=[f"127.0.0.1:{stays.rpc}"]) as leaves:
             stays.run_job(job("moves", [task()]))
             node = stays.wait_running("moves", 1)[0]["NodeID"]
+            leaves.wait_processes(r"sleep 3600", 1)
             other = next(n["ID"] for n in stays.get("/v1/nodes") if n["ID"] != node)
             self.assertEqual(leaves.stop(signal.SIGTERM), 1)  # not a signal to leave on
             self.assertEqual(len(leaves.find_processes(r"sleep 3600")), 1)
@@ -285,11 +287,12 @@ client {{
 
     def test_environment_and_ports(self):
         with Agent() as agent:
-            agent.run_job(job("env", [task(driver="exec", command="/bin/sh", args=["-c", "env; sleep 3600"],
+            agent.run_job(job("env", [task(driver="exec", command="/bin/sh", args=["-c", "env; echo .; sleep 3600"],
                                            Env={"MINE": "${NOMAD_JOB_NAME}-${attr.kernel.name}"})],
                               Networks=[{"Mode": "host", "DynamicPorts": [{"Label": "http"}]}]))
             alloc = agent.wait_running("env", 1)[0]
-            text = wait_for("output", lambda: agent.cli("alloc", "logs", alloc["ID"][:8]).stdout)
+            text = wait_for("all output", lambda: (
+                out := agent.cli("alloc", "logs", alloc["ID"][:8]).stdout).endswith("\n.\n") and out)
             env = dict(line.split("=", 1) for line in text.splitlines() if "=" in line)
             self.assertEqual(env["NOMAD_ALLOC_ID"], alloc["ID"])
             self.assertEqual(env["NOMAD_TASK_NAME"], "t")

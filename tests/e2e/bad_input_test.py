@@ -189,8 +189,7 @@ class Disk(unittest.TestCase):
         with Agent() as agent:
             agent.run_job(job("keep", [task()]))
             agent.wait_running("keep", 1)
-            before = agent.find_processes(r"sleep 3600")
-            self.assertTrue(before)
+            agent.wait_processes(r"sleep 3600", 1)
             agent.kill9()
             state = [os.path.join(root, name) for root, _, names in os.walk(os.path.join(agent.data_dir, "client"))
                      for name in names if name.endswith(".db")]
@@ -209,7 +208,7 @@ class Disk(unittest.TestCase):
         with Agent() as agent:
             agent.run_job(job("keep", [task()]))
             agent.wait_running("keep", 1)
-            before = agent.find_processes(r"^/bin/sleep 3600")
+            before = agent.wait_processes(r"^/bin/sleep 3600", 1)
             state = os.path.join(agent.data_dir, "server")
             agent.stop()
             os.rename(state, state + ".lost")
@@ -272,11 +271,11 @@ class Disk(unittest.TestCase):
                         return told()
                 with open(ballast, "wb", buffering=0) as f:
                     self.assertEqual(len(wait_for("an event about the full disk", fill)), 1)
-                os.unlink(ballast)
 
                 def size():
                     return sum(os.path.getsize(p) for p in agent.log_files(alloc["ID"], "t"))
-                before = size()
+                before = size()  # while no rotation can remove a file
+                os.unlink(ballast)
                 wait_for("the log goes on", lambda: size() != before)
                 self.assertEqual(len(told()), 1)
                 lines = b""
