@@ -94,7 +94,9 @@ up down
         out = self.run_script("""
 up
 kill -9 $(cat build/drover-up/agent.pid)
+flock /tmp/drover-dev.*/client/lock true  # free once the agent's last thread has exited
 up down
+pidwait -x drover || :  # it can still be exiting
 pgrep -a drover && exit 1
 pgrep -af http.server && exit 1
 true
