@@ -134,6 +134,10 @@ plugin "raw_exec" {{
             if self.process.poll() is not None:
                 raise Failure(f"the agent exited with {self.process.returncode}:\n{self.log()[-3000:]}")
             nodes = self.get("/v1/nodes")
+            # An agent with a client waits for its own node.
+            with contextlib.suppress(FileNotFoundError), open(os.path.join(self.data_dir, "client", "client-id")) as f:
+                own = f.read().strip()
+                nodes = [node for node in nodes if node["ID"] == own]
             return nodes and nodes[0]["Status"] == "ready" and all(
                 self.driver_healthy(nodes[0], name) for name in ("raw_exec", "exec"))
         try:
