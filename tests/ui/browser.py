@@ -31,6 +31,17 @@ const all = [...(document.querySelector('dialog[open]') ?? document).querySelect
     .filter((element) => element.checkVisibility() && element.innerText.includes(text));
 const found = all.find((element) => element.innerText.trim() === text) ?? all[0];
 """
+# A live update can move the element after WebDriver has computed its position. Cancels a click that misses it.
+GUARD_CLICK = """window.clickPending = true;
+removeEventListener('click', window.clickGuard, true);
+window.clickGuard = (event) => {
+    window.clickPending = !(found.contains(event.target) && found.innerText.includes(text));
+    if (!window.clickPending) return;
+    event.preventDefault();
+    event.stopPropagation();
+};
+if (found) addEventListener('click', window.clickGuard, {capture: true, once: true});
+"""
 
 
 class DriverError(OSError):
@@ -133,10 +144,10 @@ class Browser:
 
     def click(self, text: str, selector: str = CONTROLS) -> None:
         def clicked() -> bool:
-            element = self.script(FIND + "return found", selector, text)
+            element = self.script(FIND + GUARD_CLICK + "return found", selector, text)
             if element:
                 self.call("POST", f"/element/{next(iter(element.values()))}/click")
-            return bool(element)
+            return bool(element) and not self.script("return window.clickPending")
         self.until(f"a click on {selector} {text!r}", clicked)
 
     def type(self, keys: str, held: str = "") -> None:
