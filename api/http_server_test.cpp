@@ -167,12 +167,12 @@ TEST_F(HttpServerTest, SlowClientsAreCutOff) {
     HttpLimits limits;
     limits.header_timeout_ms = 1000;
     limits.body_timeout_ms = 1000;
-    limits.idle_timeout_ms = 300;
     start(limits);
     EXPECT_EQ(ask("GET /v1/jobs HTT"), "");
     EXPECT_EQ(ask("PUT /v1/jobs HTTP/1.1\r\nContent-Length: 100\r\n\r\nabc"), "");
     EXPECT_EQ(ask("PUT /v1/jobs HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 100\r\n\r\nabc"),
               "HTTP/1.1 100 Continue\r\n\r\n");
+    start({.idle_timeout_ms = 300});  // separately, or it could expire before the requests above are sent
     EXPECT_EQ(ask(""), "");
     control.send("P/1.0\r\n\r\n");
     const auto response = control.receive();
@@ -206,12 +206,15 @@ TEST_F(HttpServerTest, VanishedClientsAreLookedFor) {
     Wire wire(server_->port());
     wire.send("GET /v1/regions HTTP/1.1\r\n\r\n");
     wire.receive("global\"]");
-    int on = 0;
-    for (const auto& line : split(read_file("/proc/net/tcp").value_or(""), '\n')) {
-        const auto local = fmt::format(" 0100007F:{:04X} 0100007F:", server_->port());
-        if (line.find(local) != std::string::npos && line.find(" 01 00000000:00000000 02:") != std::string::npos) ++on;
-    }
-    EXPECT_EQ(on, 1);
+    const auto local = fmt::format(" 0100007F:{:04X} 0100007F:", server_->port());
+    const auto kept_alive = [&] {
+        return std::ranges::count_if(split(read_file("/proc/net/tcp").value_or(""), '\n'),
+                                     [&](const auto& line) {
+                                         return line.find(local) != std::string::npos &&
+                                                line.find(" 01 00000000:00000000 02:") != std::string::npos;
+                                     });
+    };
+    EXPECT_TRUE(test_support::eventually(kept_alive, 1));  // once the response is acknowledged
 }
 
 TEST_F(HttpServerTest, KeepsAliveAndTakesPipelinedRequests) {
