@@ -296,6 +296,11 @@ class RealCgroup : public ::testing::Test {
 };
 
 TEST_F(RealCgroup, KillsATreeThatForksAllTheTime) {
+    Limits limits;
+    limits.pids_max = 200;  // the tree grows exponentially while this process waits for a CPU
+    auto limited = Cgroup::create(group_->path(), limits);
+    ASSERT_TRUE(limited) << limited.error().message();
+    group_ = std::make_unique<Cgroup>(*limited);
     spawn_inside([] {
         ::signal(SIGCHLD, SIG_IGN);
         for (;;) {
