@@ -48,8 +48,8 @@ EOT
 """
 
 
-def consul_job(name: str = "web") -> str:
-    return web_job(name=name).replace("service {", VERSION_CONSTRAINT + "\nservice {")
+def consul_job(name: str = "web", check_restart: bool = False) -> str:
+    return web_job(name=name, check_restart=check_restart).replace("service {", VERSION_CONSTRAINT + "\nservice {")
 
 
 class WithConsul(unittest.TestCase):
@@ -80,7 +80,7 @@ consul {{
     def test_services_from_start_to_end(self) -> None:
         agent, consul = self.agent, self.consul
         # Ends when the deployment does, which waits for Consul's verdict.
-        agent.cli("job", "run", agent.job_file(consul_job()))
+        agent.cli("job", "run", agent.job_file(consul_job(check_restart=True)))
         self.wait_statuses("web", "passing")
         self.wait_statuses("web-script", "warning")
         one = consul.named("web")[0]

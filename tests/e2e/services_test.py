@@ -31,7 +31,7 @@ class Services(unittest.TestCase):
 
     def test_a_web_server_from_start_to_end(self) -> None:
         # Ends when the deployment does, which waits for the checks.
-        self.agent.cli("job", "run", self.agent.job_file(web_job("nomad")))
+        self.agent.cli("job", "run", self.agent.job_file(web_job("nomad", check_restart=True)))
         one = self.wait_status("passing")
         self.assertEqual((one["Tags"], one["Provider"]), (["in=dc1"], "nomad"))
         short = one["AllocID"][:8]

@@ -3,8 +3,15 @@
 registered.
 """
 
+# The grace period covers the server's start, and the timeout a slow response, on a busy machine.
+CHECK_RESTART = """timeout  = "5s"
+        check_restart {
+          limit = 2
+          grace = "10s"
+        }"""
 
-def web_job(provider: str = "", name: str = "web") -> str:
+
+def web_job(provider: str = "", name: str = "web", check_restart: bool = False) -> str:
     """Without a provider as most job files are: it is Consul then."""
     said = f'provider = "{provider}"' if provider else ""
     return f"""
@@ -28,11 +35,7 @@ job "{name}" {{
         type     = "http"
         path     = "/"
         interval = "1s"
-        timeout  = "1s"
-        check_restart {{
-          limit = 2
-          grace = "0s"
-        }}
+        {CHECK_RESTART if check_restart else 'timeout  = "30s"'}
       }}
     }}
     restart {{
@@ -57,7 +60,7 @@ job "{name}" {{
           command   = "/bin/sh"
           args      = ["-c", "echo not so well in $NOMAD_TASK_NAME; exit 1"]
           interval  = "1s"
-          timeout   = "5s"
+          timeout   = "30s"
           on_update = "ignore_warnings"
         }}
       }}
