@@ -134,7 +134,7 @@ consul {{
     def said(self, alloc: Any, task: str, *until: str) -> str:
         def text() -> str:
             out: str = self.agent.cli("alloc", "logs", alloc["ID"], task, ok=False).stdout
-            return out if all(word in out for word in until) else ""
+            return out if out.endswith("\n") and all(word in out for word in until) else ""
         return str(wait_for(f"{task} says {until}", text))
 
     def told(self, name: str) -> dict[str, Any]:

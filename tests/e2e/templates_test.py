@@ -2,6 +2,7 @@
 """A task that lives on a variable and a list of servers: it waits for them, and what changes reaches it, also after the
 agent was killed.
 """
+import contextlib
 import os
 import signal
 import sys
@@ -174,7 +175,7 @@ class Templates(unittest.TestCase):
 
         self.put("two")
         self.wait_log("one", "two")
-        self.assertIn("Template with change_mode restart re-rendered", self.events())
+        wait_for("the restart event", lambda: "Template with change_mode restart re-rendered" in self.events())
 
     def test_what_is_secret_reaches_no_disk(self) -> None:
         agent, drivers = self.agent, ("raw_exec", "exec")
@@ -183,13 +184,16 @@ class Templates(unittest.TestCase):
         tasks = "".join(SECRET_TASK.replace("DRIVER", driver) for driver in drivers)
         agent.cli("job", "run", "-detach", agent.job_file(SECRET.replace("TASKS", tasks)))
         agent.wait_running("secret", 1)
+        wait_for("both starts are recorded", lambda: all(
+            agent.allocs("secret")[0]["TaskStates"][driver]["State"] == "running" for driver in drivers))
         before = agent.wait_processes("^sleep 4714", 2)
         self.assertEqual(files_with(secret, agent.dir), [])
 
         # Whoever comes after them knows it all the same.
         agent.kill9()
         for pid in agent.find_processes("drover-(shim|driver|logd)"):
-            os.kill(pid, signal.SIGKILL)
+            with contextlib.suppress(ProcessLookupError):  # it may have exited since the listing
+                os.kill(pid, signal.SIGKILL)
         agent.start()
         alloc = agent.allocs("secret")[0]["ID"]
         for driver in drivers:

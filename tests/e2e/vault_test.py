@@ -159,7 +159,7 @@ vault {{
         second = self.said()[1][-1]
         self.assertEqual(vault.token_accessors(), [vault.lookup(second)["accessor"]])
         self.assertEqual(self.said()[1][2:], [second, second])
-        self.assertIn("Vault: new Vault token acquired", self.events())
+        wait_for("the restart event", lambda: "Vault: new Vault token acquired" in self.events())
         wait_for("other credentials", lambda: vault.leases() == self.files().split()[:1] != [first_lease])
         wait_for("the new token is renewed", lambda: "last_renewal" in vault.lookup(second), every=0.2)
         self.assertEqual((len(self.said()), agent.log().count("Restart Signaled")), (2, 1))

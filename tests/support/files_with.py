@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Where on a disk a secret was left."""
+import contextlib
 import os
 
 
@@ -11,7 +12,7 @@ def files_with(text: str, folder: str) -> list[str]:
         for name in names:
             path = os.path.join(root, name)
             if os.path.isfile(path) and not os.path.islink(path):
-                with open(path, "rb") as file:
+                with contextlib.suppress(FileNotFoundError), open(path, "rb") as file:  # a live agent renames files
                     if text.encode() in file.read():
                         found.append(path)
     return found

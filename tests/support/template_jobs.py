@@ -31,6 +31,9 @@ class RunningJob:
         self.dir = Path(client.alloc_dir(self.id))
         self.names = [one["Name"] for one in tasks if "Lifecycle" not in one]
         wait_for("all tasks have started", lambda: all(self.starts(name) for name in self.names))
+        # A process can write before the client has recorded its start. Until then the client ignores a restart.
+        wait_for("all tasks are reported as running", lambda: all(
+            client.allocs("app")[0]["TaskStates"][name]["State"] == "running" for name in self.names))
 
     def file(self, task_name: str, name: str = "value") -> Path:
         return self.dir / task_name / "local" / name
