@@ -108,6 +108,10 @@ class Handover(unittest.TestCase):
         self.wait_journal("start 0")
         self.submit(1, "a", EphemeralDisk=MIGRATING)
         last = self.submit(2, "b", EphemeralDisk=MIGRATING)
+        # Once node a runs a later job, it also knows that version 1 must not start.
+        on_a = [{"LTarget": "${node.unique.name}", "Operand": "=", "RTarget": "a"}]
+        self.server.run_job(job("later", [task()], Constraints=on_a))
+        self.server.wait_running("later", 1)
         self.gate.touch()
         wait_for("the failpoint", lambda: receiver.process.poll() is not None or "2" in self.journal.read_text())
         self.assertEqual(receiver.process.poll(), -signal.SIGKILL)
