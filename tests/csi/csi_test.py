@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Storage plugins under real agents. The plugin (plugin/) mounts for real, and notes each call that the specification
 forbids at that moment: no test may leave such a note."""
+import contextlib
+import glob
 import http.client
 import json
 import os
@@ -176,8 +178,8 @@ class OneNode(WithStorage):
     def test_a_plugin_that_fails(self) -> None:
         agent, storage = self.agent, self.storage
         storage.fail("Probe", INTERNAL)
-        agent.run_job(storage.plugin("node", HealthTimeout=10**9))
-        self.wait_event("dirs-node", 'is not healthy after 1s (health_timeout): plugin "dirs": Probe: the disks are')
+        agent.run_job(storage.plugin("node", HealthTimeout=8 * 10**9))  # the plugin must be listening by then
+        self.wait_event("dirs-node", 'is not healthy after 8s (health_timeout): plugin "dirs": Probe: the disks are')
         agent.delete("/v1/job/dirs-node")
         storage.fail("Probe", None)
         storage.run(agent)
@@ -228,11 +230,14 @@ class OneNode(WithStorage):
                 name = f"run-{runs}"
                 agent.kill9()
                 agent.start(env={"DROVER_FAILPOINT": f"{place}:{step}"})
-                agent.run_job(user(name, "db", f"echo {runs} >> /data/file", kind="batch"))
+                with contextlib.suppress(OSError, http.client.HTTPException):  # the failpoint can precede the response
+                    agent.run_job(user(name, "db", f"echo {runs} >> /data/file", kind="batch"))
                 self.assertFalse(self.lives(lambda: False))
                 agent.start()
                 agent.wait_status(name, "complete")
                 wait_for("the volume is free", lambda: self.is_free("db"))
+                # The next agent would release the claim again, and reach its failpoint before it has a job.
+                wait_for("no mount record", lambda: not glob.glob(agent.data_dir + "/client/csi/mounts/*.record"))
         self.assertEqual(storage.read("volumes/vol-db/data/file").split(), [str(n + 1) for n in range(runs)])
         self.assertEqual(storage.read("cut"), "")
         self.assertEqual([path for path in agent.mounts() if "/csi/" in path], [])
@@ -282,6 +287,7 @@ class Others(WithStorage):
         first, = server.wait_running("db", 1)
         here = first["NodeName"]
         there, = clients.keys() - {here}
+        wait_for("its data", lambda: storage.read("volumes/vol-db/data/file").split() == [here])
 
         # The leader is lost while it detaches.
         storage.fail("ControllerUnpublishVolume", INTERNAL)

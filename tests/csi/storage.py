@@ -60,7 +60,7 @@ class Storage:
         args = ["-root", self.root, "-node", "${node.unique.name}", *flags]
         one = task(command=program(), args=args, CSIPluginConfig={"ID": "dirs", "Type": role, **block})
         one["Resources"]["MemoryMB"] = 128
-        return dict(job("dirs-" + role, [one], kind=kind))
+        return dict(job("dirs-" + role, [one], kind=kind, RestartPolicy={"Delay": 2 * 10**9}))
 
     def run(self, agent: Any, *flags: str, kind: str = "system") -> None:
         agent.run_job(self.plugin("monolith", *flags, kind=kind))
