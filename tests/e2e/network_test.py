@@ -158,7 +158,8 @@ echo end of $CNI_COMMAND >> slow.log; echo '{{"cniVersion": "1.0.0"}}'
             f.write('{"name": "broken", ')
 
     def group(self, mode, driver="exec", command="/usr/bin/python3", args=SERVE, **network):
-        return job("net", [task(driver=driver, command=command, args=args)],
+        resources = {"CPU": 1, "MemoryMB": 128}  # `alloc exec` starts a second Python under the same limit
+        return job("net", [task(driver=driver, command=command, args=args, Resources=resources)],
                    Networks=[dict({"Mode": mode}, **network)], **ONCE)
 
     def running(self):
@@ -167,7 +168,7 @@ echo end of $CNI_COMMAND >> slow.log; echo '{{"cniVersion": "1.0.0"}}'
 
     def purge(self):
         self.agent.delete("/v1/job/net?purge=true")
-        wait_for("nothing of the network left", lambda: not left_over(self.agent), 30, every=0.1)
+        wait_for("nothing of the network left", lambda: not left_over(self.agent), every=0.1)
 
     def inside(self, alloc, script):
         return self.agent.cli("alloc", "exec", alloc["ID"], "/bin/sh", "-c", script).stdout
@@ -297,7 +298,7 @@ echo end of $CNI_COMMAND >> slow.log; echo '{{"cniVersion": "1.0.0"}}'
         tasks = [task("copy", "raw_exec", "/bin/cp", ["-r", classes, "${NOMAD_ALLOC_DIR}/data/"],
                       Lifecycle={"Hook": "prestart", "Sidecar": False}),
                  task("server", "raw_exec", "/usr/bin/python3", SERVE),
-                 task("box", "exec", "/bin/sleep", ["3601"]),
+                 task("box", "exec", "/bin/sleep", ["3601"], Resources={"CPU": 1, "MemoryMB": 128}),
                  task("jvm", "java", Resources={"CPU": 100, "MemoryMB": 128},
                       Config={"class": "Main", "class_path": "/alloc/data/classes", "jvm_options": ["-XX:+UseSerialGC"]})]
         self.agent.run_job(job("net", tasks, Networks=[{"Mode": "bridge", "Hostname": "web-${NOMAD_ALLOC_INDEX}",
@@ -366,7 +367,7 @@ echo end of $CNI_COMMAND >> slow.log; echo '{{"cniVersion": "1.0.0"}}'
         self.agent.delete("/v1/job/other?purge=true")
         self.agent.wait_status("net", "failed", seconds=60)  # the plugin has half of that
         self.assertRegex(self.failure(), r'CNI network "hangs": plugin "hangs": .*/hangs: no end after 30s')
-        self.assertEqual(self.agent.find_processes("3604|/hangs"), [])
+        self.assertEqual(self.agent.find_processes("sleep 3604|/hangs"), [])
         with open(os.path.join(OWN, "hangs.log")) as f:
             self.assertEqual(f.read().split()[:2], ["ADD", "DEL"])
         self.purge()
@@ -387,7 +388,7 @@ echo end of $CNI_COMMAND >> slow.log; echo '{{"cniVersion": "1.0.0"}}'
         wait_for("answer", lambda: fetch(f"127.0.0.1:{port['Value']}") == 200)
         self.assertIn("nameserver 192.0.2.53", self.inside(alloc, "cat /etc/resolv.conf"))
         self.agent.delete("/v1/job/bridge?purge=true")
-        wait_for("nothing of the network left", lambda: not left_over(self.agent), 30, every=0.1)
+        wait_for("nothing of the network left", lambda: not left_over(self.agent), every=0.1)
 
     def test_kept_across_a_kill_of_the_agent(self):
         self.agent.run_job(self.group("bridge", "raw_exec", DynamicPorts=[{"Label": "www", "To": 8000}]))
