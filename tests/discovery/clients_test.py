@@ -3,6 +3,7 @@
 records, Prometheus by the same. The job's instances listen on ports that drover chooses; it is scaled, and one falls
 ill.
 """
+import http.client
 import json
 import os
 import shutil
@@ -141,6 +142,8 @@ discovery {{
 
     def test_consuls_go_client(self) -> None:
         program = require_prepared("go/consul-client")
+        # Checks start as critical, and their results can reach the catalog after the deployment has ended.
+        wait_for("all checks pass", lambda: len(self.ask_consul("/v1/health/service/web?passing")) == 3)
         self.fall_ill("new")
         wait_for("the change", lambda: len(self.ask_consul("/v1/health/state/critical")) == 1)
         client = self.start([program, f"127.0.0.1:{self.consul}"],
@@ -195,7 +198,10 @@ backend web
             ports = set()
             for _ in range(8):
                 with urllib.request.urlopen(f"http://127.0.0.1:{port}/", timeout=30) as answer:
-                    ports.add(int(answer.read().split(b'"')[1]))
+                    try:
+                        ports.add(int(answer.read().split(b'"')[1]))
+                    except http.client.IncompleteRead:  # the instance was stopped after its headers
+                        return set()
             return ports
         wait_for("every instance", lambda: reached() == self.healthy("first", "blue", "new"))
         self.run_job(3)
