@@ -88,8 +88,10 @@ TEST_F(DeviceTest, TheyAreFingerprintedReservedAndMeasured) {
 
 TEST_F(DeviceTest, HealthAndPresenceAreFollowed) {
     std::atomic<int> changes = 0;
+    auto resume = pause_io();  // the subscription must precede the first fingerprint
     start_devices({{"state_file", dir_ + "/state"}});
     auto subscription = host_->on_device_change([&] { ++changes; });
+    resume.set_value();
     ASSERT_TRUE(eventually([&] { return healthy() == 2; }));
     ASSERT_TRUE(write_file(dir_ + "/state", "d0 too hot\n", 0644));
     ASSERT_TRUE(eventually([&] { return healthy() == 1; }));

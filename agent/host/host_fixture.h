@@ -9,10 +9,13 @@
 #include <sys/wait.h>
 
 #include <condition_variable>
+#include <future>
+#include <latch>
 #include <thread>
 
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
+#include <boost/asio/post.hpp>
 
 #include "agent/host/plugin_host.h"
 #include "agent/host/record.h"
@@ -133,6 +136,19 @@ class HostTest : public ::testing::Test {
         driver_ = *driver;
         ASSERT_TRUE(eventually([&] { return driver_->status().generation != 0; }))
             << host_->plugin_status_json();
+    }
+    // Blocks the host's threads until the returned promise is fulfilled or destroyed.
+    [[nodiscard]] std::promise<void> pause_io() {
+        std::promise<void> resume;
+        const auto resumed = resume.get_future().share();
+        const auto paused = std::make_shared<std::latch>(std::ssize(threads_));
+        for (size_t i = 0; i < threads_.size(); ++i)
+            boost::asio::post(io_, [paused, resumed] {
+                paused->count_down();
+                resumed.wait();
+            });
+        paused->wait();
+        return resume;
     }
     PluginStatus only() {
         auto all = host_->plugins();

@@ -274,8 +274,10 @@ TEST_F(ReplaceTest, TwoRestartsAtOnceEndInOneInstance) {
     put_mock(bundled());
     start_mock();
     Answer<void> first, second;
+    auto resume = pause_io();
     host_->restart("mock", first.done());
     host_->restart("mock", second.done());
+    resume.set_value();
     auto overtaken = first.get();
     ASSERT_FALSE(overtaken);
     EXPECT_EQ(overtaken.error().code(), Code::Aborted);

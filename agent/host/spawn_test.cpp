@@ -83,15 +83,18 @@ TEST_F(Spawn, OutputThatNobodyReadsDoesNotKill) {
     script("read go < " + dir_ +
            "/go\ni=0; while [ $i -lt 2000 ]; do echo $i "
            "0123456789012345678901234567890123456789012345678901234567890123 "
-           ">&2; i=$((i+1)); done; exit 5\n");
+           ">&2; i=$((i+1)); done\n" +
+           fmt::format("cd {}; touch written; until [ -e end ]; do sleep 0.01; done; exit 5\n", dir_));
     ASSERT_EQ(::mkfifo((dir_ + "/go").c_str(), 0600), 0);
     auto process = run();
     ASSERT_TRUE(process) << process.error().message();
     process->stdout_read.reset();
     process->stderr_read.reset();
     ASSERT_TRUE(write_file(dir_ + "/go", "go\n"));
-    // A new agent comes while the process lives (or has just ended), and finds every line, from the first.
+    EXPECT_TRUE(test_support::eventually([&] { return path_exists(dir_ + "/written"); }));
+    // A new agent finds every line, as long as the process keeps the FIFO open.
     auto again = open_fifo_for_reading(spec_.stderr_fifo);
+    ASSERT_TRUE(write_file(dir_ + "/end", ""));
     ASSERT_TRUE(again) << again.error().message();
     EXPECT_EQ(exit_code(*process), 5);
     EXPECT_TRUE(starts_with(output(*again), "0 0123"));

@@ -201,7 +201,7 @@ TEST_F(FollowTest, AThousandFollowWithOneThread) {
     const size_t with_one = threads();
     while (streams.size() < kFollowers)
         streams.push_back(*follow_logs(*dir_, "web.stdout", "start", 0, &watches_));
-    EXPECT_EQ(threads(), with_one);
+    EXPECT_LE(threads(), with_one);  // the first count may include a thread of the previous test
     for (auto& stream : streams) wait(*stream);
     EXPECT_TRUE(
         test_support::eventually([&] { return called >= kFollowers; }));  // by its heartbeat at the latest

@@ -112,7 +112,10 @@ TEST_F(CheckRunnerTest, AServiceThatNeverAnswersIsCritical) {
     Check http = check(Check::Type::Http, silent.port());
     http.timeout_ns = 30 * kMillisecond;
     runner_->set({http});
-    EXPECT_TRUE(wait_for("critical 0 read: i/o timeout"));
+    // The first run may time out while it connects, and a new output alone is not reported as a change.
+    ASSERT_TRUE(run_until([&] { return runner_->results().at(0).output == "read: i/o timeout"; }));
+    ASSERT_EQ(told_.size(), 1U);
+    EXPECT_TRUE(told_[0].starts_with("critical 0 ") && told_[0].ends_with("i/o timeout")) << told_[0];
 }
 
 TEST_F(CheckRunnerTest, CertificatesAreVerifiedUnlessTheJobSaysOtherwise) {
