@@ -106,13 +106,16 @@ class ExecProcess : public ::testing::Test {
  protected:
     static size_t count(const char* dir) { return list_dir(dir).value_or(std::vector<std::string>()).size(); }
     void SetUp() override {
-        std::thread([] {
-        }).join();  // with the first thread of a process, the thread sanitizer starts one of its own
+        // With the first thread of a process, the thread sanitizer starts one of its own.
+        std::string joined;
+        std::thread([&] { joined = fmt::format("/proc/self/task/{}", ::gettid()); }).join();
+        // join() returns before the kernel has removed the thread.
+        ASSERT_TRUE(test_support::eventually([&] { return !path_exists(joined); }));
         fds_ = count("/proc/self/fd"), threads_ = count("/proc/self/task");
     }
     void TearDown() override {
         EXPECT_EQ(count("/proc/self/fd"), fds_);
-        EXPECT_TRUE(test_support::eventually([&] { return count("/proc/self/task"); }, threads_));
+        EXPECT_TRUE(test_support::eventually([&] { return count("/proc/self/task") <= threads_; }));
         EXPECT_EQ(::waitpid(-1, nullptr, WNOHANG), -1);  // not even a zombie
         EXPECT_EQ(errno, ECHILD);
     }

@@ -113,8 +113,9 @@ TEST_F(ProcessTaskTest, LeavesATaskOfAnEarlierBuildAlone) {
 }
 
 TEST_F(ProcessTaskTest, SurvivesItsShimBeingKilled) {
-    auto task = start(shell("trap 'exit 9' TERM; while :; do sleep 0.01; done"));
+    auto task = start(shell("trap 'exit 9' TERM; echo ready; while :; do sleep 0.01; done"));
     ASSERT_TRUE(task);
+    ASSERT_TRUE(eventually([&] { return output(); }, "ready\n"));
     const pid_t pid = task->pid();
     for (uint32_t round = 1; round <= 5; ++round) {
         const pid_t shim = live_shim(task->dir());
