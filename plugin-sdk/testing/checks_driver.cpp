@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Checks of what a driver says about itself, and of the life of a task from start to destroy.
+#include <future>
 #include <thread>
 
 #include "base/strings.h"
@@ -54,9 +55,12 @@ Verdict capabilities(Bench& bench) {
 Verdict fingerprint(Bench& bench) {
     DROVER_TRY(PluginProcess * plugin, bench.plugin());
     const int64_t begun = mono_now();
-    DROVER_TRY(Fingerprint found, plugin->fingerprint().context("the first message of Fingerprint"));
+    auto first = std::async(std::launch::async, [plugin] { return plugin->fingerprint(); });
+    const bool in_time = eventually(
+        [&] { return first.wait_for(std::chrono::seconds(0)) == std::future_status::ready; }, kAtOnceNs);
+    DROVER_TRY(Fingerprint found, first.get().context("the first message of Fingerprint"));
     const int64_t took = mono_now() - begun;
-    if (took > kAtOnceNs)
+    if (!in_time)
         return failed("expected the first message at once, found it after {}", format_duration(took));
     if (!found.error.empty()) return failed("expected no error, found \"{}\"", found.error);
     for (const auto& [name, attribute] : found.attributes)
