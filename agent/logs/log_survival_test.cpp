@@ -151,7 +151,12 @@ TEST_F(LogSurvival, EachLineOnceAndInOrderWhoeverIsKilled) {
     std::mt19937 random(test_support::random_seed());
     std::map<std::string, int> killed;
     const int64_t begin = mono_now();
-    while (mono_now() < begin + 10 * kSecond) {
+    const auto enough = [&] {
+        const int64_t spent = mono_now() - begin;
+        const bool each_killed = killed["worker"] > 5 && killed["keeper"] > 2 && killed["shim"] > 2;
+        return spent > (each_killed ? 10 * kSecond : 2 * kMinute);
+    };
+    while (!enough()) {
         const pid_t worker = logd_->worker_pid(), keeper = logd_->keeper_pid();
         const std::string victim = (const char*[]){"fast", "lines", "slow"}[random() % 3];
         switch (random() % 5) {
@@ -180,6 +185,10 @@ TEST_F(LogSurvival, EachLineOnceAndInOrderWhoeverIsKilled) {
     EXPECT_GT(killed["keeper"], 2);
     EXPECT_GT(killed["shim"], 2);
 
+    EXPECT_TRUE(eventually([&] { return path_exists(dir_ + "/logs/lines.stdout.1"); }));
+    EXPECT_TRUE(eventually([&] {
+        return read_file(dir_ + "/logs/slow.stdout.0").value_or("").find("\n101\n") != std::string::npos;
+    }));
     for (const char* name : {"lines", "slow"}) {
         EXPECT_TRUE(tasks_[name]->stop(SIGTERM, 10 * kSecond));
         auto status = tasks_[name]->wait(30 * kSecond);
