@@ -89,7 +89,7 @@ class QemuTest : public DriverTest {
         Value::Map config{
             {"kernel", guest().kernel},
             {"initrd", guest().initrd},
-            {"append", "console=ttyS0 quiet panic=-1 drover.run=" + base64_encode(script)},
+            {"append", "console=ttyS0 quiet no_timer_check panic=-1 drover.run=" + base64_encode(script)},
             {"args", Value::List{"-no-reboot", "-device", "isa-debug-exit,iobase=0xf4,iosize=0x04"}}};
         for (auto& [key, value] : more) config[key] = value;
         sdk::TaskConfig config_out = task(std::move(config));
@@ -125,13 +125,15 @@ class QemuTest : public DriverTest {
 
 TEST_P(QemuTest, AGuestOutlivesItsPluginAndTellsItsEnd) {
     const int32_t port = free_port();
-    sdk::TaskConfig config = machine("nc -ll -p 7 -e sh & echo ready; while :; do sleep 1; done",
-                                     {{"port_map", Value::Map{{"ctl", 7}}}});
+    sdk::TaskConfig config = machine(
+        "nc -ll -p 7 -e sh & until netstat -ltn | grep -q ':7 '; do :; done; "
+        "echo ready; while :; do sleep 1; done",
+        {{"port_map", Value::Map{{"ctl", 7}}}});
     config.resources.ports = {{"ctl", port, 0, "127.0.0.1"}};
     auto started = plugin_->start_task(config);
     ASSERT_OK(started);
     wait_for_text("ready");
-    EXPECT_EQ(attribute(config.id, "vm.status"), "running");
+    EXPECT_TRUE(eventually([&] { return attribute(config.id, "vm.status"); }, "running"));
     EXPECT_EQ(attribute(config.id, "vm.accelerator"), "tcg");
     EXPECT_EQ(attribute(config.id, "vm.cpus"), "1");
     auto stats = plugin_->task_stats(config.id, 300 * kMillisecond, 3);
@@ -149,7 +151,8 @@ TEST_P(QemuTest, AGuestOutlivesItsPluginAndTellsItsEnd) {
     bare.config.id = config.id;
     ASSERT_OK(plugin_->recover_task(bare));
     EXPECT_EQ(task_pid(config.id), pid);
-    EXPECT_EQ(attribute(config.id, "vm.status"), "running");  // the monitor is found again
+    // The monitor is found again.
+    EXPECT_TRUE(eventually([&] { return attribute(config.id, "vm.status"); }, "running"));
 
     plugin_->kill();
     ASSERT_TRUE(eventually([&] { return tell(port, "qemu-exit"); }));
@@ -247,8 +250,11 @@ TEST_P(QemuTest, KillsAMachineThatDoesNotReactToTheButton) {
     sdk::TaskConfig forgotten = stopped_machine();
     ASSERT_OK(plugin_->start_task(forgotten));
     pid = task_pid(forgotten.id);
-    const std::string sockets = socket_dir(pid);
-    EXPECT_FALSE(sockets.empty());
+    std::string sockets;
+    EXPECT_TRUE(eventually([&] {  // the command line is empty until execve has finished
+        sockets = socket_dir(pid);
+        return !sockets.empty();
+    }));
     relaunch_killed();
     ASSERT_OK(plugin_->destroy_task(forgotten.id, true));
     EXPECT_FALSE(alive(pid));

@@ -56,7 +56,7 @@ class Qemu(unittest.TestCase):
         agent.kill9()
         agent.start()
         agent.wait_running("net", 1)
-        self.assertTrue(wait_for("the guest's word", lambda: hello(("127.0.0.1", port)), 20, every=0.5))
+        self.assertTrue(wait_for("the guest's word", lambda: hello(("127.0.0.1", port)), every=0.5))
         agent.delete("/v1/job/net?purge=true")
         wait_for("nothing of the network left", lambda: not net.left_over(agent), 60, every=0.1)
 

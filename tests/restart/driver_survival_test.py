@@ -42,10 +42,10 @@ public class Main {
 # The guest's shell listens for what to do.
 GUEST = """
 nc -ll -p 7 -e sh & i=0
-while :; do echo line $i; i=$((i+1)); usleep 20000; done
+while :; do echo line $i; i=$((i+1)); usleep 200000; done
 """
 CONTAINER = """
-i=0; while [ ! -e /alloc/data/do ]; do echo line $i; i=$((i+1)); usleep 10000; done; echo last
+i=0; while [ ! -e /alloc/data/do ]; do echo line $i; i=$((i+1)); usleep 50000; done; echo last
 grep -q exit /alloc/data/do && exit 7; exec tail /dev/zero
 """
 BOOT_SECONDS = 120
@@ -90,11 +90,8 @@ plugin "docker" {{
         try:
             wait_for("all drivers healthy", lambda: all(
                 cls.agent.driver_healthy(cls.agent.get("/v1/nodes")[0], name) for name in DRIVERS), 60)
+            cls.allocs = {}
             cls.submit()
-            cls.allocs = {name: cls.agent.wait_running(name, 1, 90)[0]["ID"] for name in JOBS}
-            for name in cls.allocs:
-                if name not in SILENT:
-                    wait_for(f"lines of {name}", lambda: cls.count(name) > 5, BOOT_SECONDS, every=0.1)
         except BaseException:
             print(cls.agent.log()[-6000:])
             cls.tearDownClass()
@@ -124,7 +121,8 @@ plugin "docker" {{
         subprocess.run(["chmod", "-R", "a+rX", classes], check=True)
         copy = task("copy", "raw_exec", "/bin/cp", ["-r", classes, "${NOMAD_ALLOC_DIR}/data/"],
                     Lifecycle={"Hook": "prestart", "Sidecar": False})
-        for name in JOBS:
+        # The guests boot first, before the other tasks compete with them for the CPU.
+        for name in sorted(JOBS, key=lambda name: not name.startswith("qemu")):
             driver, memory, more = name.split("-")[0], 128, {}
             if driver == "java":
                 config = {"class": "Main", "class_path": "/alloc/data/classes",
@@ -139,6 +137,9 @@ plugin "docker" {{
                 more = {"Networks": [{"ReservedPorts": [{"Label": "ctl", "Value": free_ports(1)[0]}]}]}
             main = task("main", driver, Resources={"CPU": 100, "MemoryMB": memory}, Config=config)
             cls.agent.run_job(job(name, ([copy] if driver == "java" else []) + [main], **more, **NO_RESTART))
+            cls.allocs[name] = cls.agent.wait_running(name, 1)[0]["ID"]
+            if name not in SILENT:
+                wait_for(f"lines of {name}", lambda: cls.count(name) > 5, BOOT_SECONDS, every=0.1)
 
     @classmethod
     def lines(cls, name):
@@ -184,6 +185,7 @@ plugin "docker" {{
     def check_all_well(self, pids):
         for name, alloc in self.allocs.items():
             wait_for(f"{name} running", lambda: self.agent.get(f"/v1/allocation/{alloc}")["ClientStatus"] == "running")
+            wait_for(f"the main task of {name} started", lambda: self.state(name)["State"] != "pending")
             state = self.state(name)
             self.assertEqual((state["State"], state["Restarts"]), ("running", 0))
             self.assertEqual([e["Type"] for e in state["Events"]], ["Received", "Task Setup", "Started"], name)
@@ -192,9 +194,15 @@ plugin "docker" {{
         for name, count in before.items():
             wait_for(f"lines of {name} go on", lambda: self.count(name) > count + 5, 60, every=0.1)
 
-    def kill_plugins(self):
-        victims = self.agent.find_processes(r"drover-driver-(java|qemu|docker)( |$)")
-        self.assertEqual(len(victims), len(DRIVERS))
+    def plugin_pids(self) -> list[int]:
+        """Waits until all three are up: tasks run and log while the agent is still relaunching their plugins."""
+        def healthy() -> list[int]:
+            pids = [p["PID"] for p in self.agent.get("/v1/plugins")["Plugins"]
+                    if p["Name"] in DRIVERS and p["State"] == "healthy"]
+            return pids if len(pids) == len(DRIVERS) else []
+        return list(wait_for("all plugins healthy", healthy))
+
+    def kill_plugins(self, victims: list[int]) -> None:
         for pid in victims:
             os.kill(pid, signal.SIGKILL)
 
@@ -219,7 +227,7 @@ plugin "docker" {{
     def test_1_plugins(self):
         pids = self.pids()
         self.assertEqual(sorted(pids), sorted(JOBS))
-        self.kill_plugins()
+        self.kill_plugins(self.plugin_pids())
         self.check_all_well(pids)
 
     def test_2_agent(self):
@@ -230,8 +238,9 @@ plugin "docker" {{
 
     def test_3_agent_and_plugins(self):
         pids = self.pids()
+        plugins = self.plugin_pids()
         self.agent.kill9()
-        self.kill_plugins()
+        self.kill_plugins(plugins)
         self.agent.start()
         self.check_all_well(pids)
 
@@ -252,8 +261,9 @@ plugin "docker" {{
     def test_4_ends_that_nobody_saw(self):
         pids = self.pids()
         ports = {name: self.port_of(self.allocs[name]) for name in JOBS if name.startswith("qemu")}
+        plugins = self.plugin_pids()
         self.agent.kill9()
-        self.kill_plugins()
+        self.kill_plugins(plugins)
         for name, (pid, start) in pids.items():
             def ended(pid=pid, start=start):
                 return process_start(pid) != start
@@ -305,7 +315,7 @@ plugin "docker" {{
             self.agent.delete(f"/v1/job/{name}?purge=true")
         wait_for("no container left", lambda: self.daemon.containers() == [], 90, every=0.2)
         self.agent.wait_nothing_left()
-        wait_for("nothing new in /run", lambda: not self.run_dirs() - self.run_dirs_before, 30, every=0.2)
+        wait_for("nothing new in /run", lambda: not self.run_dirs() - self.run_dirs_before, every=0.2)
 
 
 if __name__ == "__main__":

@@ -40,7 +40,7 @@ sh /run.sh
 
 def append(script):
     """The kernel's command line that makes the guest run `script` (POSIX shell) and then power off."""
-    return "console=ttyS0 quiet panic=-1 drover.run=" + base64.b64encode(script.encode()).decode()
+    return "console=ttyS0 quiet no_timer_check panic=-1 drover.run=" + base64.b64encode(script.encode()).decode()
 
 
 def exit_program():

@@ -269,7 +269,7 @@ def boot(kernel, initramfs, on_line=None, accel=None, memory_mb=1024, cpus=2, ap
     chosen = accel or accelerator()
     command = [QEMU, "-accel", chosen, "-m", str(memory_mb), "-smp", str(cpus), "-nodefaults", "-display", "none",
                "-no-reboot", "-serial", "stdio", "-kernel", kernel.image, "-initrd", initramfs,
-               "-append", f"console=ttyS0 quiet panic=-1 {append}".strip(), *args]
+               "-append", f"console=ttyS0 quiet no_timer_check panic=-1 {append}".strip(), *args]
     if chosen == "kvm":
         command += ["-cpu", "host"]
     result = Boot()
