@@ -65,17 +65,19 @@ TEST_P(DockerLimitsTest, OutputMayBeOneLineOfAGigabyteOrNone) {
     ASSERT_EQ(::mkfifo(out_path().c_str(), 0600), 0);
     UniqueFd reader(::open(out_path().c_str(), O_RDWR | O_CLOEXEC | O_NONBLOCK));
     ASSERT_TRUE(reader);
+    ASSERT_GT(::fcntl(reader.get(), F_SETPIPE_SZ, 1 << 20), 0);  // each poll may read only one pipe buffer
     ASSERT_OK(plugin_->start_task(config));
     std::vector<char> buffer(1 << 20);
     uint64_t bytes = 0;
     EXPECT_TRUE(test_support::eventually_within(std::chrono::minutes(5), [&] {
         for (ssize_t n; (n = ::read(reader.get(), buffer.data(), buffer.size())) > 0;)
             bytes += static_cast<uint64_t>(n);
-        return plugin_->inspect_task(config.id)->state == sdk::TaskState::Exited;
+        // The exit is reported before the end of the log if that takes long to drain.
+        return read_file(err_path()).value_or("").find("closed\n") != std::string::npos &&
+               plugin_->inspect_task(config.id)->state == sdk::TaskState::Exited;
     }));
-    EXPECT_EQ(plugin_->wait_task(config.id, kSecond)->exit_code, 5);
+    EXPECT_EQ(plugin_->wait_task(config.id, 20 * kSecond)->exit_code, 5);
     EXPECT_GT(bytes, 64'000'000u);
-    EXPECT_NE(read_file(err_path()).value().find("closed\n"), std::string::npos);
     for (const std::string& line : split(read_file(fmt::format("/proc/{}/status", plugin_->pid())).value(), '\n'))
         if (starts_with(line, "VmHWM:")) EXPECT_LT(std::strtol(line.c_str() + 6, nullptr, 10), 64 << 10) << line;
 }

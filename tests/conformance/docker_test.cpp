@@ -265,7 +265,7 @@ TEST_P(DockerTest, GivesTheContainerWhatTheJobSays) {
 
 TEST_P(DockerTest, ContainersThatNobodyKnowsAreRemovedAfterTheirGrace) {
     const Value::Map gc{{"gc", Value::Map{{"dangling_containers",
-                                           Value::Map{{"period", "100ms"}, {"creation_grace", "1s"}}}}}};
+                                           Value::Map{{"period", "100ms"}, {"creation_grace", "5s"}}}}}};
     launch(gc);
     sdk::TaskConfig known = shell("echo up; sleep 3600"), unknown = shell("sleep 3600");
     unknown.name = "other";

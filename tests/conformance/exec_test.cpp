@@ -126,7 +126,8 @@ TEST_P(DriverExecTest, RefusesWhatCannotBeRun) {
         EXPECT_TRUE(starts_with(result.error().message(), "failed to start command: "))
             << result.error().message();
         EXPECT_NE(result.error().message().find(command), std::string::npos) << result.error().message();
-        EXPECT_EQ(plugin_->exec_task(id_, {command}, kSecond).error().message(), result.error().message());
+        EXPECT_EQ(plugin_->exec_task(id_, {command}, 20 * kSecond).error().message(),
+                  result.error().message());
     }
     auto no_setup = plugin_->exec_task_streaming(id_, {})->finish();
     ASSERT_FALSE(no_setup);

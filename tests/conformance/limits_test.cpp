@@ -154,6 +154,7 @@ TEST_P(LimitsTest, OutputMayBeOneLongLineOrNone) {
     ASSERT_EQ(::mkfifo(out_path().c_str(), 0600), 0);
     UniqueFd reader(::open(out_path().c_str(), O_RDWR | O_CLOEXEC | O_NONBLOCK));
     ASSERT_TRUE(reader);
+    ASSERT_GT(::fcntl(reader.get(), F_SETPIPE_SZ, 1 << 20), 0);  // each poll may read only one pipe buffer
     ASSERT_OK(plugin_->start_task(config));
     std::vector<char> buffer(1 << 20);
     uint64_t bytes = 0;
@@ -373,7 +374,8 @@ TEST_P(ConfinementTest, LimitsCpuAndCores) {
     sdk::TaskConfig config = limited("grep Cpus_allowed_list /proc/self/status; echo up; while :; do :; done",
                                      {{"cpu_hard_limit", true}});
     const auto cores = static_cast<double>(::sysconf(_SC_NPROCESSORS_ONLN));
-    const double fraction = 0.25 / cores;  // a busy loop gets more than this, even beside other tests
+    // Less than a busy loop gets beside other tests. The cgroup v2 guest is slow, but otherwise idle.
+    const double fraction = (cgroup::mounted().version == cgroup::Version::V2 ? 0.25 : 0.03125) / cores;
     config.resources.linux_resources.compute_fraction = fraction;
     config.resources.linux_resources.cpuset_cpus = "0";
     ASSERT_OK(plugin_->start_task(config));
