@@ -97,10 +97,17 @@ plugin "mock" {
         for known in self.agent.get("/v1/jobs"):
             self.agent.delete(f"/v1/job/{known['ID']}?purge=true")
         self.agent.put("/v1/system/gc")
-        wait_for("no container left", lambda: self.daemon.containers() == [], 30)
+        wait_for("no container left", lambda: self.daemon.containers() == [])
 
     def volumes(self):
         return sorted(v["Name"] for v in self.daemon.volumes())
+
+    def remove_volume(self, name: str) -> None:
+        """The daemon releases a container's volumes after it stops listing the container."""
+        unused = "/volumes?filters=" + urllib.parse.quote('{"dangling":["true"]}')
+        wait_for(f"volume {name} unused",
+                 lambda: any(v["Name"] == name for v in self.daemon.api("GET", unused)["Volumes"] or []))
+        self.daemon.api("DELETE", f"/volumes/{name}")
 
     def inspect(self, job_id):
         alloc = self.agent.wait_running(job_id, 1)[0]["ID"]
@@ -147,7 +154,7 @@ plugin "mock" {
         self.assertEqual(log_text(self.agent, alloc), "loaded\n")
         self.agent.delete("/v1/job/load?purge=true")
         self.agent.put("/v1/system/gc")
-        wait_for("the image goes with its last task", lambda: self.daemon.images() == before, 30)
+        wait_for("the image goes with its last task", lambda: self.daemon.images() == before)
         # An archive that holds another image, and one that is none.
         other = docker_task(image="not/in-there:1", load="../alloc/data/app.tar")
         self.agent.run_job(job("other", [copy, other], kind="batch", **ONCE))
@@ -178,7 +185,7 @@ plugin "mock" {
         for release in ("one", "two"):
             self.agent.delete(f"/v1/job/{release}?purge=true")
         self.agent.put("/v1/system/gc")
-        wait_for("both images gone", lambda: ids() == before, 30)
+        wait_for("both images gone", lambda: ids() == before)
 
     def test_the_arrival_of_an_image_is_shown(self):
         # Random bytes, so that a layer stays as large as it is; 12 s on the line, with an event after 10.
@@ -205,10 +212,10 @@ plugin "mock" {
             shown = agent.cli("alloc", "status", agent.allocs("arrive")[0]["ID"]).stdout
             agent.delete("/v1/job/arrive?purge=true")
             agent.put("/v1/system/gc")
-            wait_for("no container left", lambda: self.daemon.containers() == [], 30)
+            wait_for("no container left", lambda: self.daemon.containers() == [])
         self.assertIn("Downloading image", shown)
         self.assertRegex(shown, rf"Pulling image {image}: \d+ of 1[0-9] MiB in \d+ layers")
-        self.assertRegex(shown, rf"Image {image} pulled in [1-9]\d\.\d+s")
+        self.assertRegex(shown, rf"Image {image} pulled in [1-9]\d(\.\d+)?s")
 
     def test_a_task_that_is_stopped_while_its_image_arrives_ends_at_once(self):
         self.daemon.api("POST", "/images/create?fromSrc=-&repo=local/huge&tag=1",
@@ -236,6 +243,7 @@ plugin "mock" {
         run_to(self.agent, "third", "complete", image=tagged, auth_soft_fail=True)  # the daemon has given it up, too
         for name in ("first", "second", "third"):
             self.agent.delete(f"/v1/job/{name}?purge=true")
+        wait_for("the image removed before the next test lists images", lambda: tagged not in self.daemon.images())
 
     # -- what a container is made of -----------------------------------------------------------------------------------
 
@@ -282,10 +290,10 @@ plugin "mock" {
         self.agent.delete("/v1/job/good?purge=true")
         self.agent.delete("/v1/job/user?purge=true")
         self.agent.put("/v1/system/gc")
-        wait_for("no container", lambda: self.daemon.containers() == [], 30)
+        wait_for("no container", lambda: self.daemon.containers() == [])
         self.assertEqual(self.volumes(), sorted(before + ["fresh"]))
         for name in ("used", "fresh"):
-            self.daemon.api("DELETE", f"/volumes/{name}")
+            self.remove_volume(name)
 
     def test_a_plugin_that_is_killed_during_a_start_leaves_nothing(self):
         before = self.volumes()
@@ -304,19 +312,21 @@ plugin "mock" {
         self.assertEqual(len(self.daemon.containers()), 1)
         self.agent.delete("/v1/job/half?purge=true")
         self.agent.put("/v1/system/gc")
-        wait_for("no container", lambda: self.daemon.containers() == [], 30)
-        self.daemon.api("DELETE", "/volumes/half")
+        wait_for("no container", lambda: self.daemon.containers() == [])
+        self.remove_volume("half")
         # And when nobody starts it again.
         self.proxy.held.clear()
         self.proxy.hold = b"/start HTTP"
         held["Config"]["mount"][0]["source"] = "gone"
-        self.agent.run_job(job("gone", [held], **ONCE))
+        self.agent.run_job(job("gone", [held, task("sibling", args=["3604"])], **ONCE))
         self.assertTrue(self.proxy.held.wait(30), "no start was asked for")
+        self.agent.wait_processes("^/bin/sleep 3604", 1)
         self.agent.delete("/v1/job/gone?purge=true")
+        wait_for("the client stops the allocation", lambda: not self.agent.find_processes("^/bin/sleep 3604"))
         os.kill(plugin_pid(self.agent), signal.SIGKILL)
         self.proxy.hold = None
         wait_for("no container", lambda: self.daemon.containers() == [], 60)
-        wait_for("no volume", lambda: self.volumes() == before, 30)
+        wait_for("no volume", lambda: self.volumes() == before)
 
 
 if __name__ == "__main__":

@@ -2,6 +2,7 @@
 """Docker tasks in networks of allocations, which the docker driver makes itself, and their published ports outside of one:
 with a real daemon, whose own bridge and rules are in a network namespace of this test, and real connections.
 """
+import http.client
 import os
 import signal
 import sys
@@ -56,6 +57,9 @@ class Docker(unittest.TestCase):
 
     def running(self):
         alloc = self.agent.wait_running("net", 1, 60)[0]["ID"]
+        # An allocation is running as soon as one of its tasks is.
+        wait_for("all tasks running", lambda: all(
+            t["State"] == "running" for t in self.agent.get(f"/v1/allocation/{alloc}")["TaskStates"].values()))
         return self.agent.get(f"/v1/allocation/{alloc}")
 
     def left(self):
@@ -65,7 +69,7 @@ class Docker(unittest.TestCase):
 
     def purge(self):
         self.agent.delete("/v1/job/net?purge=true")
-        wait_for("nothing left", lambda: not self.left(), 30, every=0.1)
+        wait_for("nothing left", lambda: not self.left(), every=0.1)
 
     def inside(self, alloc, script):
         return self.agent.cli("alloc", "exec", "-task", "server", alloc["ID"], "/bin/sh", "-c", script).stdout
@@ -94,6 +98,8 @@ class Docker(unittest.TestCase):
         os.kill(self.agent.find_processes("drover-driver-docker")[0], signal.SIGKILL)
         self.agent.kill9()
         self.start()
+        wait_for("the task recovered", lambda: self.agent.cli(
+            "alloc", "exec", "-i=false", "-task", "server", alloc["ID"], "/bin/true", ok=False).returncode == 0)
         self.assertEqual(self.running()["NetworkStatus"], alloc["NetworkStatus"])
         self.assertEqual({c["Id"] for c in self.daemon.containers()}, containers)
         for each in everywhere:
@@ -116,9 +122,9 @@ class Docker(unittest.TestCase):
                     if failpoint == "network_deleted":
                         self.running()
                         self.agent.delete("/v1/job/net")
-                except (OSError, ConnectionError):
+                except (OSError, http.client.HTTPException):
                     pass
-                wait_for("the agent's end at its failpoint", died, 30)
+                wait_for("the agent's end at its failpoint", died)
                 self.start()
                 if failpoint == "network_deleted":
                     self.agent.wait_status("net", "complete")
@@ -158,7 +164,8 @@ class Docker(unittest.TestCase):
                 self.daemon.start(image=False)
                 wait_for("answer again", lambda a=address: fetch(a) == 200, 90)
                 again = wait_for("both run", lambda i=alloc["ID"]: (a := self.agent.get(f"/v1/allocation/{i}"))
-                                 and all(t["State"] == "running" and t["Restarts"] for t in a["TaskStates"].values()) and a, 30)
+                                 and all(t["State"] == "running" and t["Restarts"] for t in a["TaskStates"].values())
+                                 and a)
                 self.assertIn("The allocation's network is gone", [
                     e["Details"].get("restart_reason") for e in again["TaskStates"]["other"]["Events"]])
                 second, = self.agent.find_processes(r"^/bin/sleep 3603")

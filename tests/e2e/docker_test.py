@@ -65,7 +65,7 @@ def log_text(agent, alloc_id, kind="stdout"):
 
 
 def plugin_pid(agent):
-    return agent.find_processes(r"drover-driver-docker")[0]
+    return agent.wait_processes(r"drover-driver-docker", 1)[0]
 
 
 def kept_lines(daemon, container):
@@ -92,14 +92,14 @@ def finish_counting(agent, alloc_id, kept=()):
 
 
 def nothing_left(daemon):
-    wait_for("no container left", lambda: daemon.containers() == [], 30)
+    wait_for("no container left", lambda: daemon.containers() == [])
 
 
 def test_example(daemon, agent):
     daemon.import_image("busybox:1.36")
     agent.cli("job", "run", "-detach", os.path.join(ROOT, "examples", "docker.nomad.hcl"))
     alloc = agent.wait_running("docker-example", 1)[0]
-    wait_for("lines", lambda: "line 2" in agent.cli("alloc", "logs", alloc["ID"], "counter").stdout, 20)
+    wait_for("lines", lambda: "line 2" in agent.cli("alloc", "logs", alloc["ID"], "counter").stdout)
     container = daemon.containers()[0]
     assert container["Labels"]["team"] == "blue"
     assert container["Names"] == [f"/counter-{alloc['ID']}"]
@@ -113,7 +113,7 @@ def test_agent_and_plugin_are_killed(daemon, agent):
     container = daemon.containers()[0]["Id"]
     for victim in ("plugin", "agent", "both", "plugin", "both"):
         seen = len(log_text(agent, alloc))
-        wait_for("more lines", lambda: len(log_text(agent, alloc)) > seen + 500, 30)
+        wait_for("more lines", lambda: len(log_text(agent, alloc)) > seen + 500)
         if victim != "agent":
             os.kill(plugin_pid(agent), signal.SIGKILL)
         if victim != "plugin":
@@ -138,7 +138,7 @@ def daemon_restarts_with_live_restore(end_daemon):
         agent.run_job(job("count", [docker_task(args=["-c", COUNT])], **ONCE))
         alloc = agent.wait_running("count", 1)[0]["ID"]
         container = daemon.containers()[0]["Id"]
-        wait_for("lines", lambda: "line 100\n" in log_text(agent, alloc), 30)
+        wait_for("lines", lambda: "line 100\n" in log_text(agent, alloc))
         end_daemon(daemon)
         wait_driver(agent, False)
         # The agent and the plugin restart while there is no daemon: the task is taken as it was, and the driver is one
@@ -229,7 +229,7 @@ http:
                 return None
             assert b'"error"' not in text, text
             return text
-        told = wait_for("registry", pushed, 20).split(b"digest: ")[-1]
+        told = wait_for("registry", pushed).split(b"digest: ")[-1]
         digest = re.search(rb"sha256:[0-9a-f]{64}", told).group().decode()
         daemon.api("DELETE", f"/images/{repository}:{tag}")
         return f"{repository}:{tag}", f"{repository}@{digest}"
@@ -254,7 +254,7 @@ def test_pulls(daemon, agent, registry):
     assert any(f"Image {tagged} pulled in" in e for e in got), got
     agent.delete("/v1/job/pull-auth?purge=true")
     agent.put("/v1/system/gc")
-    wait_for("the image is cleaned up", lambda: daemon.images() == before, 30)
+    wait_for("the image is cleaned up", lambda: daemon.images() == before)
     got = run_to(agent, "pull-digest", "complete", image=pinned, auth=auth)
     got = run_to(agent, "pull-denied", "failed", image=tagged, force_pull=True)
     assert any("no basic auth credentials" in e for e in got), got

@@ -113,7 +113,7 @@ grep -o 'NVIDIA_VISIBLE_DEVICES=[^"]*' $bundle/config.json | tail -1 >>{self.too
         command += ["--bip", self.bridge] if self.bridge else ["--bridge=none", "--iptables=false", "--ip-masq=false"]
         if self.live_restore:
             command.append("--live-restore")
-        env = dict(os.environ)
+        env = dict(os.environ, TMPDIR=self.dir)  # dockerd makes a slow containerd dump its stacks there
         if self.toolkit:
             env["PATH"] = self.toolkit + ":" + env["PATH"]
             command.append(f"--add-runtime=traced={self.toolkit}/traced-runc")
