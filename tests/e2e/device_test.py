@@ -115,6 +115,7 @@ plugin "mock" {{
         host = wait_for("figures", lambda: agent.get("/v1/client/stats")["DeviceStats"])
         self.assertEqual(set(host[0]["InstanceStats"]), {"d0", "d1"})
         self.assertEqual(host[0]["InstanceStats"]["d0"]["Summary"]["IntNumeratorVal"], 256)
+        wait_for("the task's first sample", lambda: self.task_stats(second))
         stats = agent.get(f"/v1/client/allocation/{second}/stats")
         self.assertEqual(set(stats["Tasks"]["t"]["ResourceUsage"]["DeviceStats"][0]["InstanceStats"]), set(other))
         self.assertEqual(set(stats["ResourceUsage"]["DeviceStats"][0]["InstanceStats"]), set(other))

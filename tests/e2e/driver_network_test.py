@@ -42,7 +42,7 @@ class Networks(unittest.TestCase):
         return found
 
     def wait_call(self, alloc, call, count=1):
-        wait_for(f"{call} {count} times", lambda: len([c for c in self.calls(alloc) if c.startswith(call)]) >= count, 30)
+        wait_for(f"{call} {count} times", lambda: len([c for c in self.calls(alloc) if c.startswith(call)]) >= count)
 
     def kill_plugin(self):
         os.kill(self.agent.find_processes("drover-driver-mock")[0], signal.SIGKILL)

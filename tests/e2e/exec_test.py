@@ -17,7 +17,7 @@ import time
 import unittest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
-from drover import DROVER, Agent, job, task, wait_for  # noqa: E402
+from drover import DEADLINE, DROVER, Agent, job, task, wait_for  # noqa: E402
 
 DRIVERS = ("raw_exec", "exec")
 
@@ -51,7 +51,7 @@ class Terminal:
     def type(self, text):
         os.write(self.master, text.encode())
 
-    def until(self, pattern, seconds=15):
+    def until(self, pattern, seconds=DEADLINE):
         end = time.monotonic() + seconds
         while not re.search(pattern, self.text):
             ready, _, _ = select.select([self.master], [], [], max(0, end - time.monotonic()))
@@ -64,7 +64,7 @@ class Terminal:
         return not termios.tcgetattr(self.slave)[3] & termios.ICANON
 
     def close(self):
-        code = self.process.wait(15)
+        code = self.process.wait(DEADLINE)
         restored = termios.tcgetattr(self.slave) == self.cooked
         os.close(self.slave)
         os.close(self.master)
@@ -261,7 +261,7 @@ class Exec(unittest.TestCase):
         cli = self.start("-i", alloc, "/bin/sh", "-c", "echo ready; exec sleep 1005")
         self.assertEqual(cli.stdout.readline(), b"ready\n")
         self.agent.delete("/v1/job/short?purge=true")
-        cli.wait(30)
+        cli.wait(DEADLINE)
         cli.communicate()
         wait_for("the command gone", lambda: not self.running(r"^sleep 1005 $"))
 
@@ -270,7 +270,7 @@ class Exec(unittest.TestCase):
             cli = self.start("-i", self.allocs["exec"], "/bin/sh", "-c", "echo ready; exec sleep 1006")
             self.assertEqual(cli.stdout.readline(), b"ready\n")
             how()
-            self.assertEqual(cli.wait(15), 1)
+            self.assertEqual(cli.wait(DEADLINE), 1)
             self.assertRegex(cli.communicate()[1].decode(), "^failed to exec into task: the connection was lost")
             wait_for("the command gone", lambda: not self.running(r"^sleep 1006 $"))
             self.agent.start()

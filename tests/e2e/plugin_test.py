@@ -70,6 +70,8 @@ class Plugins(unittest.TestCase):
         table = agent.cli("plugin", "status").stdout
         self.assertRegex(table, r"raw_exec +driver +healthy")
         self.assertIn("drover-driver-exec", agent.cli("plugin", "status", "-verbose", "-type", "driver").stdout)
+        wait_for("all plugins started",
+                 lambda: all(p["State"] != "starting" for p in agent.get("/v1/plugins")["Plugins"]))
         self.assertRegex(agent.cli("plugin", "status", "-type", "device").stdout,
                          r"\AName .*\n((amd-gpu|nvidia-gpu|pci) +device +(stopped|healthy) .*\n){3}\Z")
         self.assertEqual(agent.cli("plugin", "status", "-type", "csi").stdout,
@@ -232,7 +234,7 @@ class Plugins(unittest.TestCase):
         wait_for("it is ended", lambda: process_start(pid) is None)
         wait_for("the node has it no more",
                  lambda: not agent.get("/v1/node/" + node)["Drivers"].get("mock_driver", {}).get("Detected"))
-        self.assertIsNone(self.plugin("mock_driver"))
+        wait_for("it is no longer listed", lambda: self.plugin("mock_driver") is None)
 
 
 if __name__ == "__main__":

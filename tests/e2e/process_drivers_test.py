@@ -96,7 +96,7 @@ plugin "exec" {
 
     def test_0_short_tasks_are_in_few_groups(self):
         """Drivers that try a container when they start leave no groups that each later task would pay for."""
-        self.assertTrue(self.agent.driver_healthy(self.agent.get("/v1/nodes")[0], "java"))
+        wait_for("java healthy", lambda: self.agent.driver_healthy(self.agent.get("/v1/nodes")[0], "java"))
         self.agent.run_job(job("few", [task()]))
         pid = self.agent.wait_processes("^/bin/sleep 3600", 1)[0]
         with open(f"/proc/{pid}/cgroup") as f:
@@ -147,7 +147,8 @@ plugin "exec" {
                             Config={"command": "/usr/bin/tail", "args": ["/dev/zero"], **limits})
 
     def test_a_fork_bomb_is_held_and_stopped(self):
-        bomb = "bomb() { bomb | bomb & }; bomb 2>/dev/null; sleep 3600"
+        # A shell exits when a fork is refused, so the task's own shell forks only once, before the bomb starts.
+        bomb = "bomb() { bomb | bomb & }; bomb 2>/dev/null & exec sleep 3600"
         for driver in ("raw_exec", "exec"):
             self.agent.run_job(job(f"bomb-{driver}", [task(driver=driver, KillTimeout=SECOND, Config={
                 "command": "/bin/sh", "args": ["-c", bomb], "pids_limit": 40})]))

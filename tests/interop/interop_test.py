@@ -126,7 +126,7 @@ plugin "interop-device" {{
         alloc = self.agent.wait_running("with-device", 1)[0]
         text = wait_for("a line", lambda: self.agent.cli("alloc", "logs", alloc["ID"], "d").stdout)
         self.assertRegex(text, r"^slots: slot-[01]\n$")
-        stats = self.agent.get("/v1/client/stats")["DeviceStats"]
+        stats = wait_for("device statistics", lambda: self.agent.get("/v1/client/stats")["DeviceStats"])
         self.assertEqual(sorted(stats[0]["InstanceStats"]), ["slot-0", "slot-1"], stats)
         self.agent.delete("/v1/job/with-device?purge=true")
 

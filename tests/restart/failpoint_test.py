@@ -41,6 +41,7 @@ class Failpoints(unittest.TestCase):
             self.wait_begun(agent, alloc_id)
             word = os.path.join(agent.alloc_dir(alloc_id), "alloc", "go")
             if name in WHEN_STOPPED:
+                agent.wait_running("fp", 1)  # the task can print before StartTask returns
                 try:
                     agent.delete("/v1/job/fp")
                 except (OSError, http.client.HTTPException):

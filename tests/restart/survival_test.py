@@ -3,6 +3,7 @@
 while things are killed. After each: the same task pids, no restart, no event, every line once and in order; tasks that
 ended while nobody watched are reported truthfully; at the end nothing is left.
 """
+import contextlib
 import http.client
 import os
 import signal
@@ -61,6 +62,7 @@ class Survival(unittest.TestCase):
                                   EphemeralDisk={"SizeMB": 200}))
             cls.allocs = (cls.agent.wait_running("raw", TASKS_EACH, 60) + cls.agent.wait_running("iso", TASKS_EACH, 60))
             cls.flood = cls.agent.wait_running("flood", 1)[0]
+            cls.agent.wait_processes("^/usr/bin/perl ", 2 * TASKS_EACH + 1)
             cls.flooded = BURST_LINES  # when the bursts so far are over
             cls.wait_flooded()
         except BaseException:
@@ -165,7 +167,7 @@ class Survival(unittest.TestCase):
 
         def all_advanced():
             return all(len(self.read_lines(a)) > before[a["ID"]] + 5 for a in self.allocs)
-        wait_for("every writer's log grows again", all_advanced, 20, every=0.1)
+        wait_for("every writer's log grows again", all_advanced, every=0.1)
         self.check_flood()
 
     def kill(self, pattern):
@@ -173,7 +175,8 @@ class Survival(unittest.TestCase):
         victims = [(pid, process_start(pid)) for pid in self.agent.find_processes(pattern)]
         self.assertTrue(victims, f"nothing matches {pattern}")
         for pid, _ in victims:
-            os.kill(pid, signal.SIGKILL)
+            with contextlib.suppress(ProcessLookupError):  # a short-lived fork has the same command line
+                os.kill(pid, signal.SIGKILL)
         for pid, start in victims:
             wait_for(f"{pid} gone", lambda: process_start(pid) != start or self.is_zombie(pid))
         return victims
@@ -193,6 +196,9 @@ class Survival(unittest.TestCase):
             self.check_all_well(pids)
 
     def test_02_each_plugin(self):
+        for alloc in self.allocs + [self.flood]:  # only a recovered task has statistics
+            wait_for("recovery after the agent's restart",
+                     lambda: self.agent.get(f"/v1/client/allocation/{alloc['ID']}/stats")["Tasks"])
         for name in ("raw_exec", "exec"):
             pids = self.begin()
             self.kill(rf"drover-driver-{name}( |$)")
@@ -295,7 +301,7 @@ class Survival(unittest.TestCase):
     def test_99_nothing_left(self):
         for name in ("raw", "iso", "flood"):
             self.agent.delete(f"/v1/job/{name}?purge=true")
-        wait_for("tasks stopped", lambda: not self.pids(), 30)
+        wait_for("tasks stopped", lambda: not self.pids())
         self.agent.wait_nothing_left()
 
 
