@@ -70,9 +70,10 @@ void Neighbour::call(const Strand& strand, Request request,
     if (const auto& token = request.token.empty() ? options_->token : request.token; !token.empty())
         headers.emplace_back(options_->token_header, token);
     // The canceller has to outlive the request.
-    auto finish = [done = std::move(done), who = options_, away = away_,
+    auto finish = [done = std::move(done), who = options_, away = away_, was_away = away_->load(),
                    canceller = request.canceller](Result<http::Response> answer) {
-        note(*who, *away, answer);
+        // A request from before the last transition says nothing about the current state.
+        if (*away == was_away) note(*who, *away, answer);
         if (answer && answer->status >= 300 && answer->status != 404) answer = refusal(*who, *answer);
         done(std::move(answer));
     };
