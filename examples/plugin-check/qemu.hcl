@@ -10,7 +10,7 @@ task "running" {
   config {
     kernel      = "/srv/images/vmlinuz"
     initrd      = "/srv/images/initrd"
-    append      = "console=ttyS0 quiet panic=-1 drover.run=cWVtdS1nYSAtbSB2aXJ0aW8tc2VyaWFsIC1wIC9kZXYvdmlydGlvLXBvcnRzL29yZy5xZW11Lmd1ZXN0X2FnZW50LjAgJiBlY2hvIHJlYWR5OyB3aGlsZSA6OyBkbyBzbGVlcCAxOyBkb25l"
+    append      = "console=ttyS0 quiet no_timer_check panic=-1 drover.run=cWVtdS1nYSAtbSB2aXJ0aW8tc2VyaWFsIC1wIC9kZXYvdmlydGlvLXBvcnRzL29yZy5xZW11Lmd1ZXN0X2FnZW50LjAgJiBlY2hvIHJlYWR5OyB3aGlsZSA6OyBkbyBzbGVlcCAxOyBkb25l"
     guest_agent = true
   }
 

@@ -107,7 +107,7 @@ task_pid() { pid_of '[b]in\/sh -c i=0'; }
 plugin_pid() { pid_of '[d]rover-driver-exec'; }
 new_agent() { [ "$(main_pid)" != 0 ] && [ "$(main_pid)" != "$agent" ] && ready; }
 lines() { drover alloc logs "$alloc" | tail -n 1; }
-grew() { [ "$(lines)" -gt "$seen" ]; }
+grew() { [ "$(lines)" -gt "${seen:-0}" ]; }
 same() {  # after: WHAT
     [ "$(task_pid)" = "$task" ] || fail "$1: the task was $task and is $(task_pid)"
     [ "$(plugin_pid)" = "$plugin" ] || fail "$1: the plugin was $plugin and is $(plugin_pid)"
