@@ -19,6 +19,10 @@ constexpr int64_t kAwayMinNs = kSecond;
 constexpr int64_t kAwayMaxNs = 15 * kSecond;
 constexpr size_t kRemovedMax = 10'000;  // that Consul has not heard of yet
 
+bool deregisters_service(const ConsulCall& call) {
+    return call.path.starts_with("/v1/agent/service/deregister/");
+}
+
 }  // namespace
 
 ConsulCatalogue::ConsulCatalogue(boost::asio::io_context& io, std::shared_ptr<const ConsulClient> consul,
@@ -190,13 +194,19 @@ void ConsulCatalogue::tell_results() {
 
 void ConsulCatalogue::tell_next() {
     if (calls_.empty()) return looked({});
-    consul_->call(strand_,
-                  {.method = "PUT",
-                   .path = calls_.back().path,
-                   .body = calls_.back().body,
-                   .token = logins_.token(calls_.back().service)},
-                  [weak = weak_from_this()](const Result<http::Response>& answer) {
-                      if (const auto self = weak.lock()) self->told(answer);
+    const auto& call = calls_.back();
+    const auto token = logins_.token(call.service);
+    // A service's token may have expired or been deleted, so the agent's is tried next.
+    const bool falls_back = !token.empty() && deregisters_service(call);
+    const auto done = [weak = weak_from_this()](const Result<http::Response>& answer) {
+        if (const auto self = weak.lock()) self->told(answer);
+    };
+    consul_->call(strand_, {.method = "PUT", .path = call.path, .body = call.body, .token = token},
+                  [weak = weak_from_this(), falls_back, done](const Result<http::Response>& answer) {
+                      if (answer || !falls_back || !is_refusal(answer.error().code())) return done(answer);
+                      if (const auto self = weak.lock())
+                          self->consul_->call(self->strand_,
+                                              {.method = "PUT", .path = self->calls_.back().path}, done);
                   });
 }
 
@@ -205,10 +215,14 @@ void ConsulCatalogue::told(const Result<http::Response>& answer) {
     const auto& id = calls_.back().service;
     const bool wanted = wanted_.services.contains(id);
     if (!answer && calls_.back().path == kConsulRegister) tell_registered(id, answer.error());
+    const bool left_behind = !answer && !wanted && deregisters_service(calls_.back());
+    if (left_behind) wanted_.removed.insert(id);
     if (answer)
         refused_.erase(id);
-    else if (wanted && std::exchange(refused_[id], answer.error().message()) != answer.error().message())
-        log::warn(kConsul, "service not registered", {{"id", id}, {"error", answer.error().message()}});
+    else if ((wanted || left_behind) &&
+             std::exchange(refused_[id], answer.error().message()) != answer.error().message())
+        log::warn(kConsul, wanted ? "service not registered" : "service not deregistered; retrying",
+                  {{"id", id}, {"error", answer.error().message()}});
     calls_.pop_back();
     tell_next();
 }
@@ -232,14 +246,18 @@ void ConsulCatalogue::looked(const Status& status) {
     }
     pause_ns_ = 0;
     cleaned_ |= wanted_.all;
-    if (wanted_.all)
-        logins_.end_others([this](const std::string& id) { return wanted_.services.contains(id); });
+    // A service needs its token until it is deregistered.
+    const auto is_tracked = [this](const std::string& id) {
+        return wanted_.services.contains(id) || wanted_.removed.contains(id);
+    };
+    if (wanted_.all) logins_.end_others(is_tracked);
+    std::erase_if(refused_, [&](const auto& entry) { return !is_tracked(entry.first); });
     removing_.clear();
     for (const auto& done : std::exchange(served_, {})) done->set_value();
     if (again_) return look_after(kSoonNs);
     for (const auto& [id, service] : wanted_.services)  // Consul has all now that have a token
         if (awaited_.contains(id) && logins_.is_ready(id)) tell_registered(id, logins_.token(id));
-    if (!wanted_.services.empty())
+    if (!wanted_.services.empty() || !wanted_.removed.empty())
         look_after(unwell_ ? std::clamp(took_ns_ * kRestFactor, kPaceUnwellNs, kPaceNs) : kPaceNs);
 }
 

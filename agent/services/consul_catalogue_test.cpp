@@ -11,9 +11,12 @@
 
 #include "agent/services/offer.h"
 #include "base/clock.h"
+#include "base/files.h"
+#include "base/uuid.h"
 #include "http/testing/server.h"
 #include "model/json/json.h"
 #include "proto/agent/config.pb.h"
+#include "tests/support/eventually.h"
 
 namespace drover::agent {
 namespace {
@@ -48,6 +51,10 @@ class FakeConsul {
         return changed.wait_for(lock, kLong, [&] { return shown() == wanted; }) ||
                (ADD_FAILURE() << shown(), false);
     }
+    void refuse(const std::string& text) {
+        const std::lock_guard lock(mutex);
+        refused = text;
+    }
     void set_status(const std::string& status) {
         std::lock_guard lock(mutex);
         for (auto& [id, check] : *checks.mutable_all()) {
@@ -63,7 +70,7 @@ class FakeConsul {
     std::vector<std::string> puts;  // their paths
     bool up = true;
     int puts_left = INT_MAX;  // before it hangs up: after it has done what it was told
-    std::string refused;      // services whose id has this
+    std::string refused;      // PUT requests that contain this
 
  private:
     bool answer(http::testing::Peer& peer, const std::string& request) {
@@ -77,7 +84,7 @@ class FakeConsul {
         if (path == "/v1/agent/checks") return peer.answer(model::json::encode(checks)), true;
         if (verb != "PUT") return peer.answer("", "404 Not Found"), true;
         puts.push_back(path);
-        const bool good = refused.empty() || (path + body).find(refused) == std::string::npos;
+        const bool good = refused.empty() || request.find(refused) == std::string::npos;
         if (good) put(path, path.substr(path.rfind('/') + 1), body);
         changed.notify_all();
         if (--puts_left <= 0) return false;
@@ -133,10 +140,10 @@ class ConsulCatalogueTest : public ::testing::Test {
         thread.join();
     }
     // A new agent, in the place of one that was killed.
-    void begin() {
+    void begin(const ServiceLogins& logins = {}) {
         agentconfig::AgentConfig config;
         config.add_consul()->set_address(consul.address());
-        catalogue = std::make_shared<ConsulCatalogue>(io, *ConsulClient::create(config), "node-1");
+        catalogue = std::make_shared<ConsulCatalogue>(io, *ConsulClient::create(config), "node-1", logins);
     }
     static std::shared_ptr<Offer> offer(const std::string& id, const std::string& address = "1") {
         auto out = std::make_shared<Offer>();
@@ -290,6 +297,26 @@ TEST_F(ConsulCatalogueTest, OneThatConsulRefusesKeepsNobodyElseOut) {
     put(offer("odd"));
     put(offer("z"));
     EXPECT_TRUE(consul.becomes("a 1, z 1"));
+}
+
+TEST_F(ConsulCatalogueTest, ARefusedDeregistrationKeepsItsTokenAndIsRetriedWithTheAgentsToo) {
+    const auto dir = "/tmp/drover-catalogue-test-" + new_uuid();
+    const auto tokens = std::make_shared<Tokens>(io, dir, Tokens::Issuers());
+    const Tokens::Owner owner{"alloc-1", "service/left"};
+    client::Token token;
+    token.set_issuer("consul/default");
+    token.set_secret("service-token");
+    tokens->put(owner, ConsulLogins::kUse, token);
+    add_stranger("left", "node-1");
+    consul.refuse("/deregister/");
+    begin({.tokens = tokens});
+    EXPECT_TRUE(settle());
+    EXPECT_TRUE(tokens->find(owner, ConsulLogins::kUse));
+
+    consul.refuse("service-token");
+    EXPECT_TRUE(consul.becomes(""));
+    EXPECT_TRUE(test_support::eventually([&] { return tokens->secrets().all().empty(); }));
+    EXPECT_TRUE(remove_tree(dir));
 }
 
 TEST_F(ConsulCatalogueTest, AnAgentMayBeKilledAfterAnyCall) {
