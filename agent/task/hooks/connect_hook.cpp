@@ -13,6 +13,7 @@
 #include "agent/services/mesh_offer.h"
 #include "agent/task/events.h"
 #include "agent/task/hooks/hook.h"
+#include "agent/task/hooks/notify.h"
 #include "agent/task/hooks/services_hook.h"
 #include "agent/task/runner_context.h"
 #include "base/clock.h"
@@ -72,12 +73,17 @@ class ConnectHook final : public LifeHook, public std::enable_shared_from_this<C
                 made->row.id(), later([offer = *made](ConnectHook& self, Result<std::string> token) {
                     if (!token)
                         return self.finish(std::move(token).error().context("Consul refuses the service"));
+                    self.acknowledge_token(*token);
                     self.write_entry(offer, *token);
                 }));
     }
     void cancel() override { finish(make_error(Code::Cancelled, "the task is to end")); }
     void running() override {
         if (!offered_) report(offer(ServiceSet::Since::Before));
+        // Posted, so that later hooks get running() before the restart's before_kill().
+        run_on(control_.strand(), [weak = weak_from_this()] {
+            if (const auto self = weak.lock()) self->restart_if_pending();
+        });
     }
     void updated() override {
         if (offered_) report(offer(ServiceSet::Since::Before));
@@ -122,13 +128,33 @@ class ConnectHook final : public LifeHook, public std::enable_shared_from_this<C
             return made;
         }
         services_->begin({made}, since);
-        // The task has the token in a file or in its environment, which it reads once.
-        replaced_ = control_.agent().tokens->on_replaced(
-            ConsulLogins::owner_of(made), ConsulLogins::kUse, control_.strand(), [weak = weak_from_this()] {
-                if (const auto self = weak.lock())
-                    self->control_.restart("Consul: new Consul token acquired", false);
-            });
+        token_owner_ = ConsulLogins::owner_of(made);
+        replaced_ = control_.agent().tokens->on_replaced(token_owner_, ConsulLogins::kUse, control_.strand(),
+                                                         [weak = weak_from_this()] {
+                                                             if (const auto self = weak.lock())
+                                                                 self->restart_if_pending();
+                                                         });
         return made;
+    }
+
+    TaskStore service_store() const { return {control_.agent().tokens, token_owner_}; }
+
+    // The task has the token in a file or in its environment, which it reads once.
+    void restart_if_pending() {
+        if (!offered_ || service_store().pending(ConsulLogins::kUse) == 0) return;
+        notify_task(control_, weak_from_this(),
+                    {.pending = {},
+                     .mode = "restart",
+                     .signal = {},
+                     .reason = "Consul: new Consul token acquired",
+                     .signal_failure = {}});
+    }
+
+    // The next start uses `token`. If that has been replaced already, the restart stays pending.
+    void acknowledge_token(const std::string& token) const {
+        const int64_t pending = service_store().pending(ConsulLogins::kUse);
+        const auto current = control_.agent().tokens->find(token_owner_, ConsulLogins::kUse);
+        if (!current || current->secret() == token) service_store().acknowledge(ConsulLogins::kUse, pending);
     }
 
     std::string target() const {
@@ -229,6 +255,7 @@ class ConnectHook final : public LifeHook, public std::enable_shared_from_this<C
     const std::shared_ptr<const ConsulClient> consul_;
     const std::shared_ptr<ServiceSet> services_;
     std::shared_ptr<void> relay_, replaced_;
+    Tokens::Owner token_owner_;  // the service
     bool offered_ = false;
     Done done_;         // of the prestart under way
     uint64_t run_ = 0;  // which one that is
