@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Renews the Vault credentials of one task that cannot be replaced: those of its secret blocks, and all of
-// them once it has ended while its allocation runs on. Owned by Tokens, and runs on its strand.
+// Renews the Vault credentials of one task that cannot be replaced: those of its secret blocks and `once`
+// templates, and all of them after it has ended while its allocation runs on. Owned by Tokens, and runs on
+// its strand.
 #pragma once
 #include <map>
 #include <memory>

@@ -20,6 +20,7 @@ class TaskStore {
         tokens_->secrets().change(owner_, edit);
     }
     const Tokens::Owner& owner() const { return owner_; }
+    void renew_unattended() const { tokens_->renew_unattended(owner_); }
 
     // Returns the time of the change that the task has not been notified of, or 0.
     int64_t pending(const std::string& key) const { return pending_in(read(), key); }

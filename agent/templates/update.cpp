@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "agent/failpoint.h"
+#include "agent/templates/vault_source.h"
 #include "base/uuid.h"
 #include "model/json/json.h"
 #include "proto/model/model.pb.h"
@@ -74,6 +75,8 @@ class FileUpdater {
         if (!output_.error.empty()) {
             fail(output_.error);
         } else if (event.missing.empty()) {
+            // Before the write: a restarted agent does not render a written `once` template again.
+            if (block_.once()) renew_unwatched(store_, event.asked);
             if (const auto written = write(); !written) fail(written.error().message());
         }
         return std::move(result_);

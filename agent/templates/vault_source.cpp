@@ -52,6 +52,16 @@ Neighbour::Request vault_request(const Question& question, const std::string& mo
     return request;
 }
 
+void renew_unwatched(const TaskStore& store, const std::set<Question>& questions) {
+    store.change([&](client::TaskSecrets& record) {
+        auto& held = *record.mutable_held();
+        for (const auto& question : questions)
+            if (const auto found = held.find(key_of(question)); found != held.end())
+                found->second.set_unattended(true);
+    });
+    store.renew_unattended();
+}
+
 std::shared_ptr<VaultSource> VaultSource::create(const Strand& strand, Task task) {
     return std::shared_ptr<VaultSource>(new VaultSource(strand, std::move(task)));
 }
@@ -193,6 +203,10 @@ void VaultSource::hold(const Question& question, Asked& asked) {
     if (task_.read_once) asked.held.set_unattended(true);
     task_.tokens->secrets().change(task_.owner, [&](client::TaskSecrets& secrets) {
         auto& held = *secrets.mutable_held();
+        // A `once` template may share this response, and needs it after the others have dropped it.
+        if (const auto stored = held.find(key_of(question));
+            stored != held.end() && stored->second.unattended() && stored->second.text() == asked.held.text())
+            asked.held.set_unattended(true);
         for (auto at = held.begin(); at != held.end();)
             at = is_over(at->second.lease(), unix_now()) ? held.erase(at) : std::next(at);
         held[key_of(question)] = asked.held;

@@ -8,10 +8,12 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 
 #include <boost/asio/steady_timer.hpp>
 
+#include "agent/neighbour/task_store.h"
 #include "agent/neighbour/tokens.h"
 #include "agent/strand.h"
 #include "agent/vault/client.h"
@@ -78,6 +80,9 @@ class VaultSource : public std::enable_shared_from_this<VaultSource> {
     std::map<templates::Question, Asked> asked_;
     uint64_t serials_ = 0;  // unique also when a question is forgotten and asked again
 };
+
+// Hands the stored Vault responses to `questions` over to the LeaseRenewer. Any thread.
+void renew_unwatched(const TaskStore& store, const std::set<templates::Question>& questions);
 
 // The call that asks it, where the secrets engine at `mount` has its parts divided or not. Pure.
 Neighbour::Request vault_request(const templates::Question& question, const std::string& mount, bool divided);
