@@ -11,8 +11,8 @@ drover_room(NAME agent_alloc ROOM agent PCH FULL
        hooks.cpp instances.cpp network_hook.cpp
        services_hook.cpp transparent_hook.cpp
   DEPS base http model ports SUBS agent_alloc_machine agent_network agent_stats agent_task agent_volumes)
-drover_test(NAME agent_alloc PCH FULL DEPS agent_alloc
+drover_test(NAME agent_alloc PCH FULL DEPS agent_alloc http_testing
   SRCS alloc_registry_test.cpp alloc_requests_test.cpp alloc_runner_test.cpp alloc_stats_test.cpp capabilities_test.cpp
        handover_hook_test.cpp hooks_test.cpp identity_test.cpp lost_state_test.cpp network_hook_test.cpp recover_test.cpp services_hook_test.cpp
-       templates_test.cpp upgrade_test.cpp)
+       templates_test.cpp upgrade_test.cpp credentials_test.cpp)
 add_dependencies(agent_alloc_test drover-logd)

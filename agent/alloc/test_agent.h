@@ -100,6 +100,8 @@ class TestAgent {
     }
 
     RunnerContext& context() { return *context_; }
+    // Keeps `part` until the runners are gone, and destroys it before the io_context.
+    void own(std::shared_ptr<void> part) { parts_.push_back(std::move(part)); }
 
     std::unique_ptr<AllocRegistry> registry;
 
@@ -113,6 +115,7 @@ class TestAgent {
     boost::asio::thread_pool pool_, end_pool_, removal_pool_;
     std::unique_ptr<Store> store_;
     std::unique_ptr<RunnerContext> context_;
+    std::vector<std::shared_ptr<void>> parts_;
     std::vector<std::thread> threads_;
     std::mutex mutex_;
     std::condition_variable changed_;
