@@ -14,7 +14,7 @@ from typing import Iterator
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from drover import Agent, ApiError, wait_for  # noqa: E402
 from require import require, require_program  # noqa: E402
-from servers import Server, agree, health, wait_voters  # noqa: E402
+from servers import Server, agree, health, wait_configured, wait_voters  # noqa: E402
 from servers_in_etcd_test import cluster, keep_in  # noqa: E402
 
 OK = (200, "ok")
@@ -73,7 +73,7 @@ class AgentHealth(unittest.TestCase):
         with contextlib.ExitStack() as stack:
             leader, new = (stack.push(Server(name)) for name in "ab")
             leader.start(ready=False)
-            agree([leader])
+            wait_configured(leader)
             leader.cli("operator", "autopilot", "set-config", "-max-trailing-logs=5", "-last-contact-threshold=1m",
                        "-server-stabilization-time=2s")
             with write_load(leader):
@@ -91,6 +91,7 @@ class AgentHealth(unittest.TestCase):
                 server.start(ready=False)
             wait_voters(servers, 3)
             leader = agree(servers)
+            wait_configured(leader)
             leader.cli("operator", "autopilot", "set-config", "-last-contact-threshold=1ns")
             wait_for("autopilot reports healthy", lambda: leader.get(f"{AUTOPILOT}/health")["Healthy"])
             etcd.kill9()

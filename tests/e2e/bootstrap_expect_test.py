@@ -10,7 +10,7 @@ from pathlib import Path
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from drover import Agent, job, task, wait_for  # noqa: E402
 from require import require, require_program  # noqa: E402
-from servers import Server, agree, health, wait_voters  # noqa: E402
+from servers import Server, agree, health, wait_configured, wait_voters  # noqa: E402
 from servers_in_etcd_test import Etcd, keep_in  # noqa: E402
 
 KEY = "r2hx145VXgE2Hltf86XTI2/QIi8qXuj2nFpo/ryXOcw="
@@ -68,6 +68,7 @@ class BootstrapExpect(unittest.TestCase):
                         "operator autopilot set-config -min-quorum=3"):
             with self.subTest(command):
                 used = self.start("used")
+                wait_configured(used)
                 used.cli(*command.split())
                 self.assertIn("that users wrote", used.cli("server", "join", gossip(other), ok=False).stderr)
 

@@ -52,6 +52,12 @@ def agree(servers: list[Server], but: str = "") -> Server:
     return wait_for("all name one leader", named)  # type: ignore[no-any-return]
 
 
+def wait_configured(server: Server) -> None:
+    """Waits for a new cluster's initial settings. Writing them would fail the check-and-set of a `set-config`."""
+    wait_for("the initial settings", lambda: server.get("/v1/operator/autopilot/configuration")["ModifyIndex"]
+             and server.get("/v1/operator/scheduler/configuration")["SchedulerConfig"]["ModifyIndex"])
+
+
 def wait_voters(servers: list[Server], count: int) -> None:
     for server in servers:
         wait_for(f"{count} voters", lambda: server.voters() == count)
