@@ -185,6 +185,7 @@ TEST_F(VotersTest, JoinAServerThatWasAloneAndRunsOn) {
     auto second = start("second", 3), third = start("third", 3);
     join(*second, *first);
     join(*third, *first);
+    ASSERT_TRUE(eventually([&] { return !leader(*second).empty() && !leader(*third).empty(); }));
     EXPECT_TRUE(eventually([&] { return voters(*second) == 3 && voters(*third) == 3; }));
     EXPECT_EQ(leader(*first), first->rpc_address());
     third->stop();  // as if killed: it keeps its place, also several looks later

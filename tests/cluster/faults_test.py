@@ -181,6 +181,9 @@ class Faults(unittest.TestCase):
                 # Its log has some room of its own.
                 others[0].put("/v1/var/large", {"Path": "large", "Items": {"of": "x" * 60_000}}, timeout=5)
                 return leader.leader() not in ("", leader.rpc_address)
+            # The clients' writes may use up that room before a large one is stored.
+            wait_for("a write", lambda: leader.put("/v1/var/large", {"Items": {"of": "x"}}))
+            wait_for("it is applied", lambda: leader.get("/v1/var/large?stale"))
             with full(leader):
                 wait_for("another one leads", another_leads)
                 agree(self.servers, but=leader.rpc_address)

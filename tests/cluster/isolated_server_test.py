@@ -33,6 +33,7 @@ class IsolatedServer(unittest.TestCase):
                 "DestPath": "local/value", "ChangeMode": "noop"}])]))
             rendered = Path(client.alloc_dir(leader.wait_running("reader", 1)[0]["ID"]), "t/local/value")
             pids = client.wait_processes("^/bin/sleep 3600", 1)
+            wait_for("the job is replicated", lambda: isolated.knows("reader"))
 
             with parted({isolated.host}, {server.host for server in others}):
                 leader = agree(others)
@@ -40,7 +41,7 @@ class IsolatedServer(unittest.TestCase):
                 leader.run_job(job("late", [task(args=["3601"])]))
                 leader.wait_running("late", 1)
                 wait_for("the template is rendered again", lambda: rendered.read_text() == "after")
-                self.assertEqual(health(isolated, "server"), (500, "No cluster leader"))
+                wait_for("the server is unhealthy", lambda: health(isolated, "server") == (500, "No cluster leader"))
                 self.assertTrue(isolated.knows("reader"), "stale reads still work")
                 wait_for("the client is healthy", lambda: health(client, "client") == (200, "ok"))
             wait_for("the server is healthy again", lambda: health(isolated, "server") == (200, "ok"))

@@ -14,7 +14,7 @@ from drover import wait_for  # noqa: E402
 from ports import free_ports  # noqa: E402
 from require import require  # noqa: E402
 from secure_cluster import VARIABLE, SecureServer, secure_cluster  # noqa: E402
-from servers import wait_voters  # noqa: E402
+from servers import health, wait_voters  # noqa: E402
 
 STALE_READ = f"/v1/var/{VARIABLE}?stale"
 
@@ -165,6 +165,8 @@ class Repair(unittest.TestCase):
         shutil.copytree(f"{restored.dir}/copy", state_dir(restored), dirs_exist_ok=True)
         restored.launch()
         self.wait_current(restored)
+        # A recovering server forwards stale reads, and autopilot's last probe may predate the restart.
+        wait_for("the server has recovered", lambda: health(restored, "server") == (200, "ok"))
         wait_for("three healthy voters", lambda: other.get("/v1/operator/autopilot/health")["FailureTolerance"] == 1)
         other.stop()
         self.cluster.assert_intact()

@@ -121,6 +121,7 @@ class Repair(unittest.TestCase):
             pid = client.wait_processes("sleep 3600", 1)[0]
             began = process_start(pid)
             left, *lost = servers
+            wait_for("the survivor has caught up", lambda: left.get("/v1/job/early?stale")["Status"] == "running")
             rows = [line.split() for line in left.cli("operator", "raft", "list-peers").stdout.splitlines()]
             own = next(row[1] for row in rows if row[2] == left.rpc_address)
             for server in lost:

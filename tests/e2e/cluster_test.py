@@ -28,6 +28,8 @@ def cluster() -> Iterator[tuple[list[Server], Agent]]:
 def leaked_keys(server: Server) -> list[str]:
     """Files beside the keystore in which a root key can be read."""
     keystore = f"{server.data_dir}/server/keystore"
+    # A follower renames a pending key's file some time after it can use the key.
+    wait_for("two settled keys", lambda: [name.endswith(".json") for name in os.listdir(keystore)] == [True, True])
     keys = []
     for name in os.listdir(keystore):
         with open(f"{keystore}/{name}") as file:
@@ -72,8 +74,8 @@ class Cluster(unittest.TestCase):
             self.assertEqual(process_start(pid), began)
             rows = [line.split() for line in follower.cli("server", "members").stdout.splitlines()[1:]]
             self.assertEqual({row[0] for row in rows if row[4] == "true"}, {f"{second.name}.global"})
-            # All servers had the root key before anything was sealed by it; who was away gets the new one.
-            self.assertEqual(follower.get("/v1/var/secret/one")["Items"], {"key": "value"})
+            # A majority had the root key before it was used, and the other servers fetch it.
+            wait_for("the leader has the key", lambda: follower.get("/v1/var/secret/one")["Items"] == {"key": "value"})
             follower.cli("operator", "root", "keyring", "rotate")
             follower.cli("var", "put", "secret/two", "key=other")
             first.start(ready=False)
