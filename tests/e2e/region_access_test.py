@@ -27,6 +27,7 @@ acl {{
 server {{
   authoritative_region = "west"
   retry_join           = ["127.0.0.1:{self.west.serf}"]
+  retry_interval       = "1s"
 }}""", client=False)
         self.addCleanup(self.east.destroy)
         self.west.start(ready=False)

@@ -14,6 +14,9 @@ from drover import Agent, ApiError, process_start, wait_for  # noqa: E402
 JOB = """
 job "%(name)s" {
   %(region)s
+  update {
+    min_healthy_time = "0s"
+  }
   group "g" {
     task "t" {
       driver       = "raw_exec"
@@ -41,9 +44,6 @@ IN_BOTH = """
       }
     }
     region "east" {}
-  }
-  update {
-    min_healthy_time = "0s"
   }
 """
 
@@ -86,7 +86,18 @@ def run(agent: Agent, name: str, region: str = "", *flags: str) -> str:
     query = f"?region={region}" if region else ""
     running = wait_for("it runs", lambda: [one for one in agent.get(f"/v1/job/{name}/allocations{query}")
                                            if one["ClientStatus"] == "running"])
+    wait_started(agent, running[0]["ID"], region, 0)
     return str(running[0]["ID"])
+
+
+def wait_started(agent: Agent, alloc: str, region: str, restarts: int) -> None:
+    """Waits until the task runs after this many restarts, and has set its signal handler."""
+    def running() -> bool:
+        state = agent.get(f"/v1/allocation/{alloc}?region={region}")["TaskStates"]["t"]
+        return bool(state["State"] == "running" and state["Restarts"] == restarts)
+    logs = f"/v1/client/fs/logs/{alloc}?region={region}&task=t&type=stdout&plain=true"
+    wait_for("the task's first line", lambda: (agent.get(logs) or b"").count(b"here is") > restarts)
+    wait_for("the task runs", running)
 
 
 class Regions(unittest.TestCase):
@@ -119,8 +130,7 @@ class Regions(unittest.TestCase):
         agent.cli("alloc", "signal", *east, "-s", "SIGUSR1", alloc)
         restarts = agent.get(f"/v1/allocation/{alloc}?region=east")["TaskStates"]["t"]["Restarts"]
         agent.cli("alloc", "restart", *east, alloc)
-        wait_for("it has restarted", lambda: agent.get(
-            f"/v1/allocation/{alloc}?region=east")["TaskStates"]["t"]["Restarts"] > restarts)
+        wait_started(agent, alloc, "east", restarts + 1)
         nodes = agent.get("/v1/nodes?region=east")
         self.assertEqual(len(nodes), 1)
         self.assertIn("Uptime", agent.get(f"/v1/client/stats?region=east&node_id={nodes[0]['ID']}"))

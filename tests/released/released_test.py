@@ -70,6 +70,12 @@ class Released(unittest.TestCase):
         self.assertEqual([node["ID"] for node in self.agent.get("/v1/nodes")],
                          [node["ID"] for node in RELEASE.response("nodes")])
         running = {a["ID"] for a in RELEASE.response("allocations") if a["ClientStatus"] == "running"}
+        # The stored state says "running" too, until the client reports that the tasks are gone.
+        for alloc in RELEASE.response("allocations"):
+            for name, state in alloc["TaskStates"].items():
+                if state["State"] == "running":
+                    wait_for("the task restarts", lambda: self.agent.get(
+                        f"/v1/allocation/{alloc['ID']}")["TaskStates"][name]["StartedAt"] != state["StartedAt"])
         for name in ("web", "everywhere"):
             self.agent.wait_running(name, 3 if name == "web" else 1)
         now = {a["ID"]: a for a in self.agent.get("/v1/allocations")}
