@@ -8,7 +8,8 @@ import unittest
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from checkout import SOURCE, Checkout  # noqa: E402
 
-TASK = "pgrep -f 'hello [$]i'"
+# The task's shell forks every second, and its children have the same command line until they exec.
+TASK = "pgrep --oldest -f 'hello [$]i'"
 
 
 class ClusterPage(unittest.TestCase):

@@ -53,9 +53,9 @@ class EtcdRecovery(unittest.TestCase):
         for server in (stopped, gone):
             self.assertIn(ids[server.rpc_address], refused.stderr)
 
+        leader.cli("operator", "raft", "remove-peer", "-peer-id", ids[gone.rpc_address])
         stopped.start(ready=False)
         wait_voters([leader], 2)
-        leader.cli("operator", "raft", "remove-peer", "-peer-id", ids[gone.rpc_address])
         leader.cli("operator", "root", "keyring", "rotate", "-full")
         write(leader, "second")
         leader.kill9()
