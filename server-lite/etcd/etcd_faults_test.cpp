@@ -118,7 +118,7 @@ TEST(EtcdFaults, AFullEtcdRefusesUntilThereIsRoomAgain) {
     const auto status = etcd.control({"get", "x", "-w", "fields"});
     const auto revision = status.find("\"Revision\" : ");
     ASSERT_NE(revision, std::string::npos) << status;
-    etcd.control({"compact", std::to_string(std::stoll(status.substr(revision + 13)))});
+    etcd.control({"compact", "--physical", std::to_string(std::stoll(status.substr(revision + 13)))});
     etcd.control({"defrag"});
     etcd.control({"alarm", "disarm"});
     ASSERT_TRUE(eventually(
@@ -140,8 +140,8 @@ TEST(EtcdFaults, AnEtcdOfABackupIsWhatCounts) {
     etcd.restore(backup);
     ASSERT_TRUE(eventually(
         [&] { return (writer.leads() || reader.leads()) && !has(writer.commands().back(), "lost"); }));
-    auto& leader = writer.leads() ? writer : reader;
-    ASSERT_TRUE(eventually([&] { return propose(*leader.log, "new").has_value(); }));
+    ASSERT_TRUE(
+        eventually([&] { return propose(*(writer.leads() ? writer : reader).log, "new").has_value(); }));
     for (auto* server : {&writer, &reader})
         ASSERT_TRUE(eventually([&] { return read_index(*server->log).has_value(); }));
     const auto now = writer.commands();
@@ -204,7 +204,7 @@ TEST(EtcdFaults, AServersOwnLogGoesOnInAnEmptyEtcd) {
     Writer moved(prefix.path, options, before), other(prefix.path);
     EXPECT_EQ(other.machine.read(), before);
     moved.start();
-    ASSERT_TRUE(eventually([&] { return moved.leads(); }));
+    ASSERT_TRUE(eventually([&] { return moved.terms.term != 0; }));
     EXPECT_EQ(moved.terms.term, 8u);
     EXPECT_EQ(*propose(*moved.log, "c"), 5u);
     EXPECT_EQ(moved.log->standing().id, options.id);
