@@ -240,6 +240,10 @@ Error Client::watch(const rpc::WatchCreateRequest& request,
     auto connected = connection();
     if (!connected) return std::move(connected).error();
     Call call(*this, *connected, true);
+    {
+        const std::lock_guard lock(mutex_);
+        if (stopped_) return Error(Code::Cancelled, "the server is shutting down");
+    }
     call.context.AddMetadata("hasleader",
                              "true");  // etcd ends it where a majority of its members is out of reach
     const auto stream = (*connected)->watch->Watch(&call.context);

@@ -161,8 +161,9 @@ class EtcdLog final : public raft::Consensus {
     etcdlog::Snapshot snapshot_;
     int64_t snapshot_revision_ = 0;  // 0: nothing has been read yet
 
-    int64_t looked_ = 0;                // the revision at which all was read
-    uint64_t watch_ = 0, watches_ = 0;  // the number of the one that goes on from there; 0: there is none
+    int64_t looked_ = 0;              // the revision at which all was read
+    std::atomic<uint64_t> watch_{0};  // the current watch's number, or 0; also read by watcher_
+    uint64_t watches_ = 0;
     std::map<std::string, Held> servers_;
     std::optional<Held> leader_;
     int64_t leader_revision_ = 0;      // what the watch says of before is old

@@ -19,6 +19,31 @@ Result<uint64_t> transfer(EtcdLog& log, const std::string& to) {
     return done.get_future().get();
 }
 
+// Blocks the first pool, which is EtcdLog's watch thread, until release().
+class StalledWatchRuntime final : public Runtime {
+ public:
+    int64_t unix_now() override { return system_runtime().unix_now(); }
+    int64_t mono_now() override { return system_runtime().mono_now(); }
+    int64_t running_now() override { return system_runtime().running_now(); }
+    uint64_t random() override { return system_runtime().random(); }
+    std::string new_uuid() override { return system_runtime().new_uuid(); }
+    std::unique_ptr<TimerQueue> timers() override { return system_runtime().timers(); }
+    unsigned cores() override { return system_runtime().cores(); }
+    std::unique_ptr<WorkPool> waiting_pool(unsigned threads) override {
+        return system_runtime().waiting_pool(threads);
+    }
+    std::unique_ptr<WorkPool> pool(unsigned threads) override {
+        auto made = system_runtime().pool(threads);
+        if (released_.valid()) made->post([released = released_.share()] { released.wait(); });
+        return made;
+    }
+    void release() { release_.set_value(); }
+
+ private:
+    std::promise<void> release_;
+    std::future<void> released_ = release_.get_future();
+};
+
 class EtcdLogTest : public ::testing::Test {
  protected:
     LogDir prefix_;
@@ -55,6 +80,37 @@ TEST_F(EtcdLogTest, SeveralServersShareOneLog) {
     auto& next = a.leads() ? a : b;
     EXPECT_EQ(next.commands().back(), "of c");
     EXPECT_GT(next.log->standing().term, c.terms.last);
+}
+
+TEST_F(EtcdLogTest, AWatchCancelledBeforeItStartsDoesNotBlockTheNext) {
+    StalledWatchRuntime runtime;
+    raft::Diary machine;
+    raft::Terms terms;
+    const auto opened = EtcdLog::open(EtcdEngine::options(prefix), runtime, machine);
+    ASSERT_TRUE(opened) << opened.error().message();
+    auto& server = **opened;
+    server.start("127.0.0.1:4647", terms);
+    EXPECT_TRUE(eventually([&] { return terms.term != 0; }));
+    EtcdEngine::etcd().control({"put", prefix + "/leader", "other"});
+    EXPECT_FALSE(propose(server, "fenced"));                                  // cancels the watch
+    EXPECT_TRUE(eventually([&] { return read_index(server).has_value(); }));  // queues the next
+    runtime.release();
+    EtcdEngine::etcd().control({"del", prefix + "/leader"});
+    EXPECT_TRUE(eventually([&] { return terms.term != 0; }));
+}
+
+TEST_F(EtcdLogTest, AStoppedClientStartsNoWatch) {
+    const Writer writer(prefix);  // waits for etcd
+    const auto client = Client::open(EtcdEngine::options(prefix).client);
+    ASSERT_TRUE(client);
+    (*client)->stop();
+    rpc::WatchCreateRequest request;
+    request.set_key(prefix);
+    const auto ended = (*client)->watch(request, [](const rpc::WatchResponse&) {
+        ADD_FAILURE() << "the watch started";
+        return false;
+    });
+    EXPECT_EQ(ended.code(), Code::Cancelled);
 }
 
 TEST_F(EtcdLogTest, ALeaderWhoseLeaseRanOutWritesNothing) {

@@ -227,7 +227,7 @@ Status EtcdLog::take(const rpc::KeyValue& key) {
 
 void EtcdLog::watch() {
     watch_ = ++watches_;
-    watcher_->post([this, number = watch_, from = looked_ + 1] {
+    watcher_->post([this, number = watches_, from = looked_ + 1] {
         const auto later = [&](std::function<Status()> event) {
             return thread_.post_slowly(
                 [this, number, event = std::move(event)] {
@@ -241,6 +241,8 @@ void EtcdLog::watch() {
         create.set_range_end(keys_.snapshot());
         create.set_start_revision(from);
         const auto ended = client_->watch(create, [&](rpc::WatchResponse response) {
+            // end_watch() cannot cancel a call that has not started. Its first response ends it here.
+            if (number != watch_) return false;
             return later([this, response = std::move(response)]() -> Status {
                 for (const auto& event : response.events()) DROVER_CHECK(see(event));
                 return {};
