@@ -77,6 +77,11 @@ Status complete_discovery(agentconfig::Discovery& discovery) {
             return make_error(Code::InvalidArgument,
                               "{} is \"{}\", expected a port, host:port or [ipv6]:port", name, *text);
     }
+    for (const auto& name : discovery.namespaces())
+        if (name.empty() || name.find_first_of("*., ") != std::string::npos)
+            return make_error(Code::InvalidArgument,
+                              "discovery.namespaces contains \"{}\", expected the name of one namespace",
+                              name);
     return {};
 }
 

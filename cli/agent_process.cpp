@@ -272,7 +272,9 @@ void AgentProcess::serve_discovery() {
         log::warn("discovery",
                   "no client runs in this agent, so the servers do not know it: nobody finds services here",
                   {{"expected", "client { enabled = true }"}});
-    discovery_->serve(*cluster_, client_ ? client_->identity().secret_id : "", std::move(self));
+    const auto& searched = c.discovery().namespaces();
+    discovery_->serve(*cluster_, client_ ? client_->identity().secret_id : "", std::move(self),
+                      {{searched.begin(), searched.end()}, c.acl().enabled()});
 }
 
 void AgentProcess::leave(const std::function<bool(int64_t)>& interrupted_within) {

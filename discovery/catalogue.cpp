@@ -45,7 +45,7 @@ std::string_view Instance::status() const {
     return service->status().empty() ? model::kServicePassing : std::string_view(service->status());
 }
 
-Catalogue::Catalogue(Services services, const Nodes& nodes, const Catalogue* before)
+Catalogue::Catalogue(Services services, const Nodes& nodes, const Catalogue* before, const SearchPath& path)
     : source_(std::move(services)) {
     index_ = std::max({index_, source_->meta().index(), nodes->meta().index()});
     const bool anew = before != nullptr && source_->meta().index() < before->source_->meta().index();
@@ -59,8 +59,10 @@ Catalogue::Catalogue(Services services, const Nodes& nodes, const Catalogue* bef
     for (const auto& service : source_->services()) {
         const auto known = nodes_by_id_.find(service.node_id());
         const auto node = known != nodes_by_id_.end() ? known->second : keep(unknown_node(service), before);
-        services_[to_lower(service.service_name())].instances.push_back({&service, node});
+        by_namespace_[service.namespace_()][to_lower(service.service_name())].instances.push_back(
+            {&service, node});
     }
+    by_namespace_.insert_or_assign("", resolve_unqualified(path));
     date_services(before);
 }
 
@@ -73,30 +75,59 @@ NodePtr Catalogue::keep(Node node, const Catalogue* before) {
     return kept;
 }
 
-void Catalogue::date_services(const Catalogue* before) {
-    if (before == nullptr) {
-        gone_index_ = index_;
-        for (auto& [name, service] : services_) service.index = index_;
-        return;
-    }
-    gone_index_ = before->gone_index_;
-    for (const auto& [name, service] : before->services_)
-        if (services_.count(name) == 0) gone_index_ = index_;
-    for (auto& [name, service] : services_) {
-        const auto it = before->services_.find(name);
-        const bool unchanged = it != before->services_.end() && same(it->second, service);
-        service.index = unchanged ? it->second.index : index_;
-    }
+ServicesByName Catalogue::resolve_unqualified(const SearchPath& path) const {
+    ServicesByName resolved;
+    for (const auto& ns : path.namespaces) resolved.insert(services(ns).begin(), services(ns).end());
+    if (!path.namespaces.empty()) return resolved;
+
+    resolved = services(std::string(model::kNamespaceDefault));
+    if (path.acl_enabled || source_->acl_enabled()) return resolved;
+    std::map<std::string, std::vector<const Service*>> candidates;
+    for (const auto& [ns, named] : by_namespace_)
+        for (const auto& [name, service] : named) candidates[name].push_back(&service);
+    for (const auto& [name, found] : candidates)
+        if (found.size() == 1) resolved.try_emplace(name, *found.front());
+    return resolved;
 }
 
-uint64_t Catalogue::index_of(std::string_view service) const {
-    const auto* found = find(service);
+void Catalogue::date_services(const Catalogue* before) {
+    for (auto& [ns, named] : by_namespace_)
+        for (auto& [name, service] : named) {
+            const Service* old = before != nullptr ? before->find(ns, name) : nullptr;
+            service.index = old != nullptr && same(*old, service) ? old->index : index_;
+        }
+    gone_index_ = index_;
+    if (before == nullptr) return;
+    for (const auto& [ns, named] : before->by_namespace_)
+        for (const auto& [name, service] : named)
+            if (find(ns, name) == nullptr) return;
+    gone_index_ = before->gone_index_;
+}
+
+uint64_t Catalogue::index_of(const std::string& ns, std::string_view service) const {
+    const auto* found = find(ns, service);
     return found != nullptr ? found->index : gone_index_;
 }
 
-const Service* Catalogue::find(std::string_view service) const {
-    const auto it = services_.find(to_lower(service));
-    return it == services_.end() ? nullptr : &it->second;
+const Service* Catalogue::find(const std::string& ns, std::string_view service) const {
+    const auto& named = services(ns);
+    const auto it = named.find(to_lower(service));
+    return it == named.end() ? nullptr : &it->second;
+}
+
+const ServicesByName& Catalogue::services(const std::string& ns) const {
+    static const ServicesByName kNone;
+    const auto it = by_namespace_.find(ns);
+    return it == by_namespace_.end() ? kNone : it->second;
+}
+
+std::string Catalogue::namespace_of_label(std::string_view label) const {
+    std::string lower = to_lower(label);
+    if (by_namespace_.contains(lower)) return lower;
+    std::vector<std::string> matches;
+    for (const auto& [ns, named] : by_namespace_)
+        if (to_lower(ns) == lower) matches.push_back(ns);
+    return matches.size() == 1 ? matches.front() : lower;
 }
 
 }  // namespace drover::discovery

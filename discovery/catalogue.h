@@ -43,31 +43,44 @@ struct Service {
     std::vector<Instance> instances;
 };
 
+using ServicesByName = std::map<std::string, Service>;  // by lower-case name: DNS ignores case
+
+// Decides which namespace an unqualified service name refers to: the first of `namespaces` that has the
+// service. An empty list means the default namespace and then, only without ACLs, the one other namespace
+// that has it.
+struct SearchPath {
+    std::vector<std::string> namespaces;
+    bool acl_enabled = false;  // in this agent's configuration; servers report their own setting
+};
+
 class Catalogue {
  public:
     using Services = std::shared_ptr<const cluster::ServiceInstancesResponse>;
     using Nodes = std::shared_ptr<const cluster::NodeListResponse>;
     // `before`: what was known until now, which tells what has changed; null at first.
-    Catalogue(Services services, const Nodes& nodes, const Catalogue* before);
+    Catalogue(Services services, const Nodes& nodes, const Catalogue* before, const SearchPath& path = {});
 
     // Grows with every change; smaller than before only when the cluster began anew.
     uint64_t index() const { return index_; }
     // The same for one service alone; also for one that is not there, so that one can wait for it.
-    uint64_t index_of(std::string_view service) const;
+    uint64_t index_of(const std::string& ns, std::string_view service) const;
 
-    // Names are the same in upper and lower case, as in DNS.
-    const Service* find(std::string_view service) const;  // null when nothing has that name
-    const std::map<std::string, Service>& services() const { return services_; }  // by lower-case name
-    const std::multimap<std::string, NodePtr>& nodes() const { return nodes_; }   // the same
+    // An empty `ns` selects the unqualified names. All instances of a Service belong to one namespace.
+    const Service* find(const std::string& ns, std::string_view service) const;  // null if there is none
+    const ServicesByName& services(const std::string& ns) const;
+    // Maps a DNS label to a namespace. Of namespaces that differ only in case, only a lower-case one matches.
+    std::string namespace_of_label(std::string_view label) const;
+    const std::multimap<std::string, NodePtr>& nodes() const { return nodes_; }  // by lower-case name
 
  private:
     NodePtr keep(Node node, const Catalogue* before);
+    ServicesByName resolve_unqualified(const SearchPath& path) const;
     void date_services(const Catalogue* before);
 
     Services source_;
     uint64_t index_ = 1;
     uint64_t gone_index_ = 1;  // when a service last ceased to be
-    std::map<std::string, Service> services_;
+    std::map<std::string, ServicesByName> by_namespace_;  // "" holds the unqualified names
     std::multimap<std::string, NodePtr> nodes_;
     std::map<std::string, NodePtr, std::less<>> nodes_by_id_;
 };

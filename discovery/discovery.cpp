@@ -39,9 +39,9 @@ class Discovery::Impl {
         return {};
     }
 
-    void serve(ports::ClusterPort& cluster, std::string token, consul_api::Self self) {
+    void serve(ports::ClusterPort& cluster, std::string token, consul_api::Self self, SearchPath path) {
         if (!dns_ && !http_) return;
-        follower_.emplace(io_, cluster, std::move(token));
+        follower_.emplace(io_, cluster, std::move(token), std::move(path));
         if (dns_)
             dns_->serve([this](std::string_view question, dns::Transport transport) {
                 return answer_dns(*follower_, question, transport);
@@ -90,8 +90,9 @@ Result<std::unique_ptr<Discovery>> Discovery::listen(const Addresses& addresses)
     return std::unique_ptr<Discovery>(new Discovery(std::move(impl)));
 }
 
-void Discovery::serve(ports::ClusterPort& cluster, std::string token, consul_api::Self self) {
-    impl_->serve(cluster, std::move(token), std::move(self));
+void Discovery::serve(ports::ClusterPort& cluster, std::string token, consul_api::Self self,
+                      SearchPath path) {
+    impl_->serve(cluster, std::move(token), std::move(self), std::move(path));
 }
 
 Discovery::Discovery(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}

@@ -8,6 +8,7 @@
 
 #include "base/host_port.h"
 #include "base/result.h"
+#include "discovery/catalogue.h"
 #include "discovery/consul/api.h"
 
 namespace drover::ports {
@@ -26,7 +27,7 @@ class Discovery {
     // Takes the addresses, and answers nobody yet. The error names the one that cannot be had.
     static Result<std::unique_ptr<Discovery>> listen(const Addresses& addresses);
     // Once. `cluster` must outlive it; `token` is what it is asked with.
-    void serve(ports::ClusterPort& cluster, std::string token, consul_api::Self self);
+    void serve(ports::ClusterPort& cluster, std::string token, consul_api::Self self, SearchPath path = {});
     ~Discovery();
 
     uint16_t consul_port() const;  // 0: not served

@@ -82,6 +82,32 @@ TEST_F(DiscoveryTest, TagsFiltersAndDatacentersNarrow) {
     EXPECT_HAS(get("/v1/catalog/services?index=x"), "HTTP/1.1 400 ");
 }
 
+TEST_F(DiscoveryTest, NamespacesAreNeverMerged) {
+    const auto red = testing::in_namespace("red", service("web", "r", "192.0.2.9", 9, {"red"}));
+    cluster_.set_services({service("web", "a", "192.0.2.1", 8001, {"v1"}), red});
+    serve();
+    EXPECT_EQ(body("/v1/catalog/services"), R"({"web":["v1"]})");
+    EXPECT_EQ(body("/v1/catalog/services?ns=red"), R"({"web":["red"]})");
+    EXPECT_EQ(body("/v1/catalog/services?ns=nosuch"), "{}");
+    EXPECT_HAS(get("/v1/catalog/services?ns=*"), "HTTP/1.1 400 ");
+    for (const char* path :
+         {"catalog/service/web", "catalog/node/worker-1", "catalog/node-services/worker-1",
+          "health/service/web", "health/checks/web", "health/node/worker-1", "health/state/any"}) {
+        const auto unqualified = body(fmt::format("/v1/{}", path));
+        const auto qualified = body(fmt::format("/v1/{}?ns=red", path));
+        EXPECT_HAS(unqualified, R"("Namespace":"default")");
+        EXPECT_EQ(unqualified.find(R"("red")"), std::string::npos) << path;
+        EXPECT_HAS(qualified, R"("Namespace":"red")");
+        EXPECT_EQ(qualified.find(R"("v1")"), std::string::npos) << path;
+    }
+
+    // A blocking query returns when its name moves to another namespace, although that service is unchanged.
+    const auto index = index_of(get("/v1/catalog/service/web"));
+    cluster_.set_services({red});
+    EXPECT_HAS(body(fmt::format("/v1/catalog/service/web?index={}", index)), R"("ServiceID":"r")");
+    EXPECT_EQ(index_of(get("/v1/catalog/service/web?ns=red")), index);
+}
+
 TEST_F(DiscoveryTest, WhatItDoesNotHaveItSays) {
     serve();
     EXPECT_HAS(get("/v1/kv/a/b"), "HTTP/1.1 501 ");

@@ -19,9 +19,10 @@ using boost::system::error_code;
 // All but what the mutex guards belongs to the strand.
 class Follower::Impl {
  public:
-    Impl(asio::io_context& io, ports::ClusterPort& cluster, std::string token)
+    Impl(asio::io_context& io, ports::ClusterPort& cluster, std::string token, SearchPath path)
         : cluster_(cluster),
           token_(std::move(token)),
+          path_(std::move(path)),
           strand_(asio::make_strand(io)),
           services_(strand_),
           nodes_(strand_) {}
@@ -72,6 +73,7 @@ class Follower::Impl {
 
     ports::ClusterPort& cluster_;
     const std::string token_;
+    const SearchPath path_;
     Strand strand_;
     Source<cluster::ServiceInstancesRequest, cluster::ServiceInstancesResponse> services_;
     Source<cluster::NodeListRequest, cluster::NodeListResponse> nodes_;
@@ -150,7 +152,7 @@ void Follower::Impl::read_after(S& source, int64_t ns) {
 
 void Follower::Impl::publish() {
     const auto before = now();
-    const auto next = std::make_shared<const Catalogue>(services_.latest, nodes_.latest, before.get());
+    const auto next = std::make_shared<const Catalogue>(services_.latest, nodes_.latest, before.get(), path_);
     {
         std::lock_guard lock(mutex_);
         current_ = next;
@@ -206,8 +208,8 @@ void Follower::Impl::stop() {
     returned_.wait(lock, [this] { return calls_ == 0; });
 }
 
-Follower::Follower(asio::io_context& io, ports::ClusterPort& cluster, std::string token)
-    : impl_(std::make_unique<Impl>(io, cluster, std::move(token))) {
+Follower::Follower(asio::io_context& io, ports::ClusterPort& cluster, std::string token, SearchPath path)
+    : impl_(std::make_unique<Impl>(io, cluster, std::move(token), std::move(path))) {
     impl_->start();
 }
 Follower::~Follower() = default;

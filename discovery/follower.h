@@ -24,7 +24,7 @@ using CataloguePtr = std::shared_ptr<const Catalogue>;
 class Follower {
  public:
     // Both must outlive it. Threads run `io` until stop() has returned, and no longer when it is destroyed.
-    Follower(boost::asio::io_context& io, ports::ClusterPort& cluster, std::string token);
+    Follower(boost::asio::io_context& io, ports::ClusterPort& cluster, std::string token, SearchPath path);
     ~Follower();
     void stop();  // asks nobody any more, and forgets who waits; nobody may come or cancel after it
 

@@ -22,12 +22,18 @@ namespace {
 using api::ExchangePtr;
 using model::Filter;
 
+// Empty if the request names no namespace.
+std::string requested_namespace(const api::Request& request) {
+    return request.param_or("ns", request.header("x-consul-namespace"));
+}
+
 // One question to the catalogue, as its parameters narrow it.
 struct Query {
     const Self& self;
     const Catalogue& catalogue;
     const api::Request& request;
     std::string of;  // the last part of the path: a service, a node, a state
+    std::string ns;
     std::string datacenter;
     std::vector<std::pair<std::string, std::string>> node_meta;
 
@@ -41,7 +47,7 @@ struct Query {
     // Of the service that is asked for.
     std::vector<const Instance*> instances() const {
         std::vector<const Instance*> out;
-        const auto* service = catalogue.find(of);
+        const auto* service = catalogue.find(ns, of);
         if (service == nullptr) return out;
         const auto tags = request.params("tag");
         for (const auto& instance : service->instances) {
@@ -57,7 +63,7 @@ struct Query {
     }
     std::vector<const Instance*> instances_on(const Node& node) const {
         std::vector<const Instance*> out;
-        for (const auto& [name, service] : catalogue.services())
+        for (const auto& [name, service] : catalogue.services(ns))
             for (const auto& instance : service.instances)
                 if (instance.node->id == node.id) out.push_back(&instance);
         return out;
@@ -110,7 +116,7 @@ Body catalog_nodes(const Query& query) {
 // Every name with the tags of its instances.
 Body catalog_services(const Query& query) {
     std::vector<consul::CatalogService> services;
-    for (const auto& [name, service] : query.catalogue.services())
+    for (const auto& [name, service] : query.catalogue.services(query.ns))
         for (const auto& instance : service.instances)
             if (query.takes(*instance.node)) services.push_back(view_catalogue_service(instance));
     DROVER_TRY(const auto taken, filtered(query, std::move(services)));
@@ -195,7 +201,7 @@ Body health_state(const Query& query) {
     std::vector<consul::Check> checks;
     for (const auto& [name, node] : query.catalogue.nodes())
         if (query.takes(*node)) checks.push_back(view_node_check(*node));
-    for (const auto& [name, service] : query.catalogue.services())
+    for (const auto& [name, service] : query.catalogue.services(query.ns))
         for (const auto& instance : service.instances)
             if (query.takes(*instance.node)) append(checks, view_checks(instance));
     std::erase_if(checks, [&](const auto& check) { return query.of != "any" && check.status() != query.of; });
@@ -285,7 +291,7 @@ void answer(const ExchangePtr& exchange, const Route& route, const std::string& 
             const CataloguePtr& catalogue) {
     if (!catalogue) return exchange->fail(500, "No cluster leader: no server of drover has answered yet");
     const auto& request = exchange->request;
-    Query query{self, *catalogue, request, of, request.param_or("dc", ""), {}};
+    Query query{self, *catalogue, request, of, requested_namespace(request), request.param_or("dc", ""), {}};
     for (const auto& pair : request.params("node-meta")) {
         const auto colon = pair.find(':');
         query.node_meta.emplace_back(pair.substr(0, colon),
@@ -295,7 +301,7 @@ void answer(const ExchangePtr& exchange, const Route& route, const std::string& 
         return exchange->fail(500, "No path to datacenter");
     auto body = route.answer(query);
     if (!body) return exchange->fail(400, body.error().message());
-    const uint64_t index = route.of_service ? catalogue->index_of(of) : catalogue->index();
+    const uint64_t index = route.of_service ? catalogue->index_of(query.ns, of) : catalogue->index();
     exchange->reply_json(std::move(*body), {{"X-Consul-Index", std::to_string(index)},
                                             {"X-Consul-KnownLeader", "true"},
                                             {"X-Consul-LastContact", "0"}});
@@ -312,6 +318,10 @@ void Api::handle(const ExchangePtr& exchange) {
     if (route == nullptr || (request.method != "GET" && request.method != "HEAD"))
         return refuse(exchange, path);
 
+    const std::string ns = requested_namespace(request);
+    if (ns == "*")
+        return exchange->fail(400, "ns is \"*\", expected one namespace: namespaces are never merged");
+
     Follower::Wait wait;
     wait.wait_ns = kFirstWaitNs;
     if (const auto text = request.param_or("index", ""); !text.empty() && text != "0") {
@@ -324,8 +334,8 @@ void Api::handle(const ExchangePtr& exchange) {
         if (!wait_ns || *wait_ns < 0) return exchange->fail(400, "Invalid wait time");
         wait.wait_ns = *wait_ns == 0 ? kWaitNsDefault : std::min(*wait_ns, kWaitNsMax);
     }
-    wait.index_of = [of = route->of_service ? of : ""](const Catalogue& catalogue) {
-        return of.empty() ? catalogue.index() : catalogue.index_of(of);
+    wait.index_of = [ns, of = route->of_service ? of : ""](const Catalogue& catalogue) {
+        return of.empty() ? catalogue.index() : catalogue.index_of(ns, of);
     };
     wait.cancel = exchange->cancel;
     wait.done = [this, exchange, route, of](const CataloguePtr& catalogue) {

@@ -25,6 +25,7 @@ consul::Service view_service(const Instance& instance) {
     const ServiceRegistration& service = *instance.service;
     consul::Service out;
     out.set_id(service.id());
+    out.set_namespace_(service.namespace_());
     out.set_service(service.service_name());
     *out.mutable_tags() = service.tags();
     *out.mutable_meta() = service.meta();
@@ -48,6 +49,7 @@ consul::CatalogService view_catalogue_service(const Instance& instance) {
     out.set_datacenter(node.datacenter());
     *out.mutable_tagged_addresses() = node.tagged_addresses();
     *out.mutable_node_meta() = node.meta();
+    out.set_namespace_(service.namespace_());
     out.set_service_id(service.id());
     out.set_service_name(service.service_name());
     out.set_service_address(service.address());
@@ -84,6 +86,7 @@ std::vector<consul::Check> view_checks(const Instance& instance) {
         check.set_name(own.name());
         check.set_status(own.status());
         check.set_output(own.output());
+        check.set_namespace_(service.namespace_());
         check.set_service_id(service.id());
         check.set_service_name(service.service_name());
         *check.mutable_service_tags() = service.tags();

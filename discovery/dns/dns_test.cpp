@@ -12,6 +12,7 @@
 namespace drover::discovery::dns {
 namespace {
 
+using discovery::testing::in_namespace;
 using discovery::testing::node;
 using discovery::testing::service;
 
@@ -72,14 +73,17 @@ class DnsTest : public ::testing::Test {
         service("down", "f", "192.0.2.6", 1, {}, model::kServiceCritical),
     };
     std::vector<model::NodeListStub> nodes_ = {node("n1", "Worker-1", "198.51.100.7")};
+    SearchPath path_;
+    bool servers_have_acls_ = false;
 
  private:
     const Catalogue& catalogue() {
         auto services = std::make_shared<cluster::ServiceInstancesResponse>();
         services->mutable_services()->Assign(services_.begin(), services_.end());
+        services->set_acl_enabled(servers_have_acls_);
         auto nodes = std::make_shared<cluster::NodeListResponse>();
         nodes->mutable_nodes()->Assign(nodes_.begin(), nodes_.end());
-        catalogue_ = std::make_unique<Catalogue>(services, nodes, nullptr);
+        catalogue_ = std::make_unique<Catalogue>(services, nodes, nullptr, path_);
         return *catalogue_;
     }
     static std::vector<std::string> records(ns_msg& message, ns_sect section) {
@@ -105,6 +109,64 @@ class DnsTest : public ::testing::Test {
     std::minstd_rand random_{7};
     std::unique_ptr<Catalogue> catalogue_;
 };
+
+class DnsNamespaceTest : public DnsTest {
+ protected:
+    void SetUp() override {
+        services_ = {service("web", "a", "192.0.2.1", 1),
+                     in_namespace("red", service("web", "b", "192.0.2.2", 1, {"v1"})),
+                     in_namespace("red", service("db", "c", "192.0.2.3", 1)),
+                     in_namespace("Blue", service("db", "d", "192.0.2.4", 1)),
+                     in_namespace("Blue", service("queue", "e", "192.0.2.5", 1))};
+    }
+    // The only address of the name, or the response code.
+    std::string address(const std::string& name) {
+        const auto reply = ask(name + ".consul", ns_t_a);
+        EXPECT_LE(reply.answers.size(), 1U) << name;
+        return reply.answers.empty() ? reply.code : split(reply.answers[0], ' ').back();
+    }
+};
+
+TEST_F(DnsNamespaceTest, QualifiedNamesSelectOneNamespace) {
+    for (const char* name : {"web.service.red.ns", "v1.web.service.RED.NS", "_web._tcp.service.red.ns",
+                             "web.service.red.ns.dc1.dc", "web.service.dc1.dc.red.ns"})
+        EXPECT_EQ(address(name), "192.0.2.2") << name;
+    for (const char* name : {"web.service.blue.ns", "web.service.red.ns.dc2.dc", "queue.service.default.ns"})
+        EXPECT_EQ(address(name), "NXDOMAIN") << name;
+    for (const char* parent : {"ns", "red.ns", "service.red.ns"})
+        EXPECT_EQ(address(parent), "NOERROR") << parent;
+}
+
+TEST_F(DnsNamespaceTest, NamespacesThatDifferInCaseAreNotMerged) {
+    EXPECT_EQ(address("db.service.blue.ns"), "192.0.2.4");
+    services_.push_back(in_namespace("BLUE", service("db", "f", "192.0.2.6", 1)));
+    EXPECT_EQ(address("db.service.blue.ns"), "NXDOMAIN");
+    services_.push_back(in_namespace("blue", service("db", "g", "192.0.2.7", 1)));
+    EXPECT_EQ(address("db.service.Blue.ns"), "192.0.2.7");
+}
+
+TEST_F(DnsNamespaceTest, UnambiguousNamesResolveOnlyWithoutAcls) {
+    EXPECT_EQ(address("web.service"), "192.0.2.1");
+    EXPECT_EQ(address("v1.web.service"), "NXDOMAIN");
+    EXPECT_EQ(address("db.service"), "NXDOMAIN");
+    EXPECT_EQ(address("queue.service"), "192.0.2.5");
+    for (bool* acls : {&path_.acl_enabled, &servers_have_acls_}) {
+        *acls = true;
+        EXPECT_EQ(address("queue.service"), "NXDOMAIN");
+        EXPECT_EQ(address("web.service"), "192.0.2.1");
+        *acls = false;
+    }
+}
+
+TEST_F(DnsNamespaceTest, ConfiguredNamespacesAreSearchedInOrder) {
+    path_.namespaces = {"Blue", "red"};
+    EXPECT_EQ(address("db.service"), "192.0.2.4");
+    EXPECT_EQ(address("web.service"), "192.0.2.2");
+    services_[3].set_status(std::string(model::kServiceCritical));
+    EXPECT_EQ(address("db.service"), "NXDOMAIN");  // an unhealthy service keeps its name
+    path_.namespaces = {"default"};
+    EXPECT_EQ(address("queue.service"), "NXDOMAIN");
+}
 
 TEST_F(DnsTest, HealthyInstancesHaveAddresses) {
     EXPECT_EQ(answers("web.service.consul"),

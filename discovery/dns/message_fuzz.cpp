@@ -12,6 +12,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
         auto services = std::make_shared<drover::cluster::ServiceInstancesResponse>();
         for (int i = 1; i < 100; ++i) {
             auto& service = *services->add_services();
+            service.set_namespace_(i % 5 == 0 ? "Blue" : "default");
             service.set_service_name("web");
             service.set_address(i % 3 == 0 ? "host.example" : i % 2 == 0 ? "2001:db8::1" : "192.0.2.1");
             service.set_port(i);

@@ -49,6 +49,32 @@ bool same_text(std::string_view a, std::string_view b) {
     return to_lower(a) == to_lower(b);
 }
 
+// The labels between a name's kind ("service", "node" or "addr") and its domain.
+struct Scope {
+    size_t kind_at = 0;
+    std::string ns;
+    std::string datacenter;
+};
+
+// `name` has at least two labels.
+std::optional<Scope> parse_scope(const Name& name) {
+    const auto is_kind = [&](size_t at) {
+        return same_text(name[at], "service") || same_text(name[at], "node") || same_text(name[at], "addr");
+    };
+    const size_t last = name.size() - 2;
+    for (Scope scope{last, "", ""}; scope.kind_at > 2;) {
+        const std::string key = to_lower(name[scope.kind_at]);
+        std::string& value = key == "ns" ? scope.ns : scope.datacenter;
+        if ((key != "ns" && key != "dc") || !value.empty()) break;
+        value = name[scope.kind_at - 1];
+        scope.kind_at -= 2;
+        if (is_kind(scope.kind_at)) return scope;
+    }
+    if (is_kind(last)) return Scope{last, "", ""};
+    if (last > 0 && is_kind(last - 1)) return Scope{last - 1, "", name[last]};
+    return std::nullopt;
+}
+
 class Resolver {
  public:
     Resolver(const Question& question, const Catalogue& catalogue, std::minstd_rand& random)
@@ -74,36 +100,36 @@ class Resolver {
         return {{"ns", domain_}, {"hostmaster", domain_}, static_cast<uint32_t>(catalogue_.index())};
     }
 
-    // The word that says what is asked for, with the names before it and perhaps a datacenter behind it.
     void find() {
         const Name& name = question_.name;
-        const size_t last = name.size() - 2;
-        for (size_t word = last + 1; word-- > 0 && word + 1 >= last;) {
-            const std::string kind = to_lower(name[word]);
-            if (kind != "service" && kind != "node" && kind != "addr") continue;
-            if (word < last) datacenter_ = name[last];
-            const Name what(name.begin(), name.begin() + static_cast<std::ptrdiff_t>(word));
-            if (what.empty()) {
-                exists_ = true;  // there are names below it
-            } else if (kind == "service") {
-                find_service(what);
-            } else if (kind == "node") {
-                find_node(join(what, "."));
-            } else if (const auto bytes = from_hex(what[0]); !bytes.empty() && what.size() == 1) {
-                add_address(bytes);
-            }
+        const auto scope = parse_scope(name);
+        if (!scope) {
+            // Resolvers that minimize queries stop at NXDOMAIN, so the parents of qualified names must exist.
+            exists_ = same_text(name[name.size() - 2], "ns") || same_text(name[name.size() - 2], "dc");
             return;
+        }
+        datacenter_ = scope->datacenter;
+        const std::string kind = to_lower(name[scope->kind_at]);
+        const Name what(name.begin(), name.begin() + static_cast<std::ptrdiff_t>(scope->kind_at));
+        if (what.empty()) {
+            exists_ = true;  // there are names below it
+        } else if (kind == "service") {
+            find_service(catalogue_.namespace_of_label(scope->ns), what);
+        } else if (kind == "node") {
+            find_node(join(what, "."));
+        } else if (const auto bytes = from_hex(what[0]); !bytes.empty() && what.size() == 1) {
+            add_address(bytes);
         }
     }
 
-    void find_service(const Name& what) {
+    void find_service(const std::string& ns, const Name& what) {
         std::string tag = join({what.begin(), what.end() - 1}, ".");
         std::string name = what.back();
         if (what.size() == 2 && what[0].starts_with('_') && what[1].starts_with('_')) {
             name = what[0].substr(1);
             tag = same_text(what[1], "_tcp") ? "" : what[1].substr(1);
         }
-        const Service* service = catalogue_.find(name);
+        const Service* service = catalogue_.find(ns, name);
         if (service == nullptr) return;
         std::vector<const Instance*> healthy;
         for (const auto& instance : service->instances) {

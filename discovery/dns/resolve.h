@@ -6,6 +6,7 @@
 //   NODE.node[.DATACENTER]             the address of a node
 //   HEX.addr[.DATACENTER]              the address that the digits are: what SRV records point to
 //
+// In place of .DATACENTER, a name may have .NAMESPACE.ns, .DATACENTER.dc, or both in either order.
 // Upper and lower case are the same. Anything else is refused: this is no resolver for other names. Pure.
 #pragma once
 #include <random>

@@ -17,6 +17,7 @@ inline model::ServiceRegistration service(const std::string& name, const std::st
                                           std::string_view status = model::kServicePassing) {
     model::ServiceRegistration out;
     out.set_id(id);
+    out.set_namespace_("default");
     out.set_service_name(name);
     out.set_node_id("n1");
     out.set_datacenter("dc1");
@@ -28,6 +29,11 @@ inline model::ServiceRegistration service(const std::string& name, const std::st
     check.set_name("alive");
     check.set_status(out.status());
     return out;
+}
+
+inline model::ServiceRegistration in_namespace(const std::string& ns, model::ServiceRegistration service) {
+    service.set_namespace_(ns);
+    return service;
 }
 
 inline model::NodeListStub node(const std::string& id, const std::string& name, const std::string& address) {

@@ -80,6 +80,7 @@ constexpr std::string_view kWorking[] = {
     "vault.default_identity.extra_claims",
     "discovery.consul_api",
     "discovery.dns",
+    "discovery.namespaces",
     "autopilot.cleanup_dead_servers",
     "autopilot.last_contact_threshold",
     "autopilot.max_trailing_logs",

@@ -220,6 +220,7 @@ void register_service_endpoints(Endpoints& e) {
         },
         [&e](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             DROVER_TRY(const auto sight, e.sight(r.query(), right_of("Service.Instances")));
+            out.set_acl_enabled(e.core().callers.enabled());
             return instances(r, s, sight, out);
         });
 }
