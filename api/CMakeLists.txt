@@ -21,3 +21,4 @@ drover_test(NAME api_http_server PCH FULL
   SRCS http_server_test.cpp https_test.cpp proxy_test.cpp judge_test.cpp rates_test.cpp routes_test.cpp streams_test.cpp
   DEPS api http_testing)
 drover_fuzz(NAME api_target PCH FULL SRCS target_fuzz.cpp DEPS api)
+drover_fuzz(NAME exec_frames PCH FULL SRCS exec_frames_fuzz.cpp DEPS api SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/exec_frames)

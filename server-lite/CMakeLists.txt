@@ -52,6 +52,7 @@ drover_test(NAME server_parts PCH FULL DEPS server-lite simulation
        scheduler/device_match_test.cpp scheduler/feasible_test.cpp scheduler/fit_test.cpp scheduler/multiregion_test.cpp scheduler/roster_test.cpp scheduler/standings_test.cpp scheduler/unmet_test.cpp state/alloc_record_test.cpp state/table_test.cpp state/tables_test.cpp
        broker/turns_test.cpp gossip_io/gossip_test.cpp known_servers_test.cpp scheduler/hardware_offer_test.cpp)
 drover_fuzz(NAME alloc_record PCH FULL SRCS state/alloc_record_fuzz.cpp DEPS server-lite)
+drover_fuzz(NAME server_input PCH FULL SRCS input_fuzz.cpp DEPS server-lite SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/server_input)
 drover_fuzz(NAME snapshot_archive PCH FULL SRCS backup/archive_fuzz.cpp DEPS server-lite SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/snapshot_archive)
 drover_test(NAME server_backup PCH FULL DEPS server-lite simulation jobspec
   SRCS backup/archive_test.cpp backup/data_key_test.cpp backup/key_bundle_test.cpp backup/schedule_test.cpp backup/transfers_test.cpp)

@@ -21,3 +21,5 @@ drover_room(NAME agent_task ROOM agent PCH FULL
 target_include_directories(drover_agent_task PUBLIC ${CMAKE_SOURCE_DIR}/plugin-sdk/include)
 drover_test(NAME agent_env PCH FULL SRCS env_test.cpp hooks/user_test.cpp start_turns_test.cpp task_hooks_test.cpp task_scope_test.cpp user_pool_test.cpp DEPS agent_task)
 
+drover_fuzz(NAME task_env PCH FULL SRCS env_fuzz.cpp env.cpp DEPS model agent_template_watcher
+  SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/task_env)

@@ -21,3 +21,4 @@ drover_plugin(NAME drover-driver-docker ROOM drivers SRCS main.cpp DEPS base cgr
 drover_test(NAME docker_driver SRCS docker_test.cpp log_test.cpp trouble_test.cpp LIBS drover_drivers_docker)
 # The parser alone: nothing else of the driver sees these bytes first.
 drover_fuzz(NAME docker_log SRCS log_fuzz.cpp log_parser.cpp DEPS base)
+drover_fuzz(NAME docker_image_ref SRCS image_ref_fuzz.cpp image_ref.cpp DEPS base)

@@ -1,0 +1,12 @@
+// SPDX-License-Identifier: Apache-2.0
+// Fuzzes image references. The name sent to the daemon must select the registry whose credentials were
+// chosen.
+#include "drivers/docker/image_ref.h"
+
+extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+    using drover::drivers::parse_image;
+    const std::string text(reinterpret_cast<const char*>(data), size);
+    if (const auto image = parse_image(text))
+        DROVER_ASSERT(parse_image(image->text()).value().registry == image->registry);
+    return 0;
+}

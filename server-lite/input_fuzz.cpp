@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: Apache-2.0
+// Fuzzes the server's small parsers: messages from peers, peers.json, and text in requests.
+#include <google/protobuf/stubs/logging.h>
+
+#include "proto/raft/peer.pb.h"
+#include "server-lite/gossip_io/frame.h"
+#include "server-lite/login/claims.h"
+#include "server-lite/peers_file.h"
+#include "server-lite/raft_io/wire.h"
+#include "server-lite/rpc/page.h"
+#include "server-lite/scheduler/version.h"
+
+extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+    using namespace drover::server;
+    static const auto kNoKeys = gossip::Keys::open("", "").value();
+    static const auto kKeys = gossip::Keys::open("", "AAAAAAAAAAAAAAAAAAAAAA==").value();
+    const google::protobuf::LogSilencer quiet;
+    const std::string text(reinterpret_cast<const char*>(data), size);
+
+    (void)gossip::decode(text, kNoKeys);
+    // Without the key, a peer can only send a refusal.
+    if (const auto packet = gossip::decode(text, kKeys)) DROVER_ASSERT(packet->has_refusal());
+    if (drover::raftwire::Envelope envelope; envelope.ParseFromString(text)) (void)raft::from_wire(envelope);
+    (void)raft::decode_members(text);
+    (void)read_peers(text, {});
+
+    (void)Age::parse(text);
+    (void)check_blanks(text, true);
+    const size_t newline = text.find('\n');
+    for (const auto rules : {VersionRules::Lenient, VersionRules::Semver})
+        (void)version_matches(text.substr(0, newline), text.substr(newline + 1), rules);
+    return 0;
+}
