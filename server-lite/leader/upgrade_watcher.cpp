@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/leader/upgrade_watcher.h"
 
+#include <algorithm>
+
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/strings.h"
@@ -53,7 +55,9 @@ void UpgradeWatcher::begin(const State& state) {
 std::vector<cmd::KnownServer> UpgradeWatcher::servers(const State& state) const {
     const auto& core = term_.core;
     ServerSources sources;
-    sources.stored.assign(state::known_servers(state).begin(), state::known_servers(state).end());
+    const std::lock_guard lock(mutex_);
+    for (const auto& server : state::known_servers(state))
+        if (!removing_.contains(server.id())) sources.stored.push_back(server);
     const auto members = server_members(core);
     for (const auto& member : members.members())
         if (const auto tag = member.tags().find("region");
@@ -66,6 +70,7 @@ std::vector<cmd::KnownServer> UpgradeWatcher::servers(const State& state) const 
 
 void UpgradeWatcher::update() {
     const auto poll = [this] { term_.after(kUpgradePollNs, [this] { update(); }); };
+    const std::lock_guard lock(mutex_);
     const auto current = term_.core.store.snapshot();
     const auto in_use = state::feature_level(*current);
     if (in_use == model::kFeatureLevel && !stores_server_list(term_.core)) return;
@@ -103,15 +108,25 @@ Error UpgradeWatcher::refusal(uint32_t level, const std::string& feature) const 
 }
 
 void UpgradeWatcher::forget(const std::string& server_id, raft::Consensus::Done done) {
+    const std::lock_guard lock(mutex_);
     const auto current = term_.core.store.snapshot();
     cmd::Command command;
     auto& next = *command.mutable_feature_level();
     next.set_level(state::feature_level(*current));
-    for (const auto& server : state::known_servers(*current))
-        if (server.id() != server_id) *next.add_servers() = server;
-    if (next.servers_size() == state::known_servers(*current).size())
+    const auto& stored = state::known_servers(*current);
+    if (std::none_of(stored.begin(), stored.end(),
+                     [&](const auto& server) { return server.id() == server_id; }))
         return done(make_error(Code::NotFound, "{} is not a server of this cluster", server_id));
-    term_.propose(std::move(command), std::move(done));
+    removing_.insert(server_id);
+    for (const auto& server : stored)
+        if (!removing_.contains(server.id())) *next.add_servers() = server;
+    term_.propose(std::move(command), [this, server_id, done = std::move(done)](Result<uint64_t> index) {
+        {
+            const std::lock_guard relock(mutex_);
+            removing_.erase(server_id);
+        }
+        done(std::move(index));
+    });
 }
 
 Status check_feature_level(const Core& core, const cmd::Command& command) {

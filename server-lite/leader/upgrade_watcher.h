@@ -2,6 +2,8 @@
 // Raises the cluster's feature level once every known server supports it, and keeps commands above that level
 // out of the log.
 #pragma once
+#include <mutex>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -26,6 +28,10 @@ class UpgradeWatcher final : public Duty {
     void update();
 
     std::string logged_blockers_;  // used by update() alone
+    // Each command replaces the whole server list, so this is held from reading the list to proposing it.
+    // Recursive, because a refused proposal calls back at once.
+    mutable std::recursive_mutex mutex_;
+    std::set<std::string> removing_;  // IDs whose removal is proposed but not yet applied
 };
 
 struct Core;

@@ -74,6 +74,20 @@ TEST_F(UpgradeWatcherTest, RestoringAnOldSnapshotKeepsTheLevel) {
     EXPECT_EQ(level(), model::kFeatureLevel);
 }
 
+TEST_F(UpgradeWatcherTest, AConcurrentChangeDoesNotUndoARemoval) {
+    start();
+    cmd::Command command;
+    command.mutable_feature_level()->set_level(model::kFeatureLevel);
+    for (const char* id : {"a", "b", "c"}) command.mutable_feature_level()->add_servers()->set_id(id);
+    put(std::move(command));
+    for (const char* id : {"a", "b"})
+        core_->term()->upgrades.forget(id, [](const Result<uint64_t>& index) { EXPECT_TRUE(index); });
+    testing::run_until_idle();
+    const auto current = core_->store.snapshot();
+    ASSERT_EQ(state::known_servers(*current).size(), 1);
+    EXPECT_EQ(state::known_servers(*current)[0].id(), "c");
+}
+
 TEST_F(UpgradeWatcherTest, SnapshotsStoreTheLevel) {
     StateReader reader;
     ASSERT_TRUE(reader.add(ParsedRecord(records_of(state_at(model::kFeatureLevel)).front())));
