@@ -161,7 +161,7 @@ void judge(const ExchangePtr& exchange, const Route& route) {
                   if (!judged) return perform(exchange, route);
                   if (!judged->allowed()) return exchange->fail(403, "Permission denied");
                   if (of_alloc && judged->node_id().empty()) return exchange->fail(404, "alloc not found");
-                  if (exchange->audit && of_alloc) exchange->audit->in_namespace(judged->alloc_namespace());
+                  if (exchange->audit && of_alloc) exchange->audit->in_namespace(judged->object_namespace());
                   perform(exchange, route);
               });
 }

@@ -264,7 +264,7 @@ void register_access_endpoints(Endpoints& e) {
             out.set_allowed(alloc || own || who->rights.may(*need, namespace_of(r.query())));
             out.set_everything(!core.callers.enabled());
             if (!out.allowed()) return s.index;
-            if (alloc) out.set_alloc_namespace(alloc->alloc->namespace_());
+            if (alloc) out.set_object_namespace(alloc->alloc->namespace_());
             if (const auto node = s.node(alloc ? alloc->alloc->node_id() : r.node_id())) {
                 out.set_node_id(node->id());
                 out.set_http_address(node->http_addr());
