@@ -138,7 +138,8 @@ Value::Value(Type type, State state, Data data)
         depth_ = std::max(depth_, child.depth_ + 1);
         weight_ = weight_ > UINT64_MAX - child.weight_ ? UINT64_MAX : weight_ + child.weight_;
     };
-    if (const auto* text = std::get_if<std::string>(&data_)) weight_ += text->size();
+    if (const auto* text = std::get_if<std::shared_ptr<const std::string>>(&data_))
+        weight_ += (*text)->size();
     if (const auto* sequence = std::get_if<std::shared_ptr<const Sequence>>(&data_)) {
         for (const Value& child : **sequence) hold(child);
     }
@@ -151,7 +152,8 @@ Value::Value(Type type, State state, Data data)
 }
 
 Value::Value(Number number) : Value(Type::number(), State::Known, std::move(number)) {}
-Value::Value(std::string text) : Value(Type::string(), State::Known, std::move(text)) {}
+Value::Value(std::string text)
+    : Value(Type::string(), State::Known, std::make_shared<const std::string>(std::move(text))) {}
 Value Value::boolean(bool value) {
     return Value(Type::boolean(), State::Known, value);
 }
@@ -225,7 +227,7 @@ const Number& Value::as_number() const {
 
 const std::string& Value::as_string() const {
     DROVER_ASSERT(has_value() && kind() == Kind::String);
-    return std::get<std::string>(data_);
+    return *std::get<std::shared_ptr<const std::string>>(data_);
 }
 
 const Value::Sequence& Value::as_sequence() const {
@@ -243,6 +245,7 @@ bool operator==(const Value& a, const Value& b) {
     if (a.state_ != Value::State::Known) return true;
     if (a.type_.is_sequence()) return a.as_sequence() == b.as_sequence();
     if (a.type_.is_mapping()) return a.as_mapping() == b.as_mapping();
+    if (a.kind() == Kind::String) return a.as_string() == b.as_string();
     return a.data_ == b.data_;
 }
 

@@ -108,8 +108,8 @@ class Value {
 
  private:
     enum class State { Null, Unknown, Known };
-    using Data = std::variant<std::monostate, bool, Number, std::string, std::shared_ptr<const Sequence>,
-                              std::shared_ptr<const Mapping>>;
+    using Data = std::variant<std::monostate, bool, Number, std::shared_ptr<const std::string>,
+                              std::shared_ptr<const Sequence>, std::shared_ptr<const Mapping>>;
     Value(Type type, State state, Data data = {});
 
     Type type_;
