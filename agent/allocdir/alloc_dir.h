@@ -21,6 +21,7 @@
 #include <string>
 #include <vector>
 
+#include "base/directory.h"
 #include "base/fd.h"
 #include "base/result.h"
 
@@ -29,11 +30,6 @@ class AllocFileInfo;
 }
 
 namespace drover::agent {
-
-struct Owner {
-    uid_t uid = 0;
-    gid_t gid = 0;
-};
 
 // How a task comes to its directories.
 enum class Reach {

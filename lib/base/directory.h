@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+// Directory: file access beneath a directory descriptor, for trees that an untrusted process can change at
+// any time. Paths are resolved one component at a time, so neither ".." nor a symbolic link leads out, and
+// a FIFO or device is never opened. All calls block; const methods are thread-safe.
+#pragma once
+#include <sys/stat.h>
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/fd.h"
+#include "base/result.h"
+
+namespace drover {
+
+struct Owner {
+    uid_t uid = 0;
+    gid_t gid = 0;
+
+    friend bool operator==(const Owner&, const Owner&) = default;
+};
+
+// For a new file or directory. The umask does not apply.
+struct Permissions {
+    mode_t mode = 0600;
+    std::optional<Owner> owner = {};  // default: this process
+};
+
+enum class Links {
+    Refuse,  // PermissionDenied
+    Inside,  // followed while they stay beneath the directory; otherwise PermissionDenied
+};
+
+// Paths are relative to the directory: a leading '/' is ignored, and "" is the directory itself. Methods
+// without a Links parameter follow no link, and act on a link in the last component itself.
+class Directory {
+ public:
+    // A file of any type, pinned by a descriptor: replacing its name does not redirect these methods.
+    struct Entry {
+        UniqueFd fd;       // O_PATH
+        std::string path;  // the directory's path() plus the resolved components; never open it
+        // As of the lookup:
+        mode_t mode = 0;  // type and permissions
+        Owner owner;
+        uint64_t size = 0, device = 0, inode = 0, link_count = 0;
+        int64_t modified_ns = 0;
+        bool is_mount = false;       // the root of a mount
+        bool crossed_mount = false;  // it, or a directory between it and the start of the lookup, is one
+
+        // Names this very file, for calls that take no descriptor (mount, connect, inotify).
+        std::string proc_path() const;
+        // InvalidArgument unless it is a regular file. `flags`: O_RDONLY, O_WRONLY | O_APPEND, ...
+        Result<UniqueFd> open(int flags) const;
+        Result<std::string> read(uint64_t bytes_max) const;
+        Result<std::string> link_target() const;
+        Status set_owner(Owner to) const;  // does nothing in a process that may not change owners
+        Status set_mode(mode_t to) const;  // does nothing to a link
+        Status set_permissions(const Permissions& to) const;
+    };
+
+    // The parents in `path` must be trusted. Its last component must not be a link, unless '/' follows it.
+    static Result<Directory> open(const std::string& path);
+    static Result<Directory> from(Entry entry);
+
+    const Entry& self() const { return self_; }
+    const std::string& path() const { return self_.path; }
+
+    // With Links::Refuse, a link in the last component is returned itself.
+    Result<Entry> find(std::string_view path, Links links = Links::Refuse) const;
+    bool exists(std::string_view path) const { return find(path).has_value(); }
+    Result<Directory> subdir(std::string_view path, Links links = Links::Refuse) const;
+    // Like subdir(), but creates missing directories. Existing ones keep their owner and mode.
+    Result<Directory> ensure_dir(std::string_view path, const Permissions& permissions,
+                                 Links links = Links::Refuse) const;
+    // Sorted, without "." and "..".
+    Result<std::vector<std::string>> list() const;
+
+    // An existing regular file.
+    Result<UniqueFd> open_file(std::string_view path, int flags, Links links = Links::Refuse) const;
+    Result<std::string> read(std::string_view path, uint64_t bytes_max, Links links = Links::Refuse) const;
+
+    // The following need the parent directory to exist.
+    // A new regular file, open for reading and writing. AlreadyExists if the name is taken.
+    Result<UniqueFd> create(std::string_view path, const Permissions& permissions) const;
+    // Atomically replaces anything but a directory: after a crash, the old or the new content is there.
+    // Calls for the same file must not overlap.
+    Status write(std::string_view path, std::string_view bytes, const Permissions& permissions) const;
+    Status symlink(const std::string& target, std::string_view path) const;
+    Status hard_link(std::string_view path, const Directory& to, std::string_view new_path) const;
+    Status rename(std::string_view path, const Directory& to, std::string_view new_path) const;
+
+    // A missing path is success for both.
+    Status remove(std::string_view path) const;      // anything but a directory
+    Status remove_all(std::string_view path) const;  // recursive; fails at a mount instead of entering it
+
+    // Flushes the whole file system to disk.
+    Status sync_file_system() const;
+
+ private:
+    explicit Directory(Entry self) : self_(std::move(self)) {}
+
+    Entry self_;
+};
+
+}  // namespace drover
