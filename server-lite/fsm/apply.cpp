@@ -200,6 +200,8 @@ std::string_view event_type(const cmd::Command& command) {
             return command.csi_change().has_put()      ? "CSIVolumeRegistered"
                    : command.csi_change().has_remove() ? "CSIVolumeDeregistered"
                                                        : "CSIVolumeClaim";
+        case Command::kNodePoolUpsert:
+        case Command::kNodePoolRemove:
         case Command::kVariableReseal:
         case Command::kRootKeySet:
         case Command::kRootKeyRemove:
@@ -263,6 +265,12 @@ Status dispatch(StateWriter& w, cmd::Command& command) {
             return node_eligibility(w, command.node_eligibility());
         case Command::kNodeRemove:
             return node_remove(w, command.node_remove());
+        case Command::kNodePoolUpsert:
+            put_row<NodePools>(w, command.node_pool_upsert());
+            return {};
+        case Command::kNodePoolRemove:
+            w.remove<NodePools>(command.node_pool_remove());
+            return {};
         case Command::kAllocClientUpdate:
             return client_update(w, *command.mutable_alloc_client_update());
         case Command::kAllocTransition:

@@ -51,6 +51,7 @@ struct NodeUsage {
     std::multiset<std::pair<std::string, bool>> writers;
     // Volumes of storage plugins, once for each allocation: (the plugin, the volume's key).
     std::multiset<std::pair<std::string, std::string>> csi_volumes;
+    Rows<NodePools> node_pools;
 
     // The allocations that were placed, changed or removed after that index; nullopt: that is not known.
     std::optional<std::set<std::string>> placed_after(uint64_t index) const {
@@ -120,7 +121,7 @@ struct State {
                         config_rows, services, variables, root_keys, requests, autopilot_rows,
                         access_policies, access_tokens, access_roles, access_bootstrap, signing_keys,
                         namespaces, quotas, auth_methods, binding_rules, one_time_tokens, periodic_launches,
-                        scaling, volumes, csi_volumes);
+                        scaling, volumes, csi_volumes, node_pools);
     }
     template <class T>
     Rows<T>& of() {

@@ -67,7 +67,8 @@ enum class TableId {
     PeriodicLaunches,
     Scaling,
     Volumes,
-    CsiVolumes
+    CsiVolumes,
+    NodePools
 };
 
 // What a table has that says no more: no secondary index, no events.
@@ -273,11 +274,16 @@ struct CsiVolumes : TableOf<model::CSIVolume, TableId::CsiVolumes, 30> {
     }
 };
 
+// Only the pools that an operator has applied. Others exist while a node is in them.
+struct NodePools : TableOf<model::NodePool, TableId::NodePools, 31> {
+    static std::string key(const Row& pool) { return pool.name(); }
+};
+
 // In the order of their ids.
 using Tables = std::tuple<Jobs, Versions, Submissions, Summaries, Evals, Nodes, Allocs, Deployments, Config,
                           Services, Variables, RootKeys, Requests, Autopilot, AccessPolicies, AccessTokens,
                           AccessRoles, AccessBootstrap, SigningKeys, Namespaces, Quotas, AuthMethods,
-                          BindingRules, OneTimeTokens, PeriodicLaunches, Scaling, Volumes, CsiVolumes>;
+                          BindingRules, OneTimeTokens, PeriodicLaunches, Scaling, Volumes, CsiVolumes, NodePools>;
 inline constexpr size_t kTables = std::tuple_size_v<Tables>;
 
 // Calls fn(T()) for the description T of each table.

@@ -407,8 +407,17 @@ class TablesTest : public ::testing::Test {
         apply(std::move(command));
     }
 
+    void node_pool() {
+        cmd::Command command;
+        if (pick(3) == 0)
+            command.set_node_pool_remove(name("pool", 4));
+        else
+            command.mutable_node_pool_upsert()->set_name(name("pool", 4));
+        apply(std::move(command));
+    }
+
     void step() {
-        constexpr std::array<void (TablesTest::*)(), 23> kCommands = {
+        constexpr std::array<void (TablesTest::*)(), 24> kCommands = {
             &TablesTest::job,          &TablesTest::plan,       &TablesTest::plan,
             &TablesTest::node,         &TablesTest::client,     &TablesTest::client,
             &TablesTest::services,     &TablesTest::reap,       &TablesTest::deregister,
@@ -416,7 +425,7 @@ class TablesTest : public ::testing::Test {
             &TablesTest::root_key,     &TablesTest::access,     &TablesTest::autopilot,
             &TablesTest::signing_key,  &TablesTest::namespaces, &TablesTest::login,
             &TablesTest::launch,       &TablesTest::scaling,    &TablesTest::volume,
-            &TablesTest::version_mark, &TablesTest::csi_volume};
+            &TablesTest::version_mark, &TablesTest::csi_volume, &TablesTest::node_pool};
         (this->*kCommands[pick(kCommands.size())])();
     }
 
