@@ -76,6 +76,8 @@ struct HttpOptions {
     bool access_control = true;
     // What is served at /ui; empty: nothing. Must outlive the server.
     std::span<const PageFile> page;
+    // Sources by directive ("img-src"), which replace those of the web UI's Content-Security-Policy.
+    std::map<std::string, std::string> page_policy;
     AgentHooks agent;
     // Answers every request, in place of /v1; thread-safe, and does not throw.
     std::function<void(const std::shared_ptr<Exchange>&)> handler;

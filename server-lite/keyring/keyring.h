@@ -27,6 +27,8 @@ class RootKeyBytes;
 
 namespace drover::server {
 
+class KeystoreCipher;
+
 inline constexpr std::string_view kKeyAlgorithm = "aes256-gcm";
 
 // Thread-safe. What makes, retires and settles writes files: never on the apply thread.
@@ -35,6 +37,8 @@ class Keyring {
     // `dir` is made with the first key; empty: nothing is stored (agent -dev). A file that cannot be read is
     // logged: the rest of the server does not depend on it.
     static Result<std::unique_ptr<Keyring>> open(std::string dir);
+    // Also rewrites the key files in the form that `cipher` writes. Fails if Vault does not decrypt one.
+    static Result<std::unique_ptr<Keyring>> open(std::string dir, std::shared_ptr<KeystoreCipher> cipher);
 
     Result<std::string> make(std::string id);  // the id
     // From another server, and for one. What is here is never replaced.
@@ -69,6 +73,7 @@ class Keyring {
     Result<std::shared_ptr<const Key>> find(const std::string& id) const;
 
     const std::string dir_;
+    std::shared_ptr<KeystoreCipher> cipher_;
     mutable std::mutex mutex_;
     std::map<std::string, Held> keys_;
 };
