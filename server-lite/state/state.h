@@ -51,7 +51,6 @@ struct NodeUsage {
     std::multiset<std::pair<std::string, bool>> writers;
     // Volumes of storage plugins, once for each allocation: (the plugin, the volume's key).
     std::multiset<std::pair<std::string, std::string>> csi_volumes;
-    Rows<NodePools> node_pools;
 
     // The allocations that were placed, changed or removed after that index; nullopt: that is not known.
     std::optional<std::set<std::string>> placed_after(uint64_t index) const {
@@ -116,6 +115,7 @@ struct State {
     Rows<Scaling> scaling;
     Rows<Volumes> volumes;
     Rows<CsiVolumes> csi_volumes;
+    Rows<NodePools> node_pools;
     auto all() {
         return std::tie(jobs, versions, submissions, summaries, evals, nodes, allocs, deployments,
                         config_rows, services, variables, root_keys, requests, autopilot_rows,
