@@ -25,6 +25,11 @@ inline constexpr size_t kRangeValuesMax = 1024;            // range()
 inline constexpr size_t kDynamicBlocksMax = 10000;         // blocks made by one `dynamic`
 inline constexpr size_t kFilesetEntriesMax = 10000;        // fileset()
 
+// A parsed token or element takes some hundred bytes, however short its text is.
+inline constexpr size_t kTokensMax = 2'000'000;  // of one file
+inline constexpr size_t kElementsMax = 500'000;  // of a JSON, YAML or CSV text, or from split()
+inline constexpr size_t kDiagnosticBytesMax = 64u << 10;
+
 static_assert(kNestingMax < kTreeDepthMax);
 
 }  // namespace drover::hcl
