@@ -65,6 +65,7 @@ struct ClientOptions {
     std::string bundled_plugin_dir;  // P/lib/drover/plugins; its executables are always loaded
     std::string libexec_dir;         // P/libexec/drover: drover-shim, drover-logd
     std::vector<PluginBlock> plugins;
+    std::vector<std::string> config_paths;  // configuration files and directories, to hide from tasks
     // By name; without "default", drover is the catalogue of services that name no other.
     std::map<std::string, std::shared_ptr<const ConsulClient>> consuls;
     std::map<std::string, std::shared_ptr<const VaultClient>> vaults;  // by the name that jobs have for it
