@@ -61,6 +61,7 @@ struct ClientOptions {
     // Resources, NodeResources, ReservedResources, HTTPAddr, CgroupParent, NodeMaxAllocs... The agent fills
     // ID, SecretID, Drivers, the drivers' attributes, Status.
     std::shared_ptr<const model::Node> node;
+    std::string intro_token;  // from the flag or the environment; may be empty
 
     std::string bundled_plugin_dir;  // P/lib/drover/plugins; its executables are always loaded
     std::string libexec_dir;         // P/libexec/drover: drover-shim, drover-logd
