@@ -26,6 +26,7 @@ class MembersPort;
 
 namespace drover::server {
 
+class KeystoreCipher;
 class Runtime;
 
 struct ServerOptions {
@@ -35,6 +36,8 @@ struct ServerOptions {
     std::shared_ptr<const ports::ClusterTls> tls;  // of this agent; null: plaintext
     bool open_http =
         false;  // whoever reaches the agent's HTTP port may do everything: `server members` says so
+
+    std::shared_ptr<KeystoreCipher> keystore_cipher;  // null: root keys are stored unencrypted
 
     std::function<void()> give_up;  // no server could be joined within retry_max; must not block
 

@@ -169,7 +169,8 @@ void merge_agent_config(AgentConfig& into, const AgentConfig& over) {
     merge_message(into, over);
 }
 
-Status load_agent_config(const std::string& path, AgentConfig& config, std::vector<std::string>& files) {
+Status load_agent_config(const std::string& path, AgentConfig& config, std::vector<std::string>& files,
+                         const ConfigFileVisitor& visit) {
     struct stat st {};
     if (::stat(path.c_str(), &st) != 0) return Error::from_errno(fmt::format("configuration {}", path));
     std::vector<std::string> paths;
@@ -190,6 +191,7 @@ Status load_agent_config(const std::string& path, AgentConfig& config, std::vect
         DROVER_TRY(std::string text, read_file(file, kConfigBytesMax));
         AgentConfig one;
         DROVER_CHECK(parse_agent_config(text, file, one));
+        if (visit) visit(file, one);
         merge_agent_config(config, one);
         files.push_back(file);
     }

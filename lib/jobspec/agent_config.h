@@ -3,6 +3,7 @@
 // are laid over the result there. Files are HCL or JSON of HCL; keys that drover does not know are refused at
 // their place.
 #pragma once
+#include <functional>
 #include <map>
 #include <string>
 #include <vector>
@@ -16,11 +17,14 @@ class AgentConfig;
 
 namespace drover::jobspec {
 
+// Receives the settings of one file before they are merged.
+using ConfigFileVisitor = std::function<void(const std::string& file, const agentconfig::AgentConfig&)>;
+
 // Reads one file or, of a directory, every *.hcl and *.json in alphabetical order (not recursive), and merges
 // them into `config`, later ones over earlier ones. `files` gets the paths that were read. Errors:
 // InvalidArgument with the diagnostics, one a line, `<file>:<line>,<col>: ...`; NotFound with the path.
 Status load_agent_config(const std::string& path, agentconfig::AgentConfig& config,
-                         std::vector<std::string>& files);
+                         std::vector<std::string>& files, const ConfigFileVisitor& visit = nullptr);
 
 // Where the parts of each plugin's config block were written, for errors that come when the plugin has told
 // its schema: plugin -> path in the block ("volume[1].path"; "": the block itself) -> "agent.hcl:29,5-23". Of
