@@ -14,6 +14,7 @@ drover_room(NAME server-lite PCH FULL SUBS etcd gossip
     broker/batch_queue.cpp broker/blocked_evals.cpp broker/client_updates.cpp broker/eval_broker.cpp broker/plan_check.cpp
     fsm/apply.cpp fsm/apply_access.cpp fsm/apply_allocs.cpp fsm/apply_deployments.cpp fsm/apply_launches.cpp fsm/apply_login.cpp fsm/apply_namespaces.cpp fsm/apply_nodes.cpp fsm/apply_scaling.cpp fsm/apply_services.cpp fsm/apply_variables.cpp fsm/apply_volumes.cpp fsm/fsm.cpp fsm/snapshot.cpp fsm/state_writer.cpp
     keyring/key_keeper.cpp keyring/keyring.cpp keyring/seal.cpp keyring/signer.cpp
+    keyring/keyring_config.cpp keyring/keystore_cipher.cpp keyring/token_renewer.cpp keyring/transit.cpp
     leader/deployment_watcher.cpp leader/drainer.cpp leader/effects.cpp leader/evaluations.cpp leader/founder.cpp
     leader/health.cpp leader/heartbeats.cpp leader/janitor.cpp leader/launcher.cpp leader/plan_applier.cpp leader/region_copy.cpp leader/restart_turns.cpp leader/term.cpp leader/variable_locks.cpp
     known_servers.cpp leader/region_rollouts.cpp leader/upgrade_watcher.cpp leader/workers.cpp

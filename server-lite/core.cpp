@@ -55,7 +55,8 @@ Status Core::start(std::unique_ptr<raft::Consensus> opened) {
         DROVER_TRY(opened, open_log(*this));
     }
     const auto& dir = options.data_dir;
-    DROVER_TRY(keyring, Keyring::open(dir.empty() ? "" : join_path(dir, "server/keystore")));
+    DROVER_TRY(keyring,
+               Keyring::open(dir.empty() ? "" : join_path(dir, "server/keystore"), options.keystore_cipher));
     log = std::move(opened);
     stay_awake();
     fsm.set_hook([this](const Changes& changes) {

@@ -3,13 +3,9 @@
 
 #include <openssl/evp.h>
 
-#include "base/clock.h"
 #include "base/escape.h"
 #include "base/files.h"
 #include "base/strings.h"
-#include "http/client.h"
-#include "model/json/json.h"
-#include "proto/model/value.pb.h"
 
 namespace drover::server {
 namespace {
@@ -21,8 +17,6 @@ constexpr uint64_t kScryptCost = 1u << 15, kScryptBlockSize = 8, kScryptParallel
 constexpr uint64_t kScryptBytesMax = 64u << 20;
 constexpr size_t kPassphraseBytesMin = 12;
 constexpr uint64_t kSecretFileBytesMax = 16u << 10;
-constexpr uint64_t kTransitResponseBytesMax = 16u << 10;
-constexpr int64_t kTransitTimeoutNs = 30 * kSecond;
 
 Result<Key> key_from_passphrase(const std::string& path, std::string_view salt) {
     DROVER_TRY(auto passphrase, read_secret_file(path));
@@ -41,52 +35,6 @@ Result<Key> key_from_passphrase(const std::string& path, std::string_view salt) 
     return key;
 }
 
-const model::Value& json_member(const model::Value& object, const std::string& name) {
-    const auto& fields = object.map_value().fields();
-    const auto found = fields.find(name);
-    return found == fields.end() ? model::Value::default_instance() : found->second;
-}
-
-struct TransitOperation {
-    const char *name, *input, *output;
-};
-constexpr TransitOperation kTransitEncrypt{"encrypt", "plaintext", "ciphertext"};
-constexpr TransitOperation kTransitDecrypt{"decrypt", "ciphertext", "plaintext"};
-
-Result<std::string> call_transit(const KeyProtection& protection, const TransitOperation& operation,
-                                 std::string_view input) {
-    const auto& key = protection.transit_key;
-    const auto& vault = protection.vault;
-    const size_t slash = key.rfind('/');
-    if (slash == std::string::npos || key.starts_with('/') || key.ends_with('/') ||
-        key.find_first_of(":?# ") != std::string::npos)
-        return make_error(Code::InvalidArgument,
-                          "the transit key is \"{}\", expected MOUNT/NAME such as transit/drover", key);
-    http::Request request;
-    request.method = "POST";
-    request.url = fmt::format("{}{}v1/{}/{}{}", vault.address, vault.address.ends_with('/') ? "" : "/",
-                              key.substr(0, slash), operation.name, key.substr(slash));
-    request.headers.emplace_back("X-Vault-Token", vault.token);
-    if (!vault.namespace_name.empty())
-        request.headers.emplace_back("X-Vault-Namespace", vault.namespace_name);
-    request.body = fmt::format(R"({{"{}":)", operation.input);
-    model::json::append_quoted(request.body, input);
-    request.body += '}';
-    request.canceller = vault.canceller;
-    const auto action = fmt::format("{} with Vault transit key {}", operation.name, key);
-    const http::Client client({.tls = vault.tls});
-    DROVER_TRY(const auto response,
-               client.call(std::move(request), kTransitTimeoutNs, kTransitResponseBytesMax).context(action));
-    if (response.status != 200)
-        return make_error(Code::FailedPrecondition, "{}: status {}: {}", action, response.status,
-                          visible(trim(response.body)));
-    DROVER_TRY(const auto body, model::json::parse_value(response.body).context(action));
-    const auto& output = json_member(json_member(body, "data"), operation.output).string_value();
-    if (output.empty())
-        return make_error(Code::FailedPrecondition, "{}: the response has no {}", action, operation.output);
-    return output;
-}
-
 // Splits a wrapped key that starts with `prefix` into its parameter and its ciphertext.
 std::pair<std::string, std::string> split_wrapped(const std::string& wrapped, std::string_view prefix) {
     const auto rest = wrapped.substr(prefix.size());
@@ -96,11 +44,9 @@ std::pair<std::string, std::string> split_wrapped(const std::string& wrapped, st
 
 Result<std::string> unwrap_bytes(const std::string& wrapped, const KeyProtection& protection) {
     // The caller names the transit key: a file must not choose where the caller's token is used.
-    if (wrapped.starts_with(kTransitPrefix) && !protection.transit_key.empty()) {
-        DROVER_TRY(const auto text,
-                   call_transit(protection, kTransitDecrypt, split_wrapped(wrapped, kTransitPrefix).second));
-        return base64_decode(text).value_or("");
-    }
+    if (wrapped.starts_with(kTransitPrefix) && !protection.transit_key.empty())
+        return transit_decrypt(protection.vault, protection.transit_key,
+                               split_wrapped(wrapped, kTransitPrefix).second);
     if (!wrapped.starts_with(kScryptPrefix) || protection.passphrase_file.empty())
         return make_error(Code::InvalidArgument, "the snapshot's root keys are encrypted with {}",
                           describe_wrapping(wrapped));
@@ -117,7 +63,7 @@ Result<std::string> unwrap_bytes(const std::string& wrapped, const KeyProtection
 Result<DataKey> new_data_key(const KeyProtection& protection) {
     DROVER_TRY(const auto key, Key::random());
     if (!protection.transit_key.empty()) {
-        DROVER_TRY(const auto text, call_transit(protection, kTransitEncrypt, base64_encode(key.bytes())));
+        DROVER_TRY(const auto text, transit_encrypt(protection.vault, protection.transit_key, key.bytes()));
         return DataKey{key, fmt::format("{}{}:{}", kTransitPrefix, protection.transit_key, text)};
     }
     DROVER_TRY(const auto salt, Key::random());

@@ -7,17 +7,10 @@
 #include <string>
 
 #include "base/result.h"
-#include "http/canceller.h"
-#include "http/tls.h"
 #include "server-lite/keyring/seal.h"
+#include "server-lite/keyring/transit.h"
 
 namespace drover::server {
-
-struct VaultAccess {
-    std::string address, token, namespace_name;
-    http::TlsOptions tls;
-    http::Canceller* canceller = nullptr;
-};
 
 // At most one of `passphrase_file` and `transit_key` is set.
 struct KeyProtection {

@@ -83,7 +83,8 @@ Result<std::vector<std::string>> check_restorable(Core& core, int fd, const clus
                 Code::InvalidArgument, "{}. Nothing was restored. {}, or give up those variables with -force",
                 problem,
                 has_keys ? "Decrypt the snapshot's keys with " + describe_wrapping(bundle.wrapped_key())
-                         : "Copy the key files into <data_dir>/server/keystore on any running server");
+                         : "Copy the key files into <data_dir>/server/keystore on any running server (and "
+                           "restart it if Vault encrypts them)");
         log::warn("server.backup", "restoring a snapshot by force", {{"error", problem}});
     }
     std::erase_if(ids, [&](const std::string& id) { return !keys.has(id); });

@@ -43,22 +43,6 @@ Result<std::map<int64_t, std::string>> list_backups(const std::string& directory
     return backups;
 }
 
-VaultAccess default_vault(const agentconfig::AgentConfig& config) {
-    VaultAccess access;
-    for (const auto& vault : config.vault()) {
-        if (!vault.name().empty() && vault.name() != "default") continue;
-        access.address = vault.address();
-        access.namespace_name = vault.namespace_();
-        access.tls = {.ca_file = vault.ca_file(),
-                      .ca_dir = vault.ca_path(),
-                      .cert_file = vault.cert_file(),
-                      .key_file = vault.key_file(),
-                      .server_name = vault.tls_server_name(),
-                      .skip_verify = vault.tls_skip_verify()};
-    }
-    return access;
-}
-
 }  // namespace
 
 void BackupSchedule::start() {

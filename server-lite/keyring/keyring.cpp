@@ -13,22 +13,25 @@
 #include "model/json/json.h"
 #include "proto/cluster/root_keys.pb.h"
 #include "proto/raft/variable.pb.h"
+#include "server-lite/keyring/keystore_cipher.h"
 
 namespace drover::server {
 namespace {
 
 constexpr uint64_t kFileBytesMax = 64u << 10;
 constexpr uint32_t kKeyFileFormat = 1;
+constexpr uint32_t kEncryptedKeyFileFormat = 2;
 constexpr size_t kKeysHeldMax = 2000;  // twice as many as an operator may make
 constexpr std::string_view kFile = ".json";
 constexpr std::string_view kPending = ".json.pending";
 
-Status write_key(const std::string& path, const std::string& id, const Key& key) {
+Status write_key(const std::string& path, const std::string& id, const Key& key,
+                 const KeystoreCipher& cipher) {
     cmd::KeyFile file;
-    file.set_format(kKeyFileFormat);
+    file.set_format(cipher.encrypts() ? kEncryptedKeyFileFormat : kKeyFileFormat);
     file.set_key_id(id);
     file.set_algorithm(std::string(kKeyAlgorithm));
-    file.set_key(std::string(key.bytes()));
+    DROVER_CHECK(cipher.put_key(key, file));
     auto text = model::json::encode(file);
     auto written = write_file_durable(path, text, 0600);
     wipe(text);
@@ -36,19 +39,24 @@ Status write_key(const std::string& path, const std::string& id, const Key& key)
     return written;
 }
 
-Result<Key> read_key(const std::string& path, const std::string& id) {
+Result<cmd::KeyFile> read_key_file(const std::string& path, const std::string& id) {
     DROVER_TRY(auto text, read_file(path, kFileBytesMax));
     cmd::KeyFile file;
     auto decoded = model::json::decode(text, file);
     wipe(text);
     if (!decoded) return make_error(Code::DataLoss, "{}: {}", path, decoded.error().message());
-    if (file.format() != kKeyFileFormat)
-        return make_error(Code::Unimplemented, "{}: format {}, this version reads {}", path, file.format(),
-                          kKeyFileFormat);
+    if (file.format() != kKeyFileFormat && file.format() != kEncryptedKeyFileFormat)
+        return make_error(Code::Unimplemented, "{}: format {}, this version reads {} and {}", path,
+                          file.format(), kKeyFileFormat, kEncryptedKeyFileFormat);
     if (file.key_id() != id || file.algorithm() != kKeyAlgorithm)
         return make_error(Code::DataLoss, "{}: it has key {} for {}, and {} for {} is expected", path,
                           file.key_id(), file.algorithm(), id, kKeyAlgorithm);
-    auto key = Key::from(file.key());
+    return file;
+}
+
+// Wipes the key in `file`.
+Result<Key> extract_key(const std::string& path, cmd::KeyFile& file, const KeystoreCipher& cipher) {
+    auto key = cipher.get_key(file);
     wipe(*file.mutable_key());
     return std::move(key).context(path);
 }
@@ -62,8 +70,20 @@ Status sync_dir(const std::string& dir) {
 }  // namespace
 
 Result<std::unique_ptr<Keyring>> Keyring::open(std::string dir) {
+    return open(std::move(dir), nullptr);
+}
+
+Result<std::unique_ptr<Keyring>> Keyring::open(std::string dir, std::shared_ptr<KeystoreCipher> cipher) {
+    if (!cipher) cipher = std::make_shared<KeystoreCipher>();
     std::unique_ptr<Keyring> ring(new Keyring(std::move(dir)));
-    if (ring->dir_.empty() || !path_exists(ring->dir_)) return ring;
+    ring->cipher_ = cipher;
+    if (ring->dir_.empty()) return ring;
+    const auto marker = join_path(ring->dir_, kEncryptedMarker);
+    if (cipher->encrypts()) {
+        DROVER_CHECK(make_dirs(ring->dir_, 0700));
+        DROVER_CHECK(write_file_durable(marker, ""));
+    }
+    if (!path_exists(ring->dir_)) return ring;
     DROVER_TRY(auto names, list_dir(ring->dir_));
     for (const auto& name : names) {
         const bool pending = ends_with(name, kPending);
@@ -73,13 +93,21 @@ Result<std::unique_ptr<Keyring>> Keyring::open(std::string dir) {
             if (name.find(".tmp.") != std::string::npos) ::unlink(join_path(ring->dir_, name).c_str());
             continue;
         }
-        auto key = read_key(join_path(ring->dir_, name), id);
-        if (key)
-            ring->keys_[id] = {std::make_shared<const Key>(*key), pending, true};
-        else
+        const auto path = join_path(ring->dir_, name);
+        auto stored = read_key_file(path, id);
+        // Not treated as damage: the server would replace an active key that is only locked.
+        if (stored) DROVER_CHECK(cipher->unlock(*stored).context(path));
+        const auto key = stored ? extract_key(path, *stored, *cipher) : Result<Key>(stored.error());
+        if (!key) {
             log::error("server.keyring", "a root key cannot be read: variables that need it are out of reach",
                        {{"key", id}, {"error", key.error().message()}});
+            continue;
+        }
+        if (cipher->encrypts() || !stored->wrapped_key().empty())
+            DROVER_CHECK(write_key(path, id, *key, *cipher));
+        ring->keys_[id] = {std::make_shared<const Key>(*key), pending, true};
     }
+    if (!cipher->encrypts()) ::unlink(marker.c_str());
     return ring;
 }
 
@@ -90,7 +118,7 @@ std::string Keyring::file(const std::string& id, bool pending) const {
 Status Keyring::store(const std::string& id, const Key& key) {
     if (!dir_.empty()) {
         DROVER_CHECK(make_dirs(dir_, 0700));
-        DROVER_CHECK(write_key(file(id, true), id, key).context("store a root key"));
+        DROVER_CHECK(write_key(file(id, true), id, key, *cipher_).context("store a root key"));
     }
     std::lock_guard lock(mutex_);
     keys_.try_emplace(id, Held{std::make_shared<const Key>(key), true}).first->second.loaded = false;
@@ -143,11 +171,18 @@ bool Keyring::load(const std::string& id) {
     const std::lock_guard lock(mutex_);
     if (keys_.contains(id)) return true;
     if (dir_.empty() || !is_uuid(id)) return false;
-    for (const bool pending : {false, true})
-        if (const auto key = read_key(file(id, pending), id)) {
-            keys_[id] = {std::make_shared<const Key>(*key), pending, true};
-            return true;
-        }
+    for (const bool pending : {false, true}) {
+        const auto path = file(id, pending);
+        auto stored = read_key_file(path, id);
+        if (!stored) continue;
+        const auto key = extract_key(path, *stored, *cipher_);
+        if (!key) continue;
+        if (const auto written = cipher_->encrypts() ? write_key(path, id, *key, *cipher_) : Status();
+            !written)
+            log::error("server.keyring", "cannot encrypt a key file", {{"error", written.error().message()}});
+        keys_[id] = {std::make_shared<const Key>(*key), pending, true};
+        return true;
+    }
     return false;
 }
 

@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/keyring/transit.h"
+
+#include "base/clock.h"
+#include "base/escape.h"
+#include "base/strings.h"
+#include "http/client.h"
+#include "model/json/json.h"
+#include "proto/agent/config.pb.h"
+#include "proto/model/value.pb.h"
+
+namespace drover::server {
+namespace {
+
+constexpr uint64_t kTransitResponseBytesMax = 16u << 10;
+constexpr int64_t kTransitTimeoutNs = 30 * kSecond;
+
+const model::Value& json_member(const model::Value& object, const std::string& name) {
+    const auto& fields = object.map_value().fields();
+    const auto found = fields.find(name);
+    return found == fields.end() ? model::Value::default_instance() : found->second;
+}
+
+struct TransitOperation {
+    const char *name, *input, *output;
+};
+constexpr TransitOperation kTransitEncrypt{"encrypt", "plaintext", "ciphertext"};
+constexpr TransitOperation kTransitDecrypt{"decrypt", "ciphertext", "plaintext"};
+
+// Fails with InvalidArgument if Vault responds with status 400.
+Result<model::Value> post_to_vault(const VaultAccess& vault, std::string_view path, std::string body) {
+    http::Request request;
+    request.method = "POST";
+    request.url = fmt::format("{}{}v1/{}", vault.address, vault.address.ends_with('/') ? "" : "/", path);
+    request.headers.emplace_back("X-Vault-Token", vault.token);
+    if (!vault.namespace_name.empty())
+        request.headers.emplace_back("X-Vault-Namespace", vault.namespace_name);
+    request.body = std::move(body);
+    request.canceller = vault.canceller;
+    const http::Client client({.tls = vault.tls});
+    DROVER_TRY(const auto response,
+               client.call(std::move(request), kTransitTimeoutNs, kTransitResponseBytesMax));
+    if (response.status != 200)
+        return make_error(response.status == 400 ? Code::InvalidArgument : Code::FailedPrecondition,
+                          "status {}: {}", response.status, visible(trim(response.body)));
+    return model::json::parse_value(response.body);
+}
+
+Result<std::string> call_transit(const VaultAccess& vault, const std::string& key,
+                                 const TransitOperation& operation, std::string_view input) {
+    const size_t slash = key.rfind('/');
+    if (slash == std::string::npos || key.starts_with('/') || key.ends_with('/') ||
+        key.find_first_of(":?# ") != std::string::npos)
+        return make_error(Code::InvalidArgument,
+                          "the transit key is \"{}\", expected MOUNT/NAME such as transit/drover", key);
+    const auto path = fmt::format("{}/{}{}", key.substr(0, slash), operation.name, key.substr(slash));
+    auto body = fmt::format(R"({{"{}":)", operation.input);
+    model::json::append_quoted(body, input);
+    body += '}';
+    const auto action = fmt::format("{} with Vault transit key {}", operation.name, key);
+    DROVER_TRY(const auto response, post_to_vault(vault, path, std::move(body)).context(action));
+    const auto& output = json_member(json_member(response, "data"), operation.output).string_value();
+    if (output.empty())
+        return make_error(Code::FailedPrecondition, "{}: the response has no {}", action, operation.output);
+    return output;
+}
+
+}  // namespace
+
+VaultAccess default_vault(const agentconfig::AgentConfig& config) {
+    VaultAccess access;
+    for (const auto& vault : config.vault()) {
+        if (!vault.name().empty() && vault.name() != "default") continue;
+        access.address = vault.address();
+        access.namespace_name = vault.namespace_();
+        access.tls = {.ca_file = vault.ca_file(),
+                      .ca_dir = vault.ca_path(),
+                      .cert_file = vault.cert_file(),
+                      .key_file = vault.key_file(),
+                      .server_name = vault.tls_server_name(),
+                      .skip_verify = vault.tls_skip_verify()};
+    }
+    return access;
+}
+
+Result<std::string> transit_encrypt(const VaultAccess& vault, const std::string& key,
+                                    std::string_view bytes) {
+    return call_transit(vault, key, kTransitEncrypt, base64_encode(bytes));
+}
+
+Result<std::string> transit_decrypt(const VaultAccess& vault, const std::string& key,
+                                    std::string_view ciphertext) {
+    DROVER_TRY(const auto text, call_transit(vault, key, kTransitDecrypt, ciphertext));
+    return base64_decode(text).value_or("");
+}
+
+Result<int64_t> renew_vault_token(const VaultAccess& vault) {
+    const auto response = post_to_vault(vault, "auth/token/renew-self", "{}");
+    if (response) return json_member(json_member(*response, "auth"), "lease_duration").int_value();
+    if (response.error().code() == Code::InvalidArgument) return int64_t{0};
+    return response.error();
+}
+
+}  // namespace drover::server
