@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Job service, but for its dry runs (job_plan_endpoint.cpp).
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "base/strings.h"
 #include "base/uuid.h"
 #include "model/diff.h"
 #include "model/job_compare.h"
 #include "model/status.h"
+#include "model/validate.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/rpc/endpoints.h"
 #include "server-lite/rpc/job_admission.h"
@@ -74,6 +76,22 @@ void put_job(Core& core, cmd::JobUpsert upsert, const std::string& request_id, s
     });
 }
 
+uint64_t source_bytes_max(const Core& core) {
+    return parse_bytes(core.config.job_max_source_size()).value_or(0);
+}
+
+bool keeps_source(const Core& core, const model::JobSubmission& submission, std::string& warnings) {
+    const auto limit = source_bytes_max(core);
+    if (limit == 0) return false;
+    size_t bytes = submission.source().size() + submission.variables().size();
+    for (const auto& [name, value] : submission.variable_flags()) bytes += name.size() + value.size();
+    if (bytes <= limit) return true;
+    if (!warnings.empty()) warnings += "\n\n";
+    warnings += model::format_warnings({fmt::format(
+        "the job's source is not stored: it has {} bytes, and job_max_source_size allows {}", bytes, limit)});
+    return false;
+}
+
 void job_register(Core& core, const cluster::JobRegisterRequest& request,
                   std::function<void(Result<JobRegisterResponse>)> done) {
     const auto state = core.store.snapshot();
@@ -94,7 +112,8 @@ void job_register(Core& core, const cluster::JobRegisterRequest& request,
     }
     upsert.set_enforce_index(request.enforce_index());
     upsert.set_job_modify_index(request.job_modify_index());
-    if (request.has_submission()) *upsert.mutable_submission() = request.submission();
+    if (request.has_submission() && keeps_source(core, request.submission(), warnings))
+        *upsert.mutable_submission() = request.submission();
     *upsert.mutable_job() = std::move(job);
     put_job(core, std::move(upsert), request.write().request_id(), std::move(warnings), std::move(done));
 }
@@ -347,9 +366,9 @@ void register_job_endpoints(Endpoints& e) {
             return Endpoints::Keys{
                 watch::row<Submissions>(version_key(namespace_of(r.query()), r.job_id(), r.version()))};
         },
-        [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
-            if (auto found = s.submission(namespace_of(r.query()), r.job_id(), r.version()))
-                *out.mutable_submission() = *found;
+        [&core](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+            const auto found = s.submission(namespace_of(r.query()), r.job_id(), r.version());
+            if (found && source_bytes_max(core) > 0) *out.mutable_submission() = *found;
             return s.table(TableId::Submissions);
         });
     e.look_up<JobGetRequest, JobSummaryResponse>(
