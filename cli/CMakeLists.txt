@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # drover_cli is every verb that speaks HTTP or reads files; the binary adds the agent, which wires the rooms together.
 drover_room(NAME cli PCH FULL
-  SRCS address_template.cpp agent_address.cpp alloc_exec.cpp alloc_files.cpp alloc_pick.cpp alloc_status.cpp alloc_verbs.cpp
+  SRCS address_template.cpp agent_address.cpp agent_protection.cpp alloc_exec.cpp alloc_files.cpp alloc_pick.cpp alloc_status.cpp alloc_verbs.cpp
        autopilot_verbs.cpp command.cpp config_validate.cpp deployment_verbs.cpp diff_text.cpp eval_verbs.cpp exec_terminal.cpp
        flags.cpp follow.cpp format.cpp frames.cpp go_template.cpp gossip_verbs.cpp job_dispatch.cpp job_file.cpp job_init.cpp job_run.cpp job_run_wait.cpp job_scale.cpp job_status.cpp job_verbs.cpp keyring_verbs.cpp
        misc_verbs.cpp monitor.cpp namespace_verbs.cpp node_shutdown.cpp node_status.cpp node_verbs.cpp plugin_check.cpp plugin_check_config.cpp

@@ -27,8 +27,10 @@
 #include "cli/agent_flags.h"
 #include "cli/agent_nomad_state.h"
 #include "cli/agent_process.h"
+#include "cli/agent_protection.h"
 #include "cli/command.h"
 #include "jobspec/agent_config.h"
+#include "jobspec/client_options.h"
 
 namespace drover::cli {
 namespace {
@@ -61,20 +63,25 @@ void complete_bootstrap_expect(agentconfig::Server& server, bool dev) {
     if (dev && server.bootstrap_expect() < 1) server.set_bootstrap_expect(1);
 }
 
-// Files, then flags, over the defaults.
+// Files, then flags, over the defaults. `unenforced` receives the protection_problems().
 Result<AgentConfig> read_config(const AgentFlags& flags, const AgentConfig& layer,
-                                std::vector<std::string>& files) {
+                                std::vector<std::string>& files, std::vector<std::string>& unenforced) {
     AgentConfig config = flags.dev ? jobspec::dev_agent_config() : jobspec::default_agent_config();
     config.mutable_server()->clear_bootstrap_expect();
     files.clear();
+    jobspec::ProtectiveSwitches switches;
+    const auto track = [&](const auto& file, const auto& settings) { switches.add(file, settings); };
     for (const std::string& path : flags.config_paths) {
         AgentConfig from_files;
-        DROVER_CHECK(jobspec::load_agent_config(path, from_files, files));
+        DROVER_CHECK(jobspec::load_agent_config(path, from_files, files, track));
         jobspec::merge_agent_config(config, from_files);
     }
+    switches.add("a command-line flag", layer);
     jobspec::merge_agent_config(config, layer);
     complete_bootstrap_expect(*config.mutable_server(), flags.dev);
     DROVER_CHECK(jobspec::validate_agent_config(config, flags.dev));
+    unenforced = protection_problems(config, switches);
+    jobspec::normalize_list_options(*config.mutable_client());
     jobspec::complete_plugin_blocks(config);
     if (config.name().empty()) {
         char host[256] = "";
@@ -163,9 +170,12 @@ std::vector<std::string> need_restart(AgentConfig before, AgentConfig now) {
 }
 
 Status reload(AgentProcess& process, const AgentFlags& flags, const AgentConfig& layer, bool terminal,
-              AgentConfig& current) {
-    std::vector<std::string> files;
-    DROVER_TRY(auto fresh, read_config(flags, layer, files));
+              const std::vector<std::string>& unenforced_at_start, AgentConfig& current) {
+    std::vector<std::string> files, unenforced;
+    DROVER_TRY(auto fresh, read_config(flags, layer, files, unenforced));
+    for (const auto& problem : unenforced)
+        if (std::ranges::count(unenforced_at_start, problem) == 0)
+            return Error(Code::InvalidArgument, problem);
     DROVER_CHECK(configure_log(fresh, terminal));
     DROVER_CHECK(process.reload(fresh, files));
     current.set_leave_on_interrupt(fresh.leave_on_interrupt());
@@ -282,7 +292,8 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
     }
     AgentSettings settings;
     settings.dev = flags.dev;
-    auto config = read_config(flags, layer, settings.config_files);
+    std::vector<std::string> unenforced;
+    auto config = read_config(flags, layer, settings.config_files, unenforced);
     if (!config) return fail(config.error());
     if (auto usable = check_no_nomad_state(*config); !usable) return fail(usable.error());
     settings.config = std::move(*config);
@@ -290,6 +301,10 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
     settings.data_dir = settings.config.data_dir();
     if (auto opened = configure_log(settings.config, streams.out_is_terminal); !opened)
         return fail(opened.error());
+    if (auto allowed = check_protection(settings.config, flags.dev, unenforced); !allowed)
+        return fail(allowed.error());
+    if (const auto warning = unused_servers_warning(settings.config); !warning.empty())
+        log::warn("agent", warning);
     if (auto idle = jobspec::idle_keys(settings.config, flags.dev); !idle.empty())
         log::warn("agent", "parts of the configuration do nothing in this version", {{"keys", join(idle, ",")}});
     if (flags.dev && settings.data_dir.empty()) {
@@ -343,7 +358,8 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
         if (signal_number == SIGHUP) {
             notify_systemd("RELOADING=1");
             // A broken file must not take a running agent down: it goes on with what it has.
-            if (auto done = reload(process, flags, layer, streams.out_is_terminal, current); !done)
+            if (auto done = reload(process, flags, layer, streams.out_is_terminal, unenforced, current);
+                !done)
                 log::error("agent", "configuration not reloaded", {{"error", done.error().message()}});
             notify_systemd("READY=1");
             continue;

@@ -18,6 +18,7 @@
 #include "base/strings.h"
 #include "cli/agent_address.h"
 #include "cli/agent_leave.h"
+#include "cli/agent_protection.h"
 #include "cli/agent_self.h"
 #include "discovery/discovery.h"
 #include "fingerprint/fingerprint.h"
@@ -170,6 +171,7 @@ Status AgentProcess::start_server() {
     o.config = std::make_shared<const agentconfig::AgentConfig>(settings_.config);
     const std::string& own_dir = settings_.config.server().data_dir();
     if (!settings_.dev) o.data_dir = own_dir.empty() ? settings_.data_dir : own_dir;
+    DROVER_TRY(o.keystore_cipher, open_keystore_cipher(settings_.config, settings_.dev));
     o.tls = tls_;
     o.open_http = is_open();
     o.give_up = [] { ::kill(::getpid(), SIGTERM); };  // as Nomad's agent ends then
@@ -222,6 +224,7 @@ void AgentProcess::serve_http() {
     o.prometheus_metrics = c.telemetry().prometheus_metrics();
     o.response_headers.insert(c.http_api_response_headers().begin(), c.http_api_response_headers().end());
     if (c.ui().enabled()) o.page = ui::page_files();
+    o.page_policy = jobspec::read_ui_policy(c).sources;
     o.tls = https_;
     o.audit = audit_.get();
     o.tasks = sockets_;

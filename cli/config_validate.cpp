@@ -2,6 +2,7 @@
 // config validate: what `drover agent -config` would say about the same files. Asks no agent.
 #include "base/strings.h"
 #include "cli/agent_address.h"
+#include "cli/agent_protection.h"
 #include "cli/support.h"
 #include "cli/verbs.h"
 #include "fingerprint/fingerprint.h"
@@ -14,10 +15,12 @@ namespace drover::cli {
 int config_validate(Invocation& in) {
     auto config = jobspec::default_agent_config();
     std::vector<std::string> errors;
+    jobspec::ProtectiveSwitches switches;
+    const auto track = [&](const auto& file, const auto& layer) { switches.add(file, layer); };
     for (const auto& path : in.args) {
         agentconfig::AgentConfig from_files;
         std::vector<std::string> files;
-        if (auto loaded = jobspec::load_agent_config(path, from_files, files); !loaded)
+        if (auto loaded = jobspec::load_agent_config(path, from_files, files, track); !loaded)
             errors.push_back(
                 fmt::format("Error loading configuration from {}: {}", path, loaded.error().message()));
         else if (files.empty())
@@ -29,6 +32,9 @@ int config_validate(Invocation& in) {
     if (valid) valid = complete_addresses(config, false);
     if (valid && config.client().enabled()) valid = fingerprint::check_config(config);
     if (!valid) return fail(in, "{}\nConfiguration is invalid", valid.error().message());
+    if (const auto warning = unused_servers_warning(config); !warning.empty()) in.io.warn_line(warning);
+    if (const auto problems = protection_problems(config, switches); !problems.empty())
+        return fail(in, "{}\nConfiguration is invalid", join(problems, "\n"));
     if (auto idle = jobspec::idle_keys(config, false); !idle.empty())
         in.io.warn_line(fmt::format("These keys do nothing in this version: {}", join(idle, ", ")));
     in.io.line("Configuration is valid!");

@@ -139,6 +139,7 @@ int snapshot_save(Invocation& in) {
         in.io.line(fmt::format("It includes the root keys, encrypted with {}.",
                                server::describe_wrapping(*wrapped)));
     }
+    in.io.line("ACL tokens and node secrets are in it unencrypted: protect it like a management token.");
     return kExitOk;
 }
 

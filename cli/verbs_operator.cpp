@@ -96,7 +96,8 @@ void add_operator_verbs(std::vector<Command>& all) {
          .usage = "[options] [<file>]",
          .description =
              "Saves jobs, nodes, allocations, ACLs and encrypted variables. With -passphrase-file or "
-             "-vault-transit-key it includes the root keys, which a new cluster needs to read the variables.",
+             "-vault-transit-key it includes the root keys, which a new cluster needs to read the variables. "
+             "ACL tokens are in the file unencrypted, with any of the flags.",
          .flags = {kStale,
                    passphrase,
                    transit,

@@ -12,11 +12,22 @@ namespace drover::api {
 namespace {
 
 // The editor and the terminal write style elements, which is what the nonce is for. Scripts get none.
-std::string page_policy(std::string_view nonce) {
-    return fmt::format(
-        "default-src 'none'; script-src 'self'; style-src 'self' 'nonce-{}'; img-src 'self'; "
-        "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
-        nonce);
+std::string page_policy(const std::map<std::string, std::string>& configured, std::string_view nonce) {
+    constexpr std::pair<const char*, const char*> kDefaults[] = {
+        {"default-src", "'none'"}, {"script-src", "'self'"},     {"style-src", "'self'"},
+        {"img-src", "'self'"},     {"connect-src", "'self'"},    {"base-uri", "'none'"},
+        {"form-action", "'none'"}, {"frame-ancestors", "'none'"}};
+    std::vector<std::string> directives;
+    for (const auto& [name, default_sources] : kDefaults) {
+        const auto found = configured.find(name);
+        std::string sources = found == configured.end() ? default_sources : found->second;
+        // Browsers ignore 'none' and 'unsafe-inline' beside a nonce.
+        if (std::string_view(name) == "style-src" && sources != "'none'" &&
+            sources.find("'unsafe-inline'") == std::string::npos)
+            sources += fmt::format(" 'nonce-{}'", nonce);
+        directives.push_back(fmt::format("{} {}", name, sources));
+    }
+    return join(directives, "; ");
 }
 
 std::string page_file_type(std::string_view name) {
@@ -70,10 +81,11 @@ void send_page_index(const ExchangePtr& exchange, const PageFile& index) {
     const auto nonce = replace_all(new_uuid(), "-", "");
     Response response;
     response.content_type = "text/html; charset=utf-8";
-    response.headers = {{"Content-Security-Policy", page_policy(nonce)},
-                        {"Cache-Control", "no-store"},
-                        {"Referrer-Policy", "same-origin"},
-                        {"X-Content-Type-Options", "nosniff"}};
+    response.headers = {
+        {"Content-Security-Policy", page_policy(exchange->services.options.page_policy, nonce)},
+        {"Cache-Control", "no-store"},
+        {"Referrer-Policy", "same-origin"},
+        {"X-Content-Type-Options", "nosniff"}};
     response.body = replace_all(std::string(index.bytes), kPageNonce, nonce);
     exchange->reply(std::move(response));
 }

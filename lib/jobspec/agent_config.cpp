@@ -30,6 +30,14 @@ const FieldDescriptor* merge_key(const google::protobuf::Descriptor* type) {
     return name && name->cpp_type() == FieldDescriptor::CPPTYPE_STRING ? name : nullptr;
 }
 
+// Keyring blocks of one provider differ by `name`. Empty for other blocks.
+std::string keyring_name(const Message& block) {
+    if (block.GetDescriptor() != agentconfig::Keyring::descriptor()) return "";
+    const auto& settings = static_cast<const agentconfig::Keyring&>(block).settings().fields();
+    const auto name = settings.find("name");
+    return name == settings.end() ? "" : name->second.string_value();
+}
+
 void merge_message(Message& into, const Message& over);
 
 void merge_blocks(Message& into, const Message& over, const FieldDescriptor* field) {
@@ -41,7 +49,8 @@ void merge_blocks(Message& into, const Message& over, const FieldDescriptor* fie
         for (int k = 0; key && k < reflection->FieldSize(into, field); ++k) {
             Message* candidate = reflection->MutableRepeatedMessage(&into, field, k);
             if (candidate->GetReflection()->GetString(*candidate, key) ==
-                block.GetReflection()->GetString(block, key))
+                    block.GetReflection()->GetString(block, key) &&
+                keyring_name(*candidate) == keyring_name(block))
                 same = candidate;
         }
         if (same)

@@ -2,6 +2,8 @@
 // Fuzz target: an agent's configuration file, as HCL or JSON; what parses is merged over the defaults and
 // validated.
 #include "jobspec/agent_config.h"
+#include "jobspec/client_options.h"
+#include "jobspec/protective_settings.h"
 #include "proto/agent/config.pb.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
@@ -12,5 +14,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     agentconfig::AgentConfig whole = jobspec::default_agent_config();
     jobspec::merge_agent_config(whole, config);
     static_cast<void>(jobspec::validate_agent_config(whole, false).has_value());
+    jobspec::normalize_list_options(*whole.mutable_client());
+    jobspec::unenforced_settings(whole);
     return 0;
 }

@@ -54,6 +54,13 @@ void complete_plugin_blocks(AgentConfig& config) {
     if (const auto enabled = switched("docker.volumes.enabled"))
         if (Fields* volumes = block_in(config_of("docker", config), "volumes"))
             volumes->insert({"enabled", *enabled});
+    if (const auto caps = client.options().find("docker.caps.allowlist");
+        caps != client.options().end() && !caps->second.empty()) {
+        model::Value names;
+        for (const auto& name : split(caps->second, ','))
+            names.mutable_list_value()->add_values()->set_string_value(name);
+        config_of("docker", config).insert({"allow_caps", names});
+    }
 }
 
 }  // namespace drover::jobspec

@@ -215,8 +215,7 @@ TEST(AgentConfig, OptionsOfDriversAreInTheirPluginBlocks) {
                            "agent.hcl", config));
     AgentConfig whole = default_agent_config();
     merge_agent_config(whole, config);
-    EXPECT_EQ(join(idle_keys(whole, false), " "),
-              "client.options.docker.privileged.enabled client.options.env.blacklist");
+    EXPECT_EQ(join(idle_keys(whole, false), " "), "client.options.docker.privileged.enabled");
 }
 
 // The table of docs/operating/agent.md: | block | `key` default, `other`... |

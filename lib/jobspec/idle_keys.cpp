@@ -4,6 +4,7 @@
 #include <google/protobuf/util/message_differencer.h>
 
 #include "jobspec/agent_config.h"
+#include "jobspec/client_options.h"
 #include "proto/agent/config.pb.h"
 
 namespace drover::jobspec {
@@ -36,6 +37,8 @@ constexpr std::string_view kWorking[] = {
     "advertise",
     "ui.enabled",
     "ui.show_cli_hints",
+    "ui.content_security_policy",
+    "keyring",
     "plugin",
     "consul.name",
     "consul.address",
@@ -146,6 +149,7 @@ constexpr std::string_view kWorking[] = {
     "server.job_default_priority",
     "server.job_max_priority",
     "server.job_max_count",
+    "server.job_max_source_size",
     "server.job_tracked_versions",
     "client.enabled",
     "client.servers",
@@ -162,6 +166,7 @@ constexpr std::string_view kWorking[] = {
     "client.artifact.decompression_file_count_limit",
     "client.artifact.set_environment_variables",
     "client.template.function_denylist",
+    "client.template.function_blacklist",
     "client.template.disable_file_sandbox",
     "client.template.wait",
     "client.template.wait_bounds",
@@ -210,13 +215,6 @@ constexpr std::string_view kWorking[] = {
     "client.bridge_network_hairpin_mode",
     "client.users",
     "client.drain_on_shutdown",
-};
-
-// Of client.options.
-constexpr std::string_view kOptions[] = {
-    "docker.volumes.enabled", "driver.allowlist",     "driver.denylist",
-    "driver.raw_exec.enable", "env.denylist",         "fingerprint.allowlist",
-    "fingerprint.denylist",   "user.checked_drivers", "user.denylist",
 };
 
 bool works(const std::string& path) {
@@ -276,8 +274,7 @@ std::vector<std::string> idle_keys(const agentconfig::AgentConfig& config, bool 
     find_idle(config, dev ? dev_agent_config() : default_agent_config(), "", idle);
     const size_t blocks = idle.size();
     for (const auto& [option, value] : config.client().options())
-        if (std::find(std::begin(kOptions), std::end(kOptions), option) == std::end(kOptions))
-            idle.push_back("client.options." + option);
+        if (!is_supported_option(option)) idle.push_back("client.options." + option);
     std::sort(idle.begin() + static_cast<std::ptrdiff_t>(blocks), idle.end());
     return idle;
 }

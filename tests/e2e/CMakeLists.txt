@@ -43,6 +43,8 @@ drover_python_test(NAME strangers LABEL e2e SCRIPT strangers_test.py TIMEOUT 600
 drover_python_test(NAME etcd LABEL e2e SCRIPT servers_in_etcd_test.py TIMEOUT 600)
 drover_python_test(NAME etcd_recovery LABEL e2e SCRIPT etcd_recovery_test.py TIMEOUT 600)
 drover_python_test(NAME backup_page LABEL e2e SCRIPT backup_page_test.py TIMEOUT 600)
+drover_python_test(NAME settings_enforced LABEL e2e SCRIPT ../isolation/settings_enforced_test.py TIMEOUT 600)
+drover_python_test(NAME settings_keystore LABEL e2e SCRIPT ../isolation/settings_keystore_test.py TIMEOUT 600)
 drover_python_test(NAME namespaces LABEL e2e SCRIPT namespaces_test.py TIMEOUT 600)
 drover_python_test(NAME access LABEL e2e SCRIPT access_test.py TIMEOUT 600)
 drover_python_test(NAME identities LABEL e2e SCRIPT identities_test.py TIMEOUT 600)
