@@ -7,6 +7,8 @@ data_dir = "/var/lib/drover"
 # reach them, by a firewall or by binding the address of a private network.
 bind_addr = "0.0.0.0"
 
+# On a worker, remove this block and add servers = ["SERVER:4647"] to the client block. Otherwise the machine starts a
+# cluster of its own.
 server {
   enabled          = true
   bootstrap_expect = 1
