@@ -61,10 +61,12 @@ struct ClientOptions {
     // Resources, NodeResources, ReservedResources, HTTPAddr, CgroupParent, NodeMaxAllocs... The agent fills
     // ID, SecretID, Drivers, the drivers' attributes, Status.
     std::shared_ptr<const model::Node> node;
+    std::string intro_token;  // from the flag or the environment; may be empty
 
     std::string bundled_plugin_dir;  // P/lib/drover/plugins; its executables are always loaded
     std::string libexec_dir;         // P/libexec/drover: drover-shim, drover-logd
     std::vector<PluginBlock> plugins;
+    std::vector<std::string> config_paths;  // configuration files and directories, to hide from tasks
     // By name; without "default", drover is the catalogue of services that name no other.
     std::map<std::string, std::shared_ptr<const ConsulClient>> consuls;
     std::map<std::string, std::shared_ptr<const VaultClient>> vaults;  // by the name that jobs have for it

@@ -115,12 +115,13 @@ struct State {
     Rows<Scaling> scaling;
     Rows<Volumes> volumes;
     Rows<CsiVolumes> csi_volumes;
+    Rows<NodePools> node_pools;
     auto all() {
         return std::tie(jobs, versions, submissions, summaries, evals, nodes, allocs, deployments,
                         config_rows, services, variables, root_keys, requests, autopilot_rows,
                         access_policies, access_tokens, access_roles, access_bootstrap, signing_keys,
                         namespaces, quotas, auth_methods, binding_rules, one_time_tokens, periodic_launches,
-                        scaling, volumes, csi_volumes);
+                        scaling, volumes, csi_volumes, node_pools);
     }
     template <class T>
     Rows<T>& of() {
