@@ -172,6 +172,53 @@ TEST_F(IdentitiesTest, ATaskMayReadWhatIsItsOwnAndWhatAPolicyOfItsJobSays) {
     EXPECT_EQ(seen->policies_size(), 1);
 }
 
+TEST_F(IdentitiesTest, ANodeReadsVariablesWithTheRightsOfItsTask) {
+    for (const auto* path : {"nomad/jobs", "nomad/jobs/web", "listed", "other"}) {
+        VariableWriteRequest write;
+        write.mutable_variable()->set_path(path);
+        (*write.mutable_variable()->mutable_items())["k"] = "v";
+        ASSERT_EQ(refusal<VariableWriteResponse>("Variable.Write", write, management_), "");
+    }
+    PutPolicyRequest put;
+    put.mutable_policy()->set_name("web");
+    put.mutable_policy()->set_rules(R"(namespace "default" {
+        variables {
+          path "nomad/jobs" { capabilities = ["deny"] }
+          path "listed" { capabilities = ["list"] }
+        }
+    })");
+    put.mutable_policy()->mutable_job_acl()->set_namespace_("default");
+    put.mutable_policy()->mutable_job_acl()->set_job_id("web");
+    ASSERT_EQ(refusal<WriteMeta>("Access.PutPolicy", put, management_), "");
+    TaskVariablesRequest request;
+    request.set_node_id(node_.id());
+    request.set_secret_id(node_.secret_id());
+    request.set_alloc_id(run("web"));
+    request.set_task("t");
+    const auto read = [&] {
+        const auto response =
+            testing::ask<TaskVariablesResponse>(server_->port(), "Variable.OfTask", request);
+        std::string text = response.denied() ? "denied" : "";
+        for (const auto& one : response.variables())
+            text += fmt::format("{}:{} ", one.path(), one.items_size());
+        return text;
+    };
+    EXPECT_EQ(read(), "nomad/jobs/web:1 ");  // released clients send no selector
+    request.set_prefix("");
+    EXPECT_EQ(read(), "listed:0 nomad/jobs/web:0 ");
+    for (const auto* path : {"nomad/jobs", "listed", "other", "absent", ""}) {
+        request.set_path(path);
+        EXPECT_EQ(read(), "denied") << path;
+    }
+    request.set_path("nomad/jobs/web");
+    EXPECT_EQ(read(), "nomad/jobs/web:1 ");
+    request.mutable_query()->set_namespace_("*");
+    EXPECT_EQ(read(), "denied");
+    VariableGetRequest direct;
+    direct.set_path("nomad/jobs/web");
+    EXPECT_EQ(refusal<VariableGetResponse>("Variable.Get", direct, node_.secret_id()), kRefused);
+}
+
 TEST_F(IdentitiesTest, WhatIsNotSignedForARunningTaskIsRefusedAlike) {
     const auto alloc = run("web"), token = sign(alloc), bank = sign(alloc, "bank");
     const std::string path = "nomad/jobs/web";

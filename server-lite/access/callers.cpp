@@ -137,10 +137,14 @@ Result<CallerPtr> Callers::find_workload(const State& state, const std::string& 
         workload.expires = expires->get<int64_t>() * kSecond + expected.leeway_ns;
     const auto record = state.alloc(workload.alloc_id);
     if (!record) return permission_denied();
-    const auto& alloc = *record->alloc;
-    const auto& parent = record->job->parent_id();
+    return workload_caller(state, *record, claims->value("nomad_task", ""), std::move(workload));
+}
+
+CallerPtr workload_caller(const State& state, const AllocRecord& record, const std::string& task,
+                          Workload workload) {
+    const auto& alloc = *record.alloc;
+    const auto& parent = record.job->parent_id();
     const auto& job = parent.empty() ? alloc.job_id() : parent;
-    const auto task = claims->value("nomad_task", "");
     auto caller = std::make_shared<Caller>();
     state.access_policies.each([&](std::string_view, const RowPtr<AccessPolicies>& policy) {
         if (!is_attached(*policy, alloc.namespace_(), job, alloc.task_group(), task)) return;

@@ -38,6 +38,11 @@ struct Caller {
 };
 using CallerPtr = std::shared_ptr<const Caller>;
 
+// The rights of a task's identity: its own variables and its attached policies. `task` is empty for a group
+// service.
+CallerPtr workload_caller(const State& state, const AllocRecord& record, const std::string& task,
+                          Workload workload = {});
+
 class Callers {
  public:
     Callers(Runtime& runtime, bool enabled);

@@ -47,6 +47,10 @@ Result<std::string> sealed(const Core& core, const std::string& key_id, const mo
     return out;
 }
 
+bool may_read_variable(const Caller& caller, std::string_view ns, std::string_view path) {
+    return caller.rights.may_use_variable(*acl::capability(acl::Scope::Variables, "read"), ns, path);
+}
+
 // A write on its way. All of it runs on the pool, but for the first moment of the log's answer.
 class Write : public std::enable_shared_from_this<Write> {
  public:
@@ -87,6 +91,15 @@ class Write : public std::enable_shared_from_this<Write> {
         request_.mutable_variable()->mutable_lock()->set_id(id.empty() ? core_.runtime.new_uuid() : id);
     }
     RowPtr<Variables> found() const { return core_.store.snapshot()->variables.get(key_); }
+
+    // Returns the stored variable, with its items only if the writer may also read it.
+    model::Variable visible_part(const cmd::StoredVariable& stored) const {
+        const auto& meta = stored.meta();
+        const auto caller = core_.callers.of(*core_.store.snapshot(), request_.write().auth_token());
+        if (caller && may_read_variable(**caller, meta.namespace_(), meta.path()))
+            if (auto whole = opened(core_, stored)) return std::move(*whole);
+        return without_items(meta);
+    }
 
     void propose(const std::string& key_id) {
         const auto& variable = request_.variable();
@@ -155,8 +168,7 @@ class Write : public std::enable_shared_from_this<Write> {
         }
         *variable.mutable_items() = request_.variable().items();
         if (request_.action() == VariableWriteRequest::LOCK && variable.items().empty() && stored)
-            if (auto current = opened(core_, *stored))
-                variable.mutable_items()->swap(*current->mutable_items());
+            *variable.mutable_items() = visible_part(*stored).items();
         return response;
     }
 
@@ -167,8 +179,7 @@ class Write : public std::enable_shared_from_this<Write> {
         response.mutable_meta()->set_index(state->index);
         auto& variable = *response.mutable_variable();
         if (const auto stored = state->variables.get(key_)) {
-            auto whole = opened(core_, *stored);
-            variable = whole ? std::move(*whole) : without_items(stored->meta());
+            variable = visible_part(*stored);
         } else {
             variable.set_namespace_(request_.variable().namespace_());
             variable.set_path(request_.variable().path());
@@ -211,15 +222,19 @@ Status list(const cluster::ListRequest& r, const State& s, const Sight& sight,
     return {};
 }
 
-std::vector<std::string> own_keys(const AllocRecord& record, const std::string& task) {
-    const auto& alloc = *record.alloc;
-    auto keys = model::own_variables(alloc.job_id(), record.job->parent_id(), alloc.task_group(), task);
+// Returns the keys of the variables that a request without a prefix reads.
+std::vector<std::string> requested_keys(const cluster::TaskVariablesRequest& r, const State& s) {
+    if (r.has_path()) return {pair_key(namespace_of(r.query()), r.path())};
+    const auto record = s.alloc(r.alloc_id());
+    if (!record) return {};
+    const auto& alloc = *record->alloc;
+    auto keys = model::own_variables(alloc.job_id(), record->job->parent_id(), alloc.task_group(), r.task());
     for (auto& key : keys) key = pair_key(alloc.namespace_(), key);
     return keys;
 }
 
-Result<uint64_t> of_task(const Core& core, const cluster::TaskVariablesRequest& r, const State& s,
-                         cluster::TaskVariablesResponse& out) {
+// A node acts for a task only while it runs the task's allocation.
+Result<CallerPtr> requesting_task(Core& core, const cluster::TaskVariablesRequest& r, const State& s) {
     const auto node = s.node(r.node_id());
     if (!node) return make_error(Code::NotFound, "node not found");
     DROVER_CHECK(check_secret(*node, r.secret_id()));
@@ -230,11 +245,31 @@ Result<uint64_t> of_task(const Core& core, const cluster::TaskVariablesRequest& 
     const auto is_it = [&](const model::Task& task) { return task.name() == r.task(); };
     if (!group || std::none_of(group->tasks().begin(), group->tasks().end(), is_it))
         return make_error(Code::PermissionDenied, "allocation {} has no task \"{}\"", r.alloc_id(), r.task());
-    for (const auto& key : own_keys(*record, r.task()))
-        if (const auto stored = s.variables.get(key)) {
+    if (!core.callers.enabled()) return core.callers.of(s, "");
+    return workload_caller(s, *record, r.task());
+}
+
+Result<uint64_t> of_task(Core& core, const cluster::TaskVariablesRequest& r, const State& s,
+                         cluster::TaskVariablesResponse& out) {
+    DROVER_TRY(const auto task, requesting_task(core, r, s));
+    const auto ns = namespace_of(r.query());
+    out.set_selected(r.has_path() || r.has_prefix());
+    out.set_denied(r.has_path() && !may_read_variable(*task, ns, r.path()));
+    if (r.has_prefix()) {
+        cluster::ListRequest request;
+        request.mutable_query()->set_prefix(r.prefix());
+        cluster::VariableListResponse listed;
+        DROVER_CHECK(list(request, s, Sight(task, *acl::Need::parse(right_of("Variable.List")), ns), listed));
+        for (const auto& meta : listed.variables()) *out.add_variables() = without_items(meta);
+    } else {
+        for (const auto& key : requested_keys(r, s)) {
+            const auto stored = s.variables.get(key);
+            if (!stored || !may_read_variable(*task, stored->meta().namespace_(), stored->meta().path()))
+                continue;
             DROVER_TRY(*out.add_variables(), opened(core, *stored));
         }
-    return s.table(TableId::Variables);
+    }
+    return index_of(s, {TableId::Variables, TableId::AccessPolicies});
 }
 
 }  // namespace
@@ -270,9 +305,11 @@ void register_variable_endpoints(Endpoints& e) {
     e.poll<TaskVariablesRequest, TaskVariablesResponse>(
         "Variable.OfTask",
         [&core](const auto& r) {
-            Keys keys;
-            if (const auto record = core.store.snapshot()->alloc(r.alloc_id()))
-                for (const auto& key : own_keys(*record, r.task()))
+            Keys keys{watch::table(TableId::AccessPolicies)};
+            if (r.has_prefix())
+                keys.push_back(watch::table(TableId::Variables));
+            else
+                for (const auto& key : requested_keys(r, *core.store.snapshot()))
                     keys.push_back(watch::row<Variables>(key));
             return keys;
         },
