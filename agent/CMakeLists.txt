@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # The agent's parts, each a target of its own (drover_agent_<part>), in the order they use one another.
 drover_room(NAME agent_life ROOM agent PCH FULL SRCS failpoint.cpp life_hooks.cpp DEPS base)
-foreach(part IN ITEMS store logs allocdir host devices link stats neighbour consul vault services templates artifacts volumes csi task network alloc reach)
+foreach(part IN ITEMS store logs allocdir host devices link stats redaction neighbour consul vault services templates artifacts volumes csi task network alloc reach)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${part}/CMakeLists.txt)
     add_subdirectory(${part})
   endif()

@@ -6,6 +6,7 @@
 #include "agent/consul/client.h"
 #include "agent/task/prove.h"
 #include "agent/vault/client.h"
+#include "base/log_filter.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::agent {
@@ -23,6 +24,7 @@ Tokens::Issuers issuers_of(const ClientOptions& options) {
 Neighbours::Neighbours(boost::asio::io_context& io, const ClientOptions& options,
                        const std::string& state_dir)
     : io_(io), tokens_(std::make_shared<Tokens>(io, state_dir, issuers_of(options))) {
+    log::set_filter(std::bind_front(&Redactor::redact_log_line, tokens_->secrets().redactor()));
     for (const auto& [name, consul] : options.consuls)
         questions_.push_back(
             {.neighbour = consul,

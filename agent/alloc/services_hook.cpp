@@ -4,6 +4,7 @@
 #include <boost/asio/steady_timer.hpp>
 
 #include "agent/alloc/hooks.h"
+#include "agent/neighbour/tokens.h"
 #include "agent/services/service_set.h"
 #include "agent/task/env.h"
 #include "agent/task/events.h"
@@ -31,7 +32,8 @@ class GroupServicesHook final : public LifeHook, public std::enable_shared_from_
                     [this](const std::string& why) {
                         if (running_) control_.restart_failed(why);
                     },
-                .health_changed = [&control] { control.health_changed(); }});
+                .health_changed = [&control] { control.health_changed(); },
+                .redact = alloc_redactor(control.agent().tokens, control.alloc()->id())});
     }
 
     void prestart(Done done) override {

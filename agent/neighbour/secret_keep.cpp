@@ -6,6 +6,7 @@
 #include <cstdio>
 
 #include "agent/allocdir/mounts.h"
+#include "agent/neighbour/secret_versions.h"
 #include "base/files.h"
 #include "base/hash.h"
 #include "base/log.h"
@@ -21,7 +22,7 @@ constexpr std::string_view kUnfinished = ".new";
 bool holds_nothing(const client::TaskSecrets& secrets) {
     return secrets.tokens().empty() && secrets.held().empty() && secrets.over().empty() &&
            secrets.identities().empty() && secrets.pending().empty() && !secrets.has_templates() &&
-           !secrets.has_environment();
+           !secrets.has_environment() && secrets.redacted().empty();
 }
 
 }  // namespace
@@ -41,6 +42,8 @@ SecretKeep::SecretKeep(std::string root, std::string inside)
         else
             log::warn("client", "cannot read what a task had from Vault or Consul", {{"file", name}});
     }
+    for (const auto& [owner, secrets] : all_)
+        redactor_->set(owner.first, owner.second, values_to_redact(secrets));
     mounted_ = !all_.empty();
     // The agent before may have been killed ahead of its first file, or just after it removed the last.
     if (!mounted_) static_cast<void>(unmount_memory(root_, inside_));
@@ -72,6 +75,7 @@ void SecretKeep::change(const Owner& owner, const std::function<void(client::Tas
     secrets.set_alloc_id(owner.first);
     secrets.set_task(owner.second);
     change(secrets);
+    redactor_->set(owner.first, owner.second, values_to_redact(secrets));
     if (holds_nothing(secrets)) {
         all_.erase(owner);
         if (!existed) return;

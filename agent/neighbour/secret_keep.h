@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "agent/redaction/redactor.h"
 #include "base/result.h"
 #include "proto/client/secrets.pb.h"
 
@@ -29,12 +30,15 @@ class SecretKeep {
     std::vector<Owner> owners(const Filter& filter) const;
     // One without anything is forgotten.
     void change(const Owner& owner, const std::function<void(client::TaskSecrets&)>& change);
+    // Knows the secret values of all records.
+    std::shared_ptr<const Redactor> redactor() const { return redactor_; }
 
  private:
     std::string path_of(const Owner& owner) const;
     Status write(const Owner& owner);
 
     const std::string root_, inside_;
+    const std::shared_ptr<Redactor> redactor_ = std::make_shared<Redactor>();
     mutable std::mutex mutex_;
     std::map<Owner, client::TaskSecrets> all_;
     bool mounted_ = false;

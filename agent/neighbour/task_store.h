@@ -5,6 +5,7 @@
 #include <memory>
 #include <string>
 
+#include "agent/neighbour/secret_versions.h"
 #include "agent/neighbour/tokens.h"
 #include "base/clock.h"
 
@@ -21,6 +22,11 @@ class TaskStore {
     }
     const Tokens::Owner& owner() const { return owner_; }
     void renew_unattended() const { tokens_->renew_unattended(owner_); }
+    // Removes these values from the allocation's events, check output and log lines from now on.
+    void redact(const std::string& source, const std::vector<std::string>& values) const {
+        if (values.empty()) return;
+        change([&](client::TaskSecrets& record) { add_secret_version(record, source, values); });
+    }
 
     // Returns the time of the change that the task has not been notified of, or 0.
     int64_t pending(const std::string& key) const { return pending_in(read(), key); }

@@ -130,6 +130,17 @@ TEST_F(TokenLifeTest, WhoIsAwayIsWaitedForAndWhoRefusesIsNot) {
     ASSERT_TRUE(heard({"waits: sealed", "refused: no such role"}));
 }
 
+TEST_F(TokenLifeTest, CurrentAndReplacedTokensAreRedactedAfterARestart) {
+    ASSERT_TRUE(heard({"t-1"}));
+    for (const auto* secret : {"first", "second"}) {
+        client::Token token;
+        token.set_secret(secret);
+        tokens_->put(owner_, "consul", token);
+    }
+    EXPECT_EQ(SecretKeep(dir_, "tokens").redactor()->redact("a1", "first second third"),
+              "[redacted] [redacted] third");
+}
+
 TEST_F(TokenLifeTest, WhatATaskHadIsGivenBackByWhicheverAgent) {
     ASSERT_TRUE(heard({"t-1"}));
     life_->cancel();

@@ -5,6 +5,7 @@
 
 #include "agent/neighbour/lease.h"
 #include "agent/neighbour/lease_renewer.h"
+#include "agent/neighbour/secret_versions.h"
 #include "base/clock.h"
 #include "base/log.h"
 
@@ -32,6 +33,7 @@ void Tokens::put(const Owner& owner, const std::string& use, client::Token token
     keep_.change(owner, [&](client::TaskSecrets& secrets) {
         auto& place = (*secrets.mutable_tokens())[use];
         replaced = !place.secret().empty() && place.secret() != token.secret();
+        if (replaced) add_secret_version(secrets, "token/" + use, {place.secret()});
         place = std::move(token);
         if (!replaced) return;
         (*secrets.mutable_pending())[use] = unix_now();
@@ -86,6 +88,7 @@ void Tokens::end(const Owner& owner) {
         secrets.clear_templates();
         secrets.clear_environment();
         secrets.clear_pending();
+        secrets.clear_redacted();
     });
     run_on(strand_, [weak = weak_from_this(), owner] {
         if (const auto self = weak.lock()) self->renewers_.erase(owner);
@@ -187,6 +190,14 @@ void Tokens::gave(const Over& one, const Status& done) {
             {{"alloc_id", one.owner.first}, {"task", one.owner.second}, {"error", done.error().message()}});
     }
     next();
+}
+
+std::function<std::string(std::string_view)> alloc_redactor(const std::shared_ptr<Tokens>& tokens,
+                                                            const std::string& alloc_id) {
+    if (!tokens) return nullptr;
+    return [redactor = tokens->secrets().redactor(), alloc_id](std::string_view text) {
+        return redactor->redact(alloc_id, text);
+    };
 }
 
 }  // namespace drover::agent

@@ -92,4 +92,8 @@ class Tokens : public std::enable_shared_from_this<Tokens> {
     std::vector<std::shared_ptr<std::promise<void>>> waiting_;
 };
 
+// Returns a function that removes the allocation's secrets from a text; null if `tokens` is null.
+std::function<std::string(std::string_view)> alloc_redactor(const std::shared_ptr<Tokens>& tokens,
+                                                            const std::string& alloc_id);
+
 }  // namespace drover::agent

@@ -131,6 +131,7 @@ void ServiceSet::ran(const CheckResult& result, bool changed) {
     if (found == checks_.end()) return;
     auto& check = found->second;
     check.result = result;
+    if (owner_.redact) check.result.output = owner_.redact(result.output);
     const bool was_healthy = check.healthy_since_ns != 0;
     const bool healthy = is_healthy(result, check.offered.spec.on_update());
     if (healthy != was_healthy) check.healthy_since_ns = healthy ? result.time_ns : 0;
@@ -139,7 +140,7 @@ void ServiceSet::ran(const CheckResult& result, bool changed) {
     if (changed) tell(entry);
     const bool restart = check.watch.due(result.status, mono_now());
     const std::string why = fmt::format("service {:?} is {}: {}", entry.offer.row.service_name(),
-                                        check_status_text(result.status), result.output);
+                                        check_status_text(result.status), check.result.output);
     // Each of these may lead to end().
     if (healthy != was_healthy) owner_.health_changed();
     if (restart) owner_.restart(why);

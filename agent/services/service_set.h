@@ -30,7 +30,8 @@ struct ServiceOwner {
                                                               const sdk::ExecRequest&)>
         exec;
     std::function<void(const std::string& why)> restart;
-    std::function<void()> health_changed;  // CheckResults::healthy() has another answer
+    std::function<void()> health_changed;                      // CheckResults::healthy() has another answer
+    std::function<std::string(std::string_view)> redact = {};  // removes secrets; may be null
 };
 
 class ServiceSet : public std::enable_shared_from_this<ServiceSet> {

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/task/events.h"
 
+#include <algorithm>
+
 #include "base/clock.h"
 #include "proto/client/state.pb.h"
 
@@ -244,6 +246,29 @@ model::TaskEvent device_failed(int64_t now_ns, std::string_view message) {
 
 model::TaskEvent disk_exceeded(int64_t now_ns, std::string_view message) {
     return with_message(now_ns, "Disk Resources Exceeded", message);
+}
+
+void redact(model::TaskEvent& event, const std::function<std::string(std::string_view)>& filter) {
+    static constexpr std::string_view kFixed[] = {
+        "type",        "display_message", "exit_code",    "signal",      "oom_killed",
+        "start_delay", "fails_task",      "kill_timeout", "task_signal", "failed_sibling"};
+    const auto fixed = [](std::string_view name) { return std::ranges::count(kFixed, name) > 0; };
+    bool found = false;
+    const auto filtered = [&](const std::string& text) {
+        auto clean = filter(text);
+        found |= clean != text;
+        return clean;
+    };
+    const auto* reflection = event.GetReflection();
+    std::vector<const google::protobuf::FieldDescriptor*> fields;
+    reflection->ListFields(event, &fields);
+    for (const auto* field : fields)
+        if (field->type() == google::protobuf::FieldDescriptor::TYPE_STRING && !fixed(field->name()))
+            reflection->SetString(&event, field, filtered(reflection->GetString(event, field)));
+    for (auto& [name, value] : *event.mutable_details())
+        if (!fixed(name)) value = filtered(value);
+    // The display message repeats the other fields, except for a download's progress.
+    if (found || event.type() == kDownloading) event.set_display_message(filter(event.display_message()));
 }
 
 void append(model::TaskState& state, model::TaskEvent event) {

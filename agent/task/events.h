@@ -3,6 +3,7 @@
 // function makes one complete event, so that no other file knows the wording.
 #pragma once
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <string_view>
 
@@ -55,5 +56,9 @@ model::TaskEvent disk_exceeded(int64_t now_ns, std::string_view message);
 // Appends to the state's list, dropping the oldest above the limit; does what an event implies (restart
 // counts, "fails the task").
 void append(model::TaskState& state, model::TaskEvent event);
+
+// Passes the event's texts through `filter`. Fixed texts and numbers stay: a gap in one would reveal the
+// secret.
+void redact(model::TaskEvent& event, const std::function<std::string(std::string_view)>& filter);
 
 }  // namespace drover::agent::events

@@ -404,6 +404,7 @@ void TaskMachine::on(const task_event::Abort& abort) {
 // ---- helpers
 
 void TaskMachine::show(model::TaskEvent event) {
+    if (spec_.redact) events::redact(event, spec_.redact);
     events::append(*record_.mutable_state(), std::move(event));
 }
 
@@ -416,6 +417,10 @@ void TaskMachine::show_state(std::string_view state) {
 }
 
 void TaskMachine::persist() {
+    if (spec_.redact) {
+        record_.set_last_error(spec_.redact(record_.last_error()));
+        if (record_.has_exit()) record_.mutable_exit()->set_error(spec_.redact(record_.exit().error()));
+    }
     actions_.emplace_back(task_action::Persist{record_.phase(), record_.SerializeAsString()});
 }
 

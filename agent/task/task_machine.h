@@ -18,6 +18,7 @@
 // shown with the reason, and offered to each later instance; only a kill or restart ends it, by force.
 #pragma once
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <variant>
@@ -37,6 +38,8 @@ struct TaskSpec {
     int64_t shutdown_delay_ns = 0;
     std::string kill_signal;  // empty: the driver's own
     std::string boot_id;      // of the machine now
+
+    std::function<std::string(std::string_view)> redact = {};  // removes secrets; may be null
 };
 
 // ---- events

@@ -8,6 +8,7 @@
 
 #include "agent/failpoint.h"
 #include "agent/logs/logd_client.h"
+#include "agent/neighbour/tokens.h"
 #include "agent/store/store.h"
 #include "agent/strand.h"
 #include "agent/task/events.h"
@@ -68,6 +69,7 @@ void TaskRunner::use(std::shared_ptr<const model::Allocation> alloc) {
 TaskSpec TaskRunner::spec() const {
     TaskSpec spec = make_task_spec(*alloc_, *group_, *task_, context_.client.max_kill_timeout());
     spec.boot_id = context_.boot_id;
+    spec.redact = alloc_redactor(context_.tokens, alloc_->id());
     return spec;
 }
 

@@ -13,6 +13,7 @@
 
 #include "base/clock.h"
 #include "base/escape.h"
+#include "base/log_filter.h"
 #include "base/log_lines.h"
 #include "base/rotating_file.h"
 #include "base/strings.h"
@@ -37,6 +38,7 @@ struct State {
     bool journal = false;  // reads the lines when there is no file
     std::map<int, Tap> taps;
     int next_tap = 1;
+    Filter filter;
 
     void update_level();  // with the mutex: the lowest that anybody wants to see
 };
@@ -81,8 +83,8 @@ void append_value(std::string& line, std::string_view value) {
     line += '"' + replace_all(visible(value), "\"", "\\\"") + '"';
 }
 
-std::string text_line(Level level, std::string_view component, std::string_view message, Fields fields,
-                      bool colour) {
+std::string text_line(Level level, std::string_view component, std::string_view message,
+                      const std::vector<Field>& fields, bool colour) {
     static constexpr const char* kColours[] = {"\033[35m", "\033[36m", "\033[32m",
                                                "\033[33m", "\033[31m", ""};
     std::string tag = fmt::format("[{}]", kNames[static_cast<int>(level)]);
@@ -103,7 +105,8 @@ std::string text_line(Level level, std::string_view component, std::string_view 
     return line;
 }
 
-std::string json_line(Level level, std::string_view component, std::string_view message, Fields fields) {
+std::string json_line(Level level, std::string_view component, std::string_view message,
+                      const std::vector<Field>& fields) {
     nlohmann::ordered_json object;
     std::string name = kNames[static_cast<int>(level)];
     for (char& c : name) c = static_cast<char>(std::tolower(c));
@@ -113,6 +116,17 @@ std::string json_line(Level level, std::string_view component, std::string_view 
     object["@timestamp"] = timestamp(Fraction::Us);
     for (const Field& field : fields) object[std::string(field.key)] = field.value;
     return visible(object.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace)) + "\n";
+}
+
+std::string plain_line(Format format, Level level, std::string_view component, std::string_view message,
+                       const std::vector<Field>& fields) {
+    return format == Format::Json ? json_line(level, component, message, fields)
+                                  : text_line(level, component, message, fields, false);
+}
+
+Filter current_filter() {
+    std::lock_guard lock(state().mutex);
+    return state().filter;
 }
 
 }  // namespace
@@ -154,18 +168,25 @@ bool enabled(Level level) {
 
 std::string line_of(Format format, Level level, std::string_view component, std::string_view message,
                     Fields fields) {
-    return format == Format::Json ? json_line(level, component, message, fields)
-                                  : text_line(level, component, message, fields, false);
+    return plain_line(format, level, component, message, fields);
 }
 
-void write(Level level, std::string_view component, std::string_view message, Fields fields) {
+void set_filter(Filter filter) {
+    std::lock_guard lock(state().mutex);
+    state().filter = std::move(filter);
+}
+
+void write(Level level, std::string_view component, std::string_view raw_message, Fields raw_fields) {
+    std::string message(raw_message);
+    std::vector<Field> fields(raw_fields);
+    if (const auto filter = current_filter()) filter(component, message, fields);
     State& s = state();
     std::lock_guard lock(s.mutex);
     std::string line = s.options.format == Format::Json
                            ? json_line(level, component, message, fields)
                            : text_line(level, component, message, fields, s.options.colour);
     for (auto& [id, tap] : s.taps)
-        if (level >= tap.level) tap.call(line_of(tap.format, level, component, message, fields));
+        if (level >= tap.level) tap.call(plain_line(tap.format, level, component, message, fields));
     if (level < s.options.level) return;
     if (s.file) {
         s.file.make_room(line.size());

@@ -2,6 +2,7 @@
 // The task's services: offered and checked while it runs, gone before it is told to end.
 #include "agent/task/hooks/services_hook.h"
 
+#include "agent/neighbour/tokens.h"
 #include "agent/task/events.h"
 #include "agent/task/hooks/hook.h"
 #include "agent/task/runner_context.h"
@@ -57,7 +58,8 @@ std::shared_ptr<ServiceSet> services_of_task(TaskControl& task) {
                      .exec = [&task](const std::string&,
                                      const sdk::ExecRequest& request) { return task.exec(request); },
                      .restart = [&task](const std::string& why) { task.restart(why, true); },
-                     .health_changed = [&task] { task.health_changed(); }});
+                     .health_changed = [&task] { task.health_changed(); },
+                     .redact = alloc_redactor(task.agent().tokens, alloc.id())});
 }
 
 std::shared_ptr<LifeHook> make_services_hook(TaskControl& task) {

@@ -1,0 +1,22 @@
+// SPDX-License-Identifier: Apache-2.0
+// The secret values in a task's record that are redacted from events and logs.
+#pragma once
+#include <string>
+#include <vector>
+
+#include "proto/client/secrets.pb.h"
+
+namespace drover::agent {
+
+// A task may still use an earlier version of a secret.
+constexpr int kSecretVersionsMax = 8;
+constexpr size_t kSecretVersionsBytesMax = 512u << 10;  // per task; all tasks share the tmpfs
+
+// Records the newest version of `source`, and drops the oldest versions beyond the limits.
+void add_secret_version(client::TaskSecrets& record, const std::string& source,
+                        const std::vector<std::string>& values);
+
+// Returns the recorded versions, the task's tokens and the values of its secret blocks.
+std::vector<std::string> values_to_redact(const client::TaskSecrets& record);
+
+}  // namespace drover::agent

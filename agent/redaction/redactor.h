@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+// Removes the secrets of an allocation's tasks from texts about that allocation. Other allocations' secrets
+// do not apply, or a job could confirm a guess by seeing it redacted. Thread-safe; never logs.
+#pragma once
+#include <map>
+#include <mutex>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "agent/redaction/secret_matcher.h"
+#include "base/log.h"
+
+namespace drover::agent {
+
+class Redactor {
+ public:
+    // Replaces the task's secrets. Without any, the task is forgotten.
+    void set(const std::string& alloc_id, const std::string& task, std::vector<std::string> values);
+
+    std::string redact(std::string_view alloc_id, std::string_view text) const;
+    // A log::Filter. Applies the secrets of the allocations whose IDs the line contains.
+    void redact_log_line(std::string_view component, std::string& message,
+                         std::vector<log::Field>& fields) const;
+
+ private:
+    SecretMatchers matchers_of(const std::vector<std::string>& alloc_ids) const;
+    SecretMatchers all_matchers() const;
+
+    mutable std::mutex mutex_;
+    std::map<std::pair<std::string, std::string>, std::shared_ptr<const SecretMatcher>> tasks_;
+};
+
+}  // namespace drover::agent

@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+// Finds secret values in a text. The text is decoded rather than the secrets encoded, because each program
+// escapes a different set of characters.
+#pragma once
+#include <memory>
+#include <mutex>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace drover::agent {
+
+// An immutable set of secrets. Thread-safe.
+class SecretMatcher {
+ public:
+    explicit SecretMatcher(std::vector<std::string> values) : values_(std::move(values)) {}
+
+    const std::vector<std::string>& values() const { return values_; }
+    // Returns the length of the longest match at the start of `text`, or 0. `text` is in lower case, with a
+    // space for each '+'.
+    size_t match(std::string_view text) const;
+
+ private:
+    const std::vector<std::string> values_;
+    mutable std::once_flag indexed_;             // on first use: a starting task replaces its set many times
+    mutable std::vector<std::string> patterns_;  // sorted
+};
+using SecretMatchers = std::vector<std::shared_ptr<const SecretMatcher>>;
+
+// Replaces each match of at least `match_min` bytes, and each JWT, with "[redacted]". Valid UTF-8 stays
+// valid.
+std::string redact_matches(std::string_view text, const SecretMatchers& matchers, size_t match_min = 1);
+
+}  // namespace drover::agent
