@@ -240,7 +240,8 @@ TEST_F(Templates, AVariableIsWaitedForAndFollowed) {
     EXPECT_EQ(text("secrets/db"), "three");
 }
 
-TEST_F(Templates, OfTheVariablesATaskReadsItsOwn) {
+// FakeCluster ignores the selector, like a server of feature level 1.
+TEST_F(Templates, AnOlderServerServesOnlyTheTasksOwnVariables) {
     cluster_.set_password("x");
     add("local/a", "{{ range nomadVarList }}{{ .Path }} {{ end }}{{ nomadVarExists \"nomad/jobs\" }}");
     start();
@@ -250,9 +251,23 @@ TEST_F(Templates, OfTheVariablesATaskReadsItsOwn) {
         task().clear_templates();
         add("local/a", "{{ with nomadVar \"" + other + "\" }}{{ .password }}{{ end }}");
         give();
-        ASSERT_TRUE(agent_->wait_status(alloc_.id(), "failed"));
-        EXPECT_TRUE(shows("this task reads only nomad/jobs, nomad/jobs/web, nomad/jobs/web/app, "));
+        EXPECT_TRUE(shows("serves only a task's own variables; upgrade the servers"));
+        EXPECT_FALSE(read_file(path("local/a")));
     }
+}
+
+TEST_F(Templates, TooManyDependenciesFailTheTaskWhileItRenders) {
+    add("local/a", "{{ range loop 50000 }}{{ nomadService (print `s` .) }}{{ end }}");
+    give();
+    ASSERT_TRUE(agent_->wait_status(alloc_.id(), "failed"));
+    EXPECT_TRUE(shows("nomadService: the task's templates exceed the limit of 2048 dependencies"));
+}
+
+TEST_F(Templates, RedactionLeavesFixedTextsAlone) {
+    cluster_.set_password("started");
+    add("local/a", "{{ nomadVar `nomad/jobs/web` }}");
+    start();
+    EXPECT_TRUE(shows("Task started by client", "Started"));
 }
 
 TEST_F(Templates, NoEventTellsASecret) {

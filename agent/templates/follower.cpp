@@ -71,19 +71,22 @@ std::string as_catalogue(const cluster::ServiceListResponse& response) {
     return model::json::encode_value(all);
 }
 
-cluster::QueryOptions query_of(const Question& question, uint64_t index) {
+cluster::QueryOptions query_of(const Question& question, uint64_t index, const std::string& job_namespace) {
     cluster::QueryOptions query;
     query.set_min_index(index);
     query.set_region(question.region);
-    query.set_namespace_(question.place);
+    const bool own = question.kind == Question::Kind::Service || question.kind == Question::Kind::Services;
+    query.set_namespace_(own ? job_namespace : question.place);
     return query;
 }
 
-// One of the task's variables, or what is known of those whose path begins so.
-Answer pick_variable(const Question& question, const cluster::TaskVariablesResponse& own) {
+// Applies the selector again, since older servers ignore it and return the task's own variables. `own`: the
+// question names one of those.
+Result<Answer> pick_variable(const Question& question, bool own,
+                             const cluster::TaskVariablesResponse& response) {
     if (question.kind == Question::Kind::Variables) {
         cluster::TaskVariablesResponse listed;
-        for (const auto& variable : own.variables()) {
+        for (const auto& variable : response.variables()) {
             if (question.place != "*" && question.place != variable.namespace_()) continue;
             if (!starts_with(variable.path(), question.name)) continue;
             *listed.add_variables() = variable;
@@ -91,7 +94,18 @@ Answer pick_variable(const Question& question, const cluster::TaskVariablesRespo
         }
         return here(model::json::encode_list(listed.variables()));
     }
-    for (const auto& variable : own.variables())
+    if (!response.selected() && !own)
+        return make_error(Code::Unavailable,
+                          "variable {}@{}: the server's version serves only a task's own variables; upgrade "
+                          "the servers",
+                          question.name, question.place)
+            .with_retry(Retry::Yes);
+    if (response.denied())
+        return Answer{
+            Answer::State::Unknown,
+            fmt::format("permission denied for variable {}@{}; check the ACL policies attached to the job",
+                        question.name, question.place)};
+    for (const auto& variable : response.variables())
         if (variable.path() == question.name) return here(model::json::encode(variable));
     return Answer{Answer::State::Absent};
 }
@@ -136,7 +150,7 @@ void Follower::call(const Question& question, const char* method, Request reques
                     Convert convert) {
     auto& followed = followed_[question];
     followed.cancel = std::make_shared<ports::CancelToken>();
-    *request.mutable_query() = query_of(question, index);
+    *request.mutable_query() = query_of(question, index, task_.job_namespace);
     request.mutable_query()->set_auth_token(task_.node_secret);
     std::function<void(Result<Response>)> done = [weak = weak_from_this(), way = way_back_, question, convert,
                                                   serial = followed.serial](Result<Response> response) {
@@ -160,22 +174,20 @@ void Follower::refuse(const Question& question, Error why) {
 }
 
 void Follower::ask_for_variables(const Question& question, uint64_t index) {
-    const auto& own = task_.variables;
-    const bool may = question.place == task_.job_namespace &&
-                     std::find(own.begin(), own.end(), question.name) != own.end();
-    if (question.kind == Question::Kind::Variable && !may)
-        return refuse(
-            question,
-            make_error(Code::PermissionDenied, "variable {}@{}: this task reads only {} of namespace {}",
-                       question.name, question.place, join(own, ", "), task_.job_namespace));
+    const bool own =
+        question.place == task_.job_namespace && std::ranges::count(task_.own_variables, question.name) > 0;
     cluster::TaskVariablesRequest request;
+    if (question.kind == Question::Kind::Variable)
+        request.set_path(valid_utf8(question.name));
+    else
+        request.set_prefix(valid_utf8(question.name));
     request.set_node_id(task_.node_id);
     request.set_secret_id(task_.node_secret);
     request.set_alloc_id(task_.alloc_id);
     request.set_task(task_.task);
     call<cluster::TaskVariablesResponse>(
         question, "Variable.OfTask", request, index,
-        [question](const auto& response) { return pick_variable(question, response); });
+        [question, own](const auto& response) { return pick_variable(question, own, response); });
 }
 
 void Follower::ask_vault(const Question& question, uint64_t index) {

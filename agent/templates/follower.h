@@ -36,7 +36,7 @@ struct TaskIdentity {
     std::string alloc_id;
     std::string task;
     std::string job_namespace;
-    std::vector<std::string> variables;  // paths of those that it may read, in that namespace; no others
+    std::vector<std::string> own_variables;  // the only paths that servers of feature level 1 return
 };
 
 class Follower : public std::enable_shared_from_this<Follower> {
@@ -46,7 +46,8 @@ class Follower : public std::enable_shared_from_this<Follower> {
     using FileVersion = std::function<std::string(const std::string& name)>;
 
     // Lives on the strand; `told` is called there, never inside of a call. After an error the question is no
-    // longer followed.
+    // longer followed. A variable that the task may not read stays followed: its answer is Unknown, with
+    // the reason as its text.
     struct Sources {  // each may be null
         ports::ClusterPort* cluster;
         std::shared_ptr<const ConsulClient> consul;

@@ -8,10 +8,10 @@
 
 #include "agent/allocdir/beneath.h"
 #include "agent/templates/env_file.h"
+#include "agent/templates/limits.h"
 #include "base/files.h"
 #include "base/strings.h"
 #include "proto/model/model.pb.h"
-#include "template/json.h"
 #include "template/limits.h"
 #include "template/template.h"
 
@@ -62,6 +62,9 @@ class TaskSources : public templates::Sources {
         : task_(task), answers_(answers), output_(output) {}
 
     Result<templates::Answer> answer(const templates::Question& question) override {
+        if (const auto known = output_.read.find(question); known != output_.read.end()) return known->second;
+        bytes_ += question.name.size();
+        DROVER_CHECK(check_template_dependencies(output_.read.size() + 1, bytes_));
         auto& read = output_.read[question];
         if (question.kind == templates::Question::Kind::File) {
             read.state = templates::Answer::State::Absent;
@@ -69,6 +72,7 @@ class TaskSources : public templates::Sources {
         } else if (const auto found = answers_.find(question); found != answers_.end()) {
             read = found->second;
         }
+        bytes_ += read.text.size();
         return read;
     }
     std::optional<std::string> environment(std::string_view name) override {
@@ -94,33 +98,8 @@ class TaskSources : public templates::Sources {
     const TemplateTask& task_;
     const TemplateAnswers& answers_;
     TemplateOutput& output_;
+    size_t bytes_ = 0;  // of output_.read
 };
-
-void redact(const templates::Value& value, std::string& text) {
-    if (value.kind() == templates::Kind::Text && !value.is_nil() && !value.text().empty())
-        text = replace_all(text, value.text(), "[redacted]");
-    for (const auto& [key, item] : value.kind() == templates::Kind::Map ? value.entries() : templates::Map())
-        redact(item, text);
-    for (const auto& item : value.kind() == templates::Kind::List ? value.items() : templates::List())
-        redact(item, text);
-}
-
-// An error may quote what a secret says; events and logs must not.
-std::string without_secrets(std::string text, const TemplateAnswers& answers) {
-    using Kind = templates::Question::Kind;
-    for (const auto& [question, answer] : answers) {
-        const bool secret = question.kind == Kind::Variable || question.kind == Kind::VaultSecret ||
-                            question.kind == Kind::VaultCertificate;
-        if (!secret || answer.state != templates::Answer::State::Here) continue;
-        try {
-            const auto json = templates::parse_json(answer.text, templates::Numbers::Digits);
-            for (const auto* part : {"Items", "data", "auth", "wrap_info"})
-                if (const auto* values = json.find(part)) redact(*values, text);
-        } catch (const templates::Failure&) {  // then it has put nothing into the error
-        }
-    }
-    return text;
-}
 
 FileLook look_of(const model::Template& block) {
     FileLook look;
@@ -163,8 +142,7 @@ Status render(const model::Template& block, const TemplateTask& task, const Temp
 TemplateOutput render_template(const model::Template& block, const TemplateTask& task,
                                const TemplateAnswers& answers) {
     TemplateOutput out;
-    if (Status done = render(block, task, answers, out); !done)
-        out.error = without_secrets(done.error().message(), answers);
+    if (Status done = render(block, task, answers, out); !done) out.error = done.error().message();
     return out;
 }
 

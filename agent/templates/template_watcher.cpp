@@ -5,6 +5,7 @@
 
 #include <fmt/format.h>
 
+#include "agent/templates/limits.h"
 #include "base/strings.h"
 
 namespace drover::agent {
@@ -100,16 +101,15 @@ void TemplateWatcher::render(size_t which) {
 void TemplateWatcher::on(const watch_event::Rendered& event) {
     auto& one = all_[event.which];
     one.rendering = false;
-    if (!event.error.empty()) {
-        failed_ = true;
-        actions_.emplace_back(watch_action::Fail{event.error});
-        return;
-    }
+    if (!event.error.empty()) return fail(event.error);
     one.asked = event.asked;
     one.missing = event.missing;
     one.written |= event.missing.empty();
     if (one.rules.once && one.written) one.asked.clear();
     follow();
+    if (failed_) return;
+    const auto denied = [this](const auto& question) { return followed_.at(question).denied; };
+    if (one.written && std::ranges::any_of(one.asked, denied)) tell_missing();  // the file stays as it is
     // Another template may have asked the same, and been answered meanwhile. What this one heard itself is
     // due in time.
     if (!one.due_at)
@@ -118,10 +118,24 @@ void TemplateWatcher::on(const watch_event::Rendered& event) {
     if (one.again && !(one.rules.once && one.written)) render(event.which);
 }
 
+void TemplateWatcher::fail(const std::string& why) {
+    failed_ = true;
+    actions_.emplace_back(watch_action::Fail{why});
+}
+
+void TemplateWatcher::check_limits(size_t dependencies) {
+    size_t bytes = 0;
+    for (const auto& [question, source] : followed_) bytes += source.bytes;
+    if (const auto within = check_template_dependencies(dependencies, bytes); !within)
+        fail(within.error().message());
+}
+
 // What any template asks for, and no more.
 void TemplateWatcher::follow() {
     std::set<templates::Question> wanted;
     for (const auto& one : all_) wanted.insert(one.asked.begin(), one.asked.end());
+    check_limits(wanted.size());
+    if (failed_) return;
     for (auto at = followed_.begin(); at != followed_.end();) {
         if (wanted.contains(at->first)) {
             ++at;
@@ -138,7 +152,11 @@ void TemplateWatcher::follow() {
 void TemplateWatcher::on(const watch_event::Answered& event) {
     const auto source = followed_.find(event.question);
     if (source == followed_.end()) return;
-    source->second = {.news = ++news_};
+    if (source->second.denied && event.denial.empty()) told_.clear();  // the next denial is reported again
+    source->second = {
+        .news = ++news_, .error = event.denial, .bytes = event.bytes, .denied = !event.denial.empty()};
+    check_limits(followed_.size());
+    if (failed_) return;
     for (size_t i = 0; i < all_.size(); ++i) {
         auto& one = all_[i];
         if (!one.asked.contains(event.question)) continue;
@@ -167,11 +185,7 @@ void TemplateWatcher::on(const watch_event::Unanswered& event) {
     const auto& retries = retries_for(event.question, retries_);
     const bool last =
         event.retry == Retry::No || (retries.attempts > 0 && source.attempts >= retries.attempts);
-    if (needed && last) {
-        failed_ = true;
-        actions_.emplace_back(watch_action::Fail{event.error});
-        return;
-    }
+    if (needed && last) return fail(event.error);
     const auto doublings = std::min<int64_t>(source.attempts - 1, 30);
     const bool capped = retries.backoff_ns > (retries.backoff_max_ns >> doublings);
     const int64_t delay = capped ? retries.backoff_max_ns : retries.backoff_ns << doublings;
@@ -244,11 +258,12 @@ void TemplateWatcher::on(const watch_event::TimerFired&) {
         source.again_at.reset();
         actions_.emplace_back(watch_action::Follow{question});
     }
-    if (passed(tell_at_)) tell_missing();
+    if (!passed(tell_at_)) return;
+    tell_at_ = tick_.now_ns + kTellAfterNs;  // the set may change
+    tell_missing();
 }
 
 void TemplateWatcher::tell_missing() {
-    tell_at_ = tick_.now_ns + kTellAfterNs;  // the set may change
     std::set<std::string> names;
     for (const auto& one : all_) names.insert(one.missing.begin(), one.missing.end());
     if (names.empty()) return;

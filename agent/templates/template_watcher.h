@@ -64,6 +64,8 @@ struct Rendered {
 };
 struct Answered {
     templates::Question question;
+    size_t bytes = 0;
+    std::string denial = {};  // why the task may not read it
 };
 struct Unanswered {  // Follow has ended
     templates::Question question;
@@ -146,6 +148,8 @@ class TemplateWatcher {
         int64_t attempts = 0;  // in vain, one after the other
         std::string error;
         std::optional<int64_t> again_at;
+        size_t bytes = 0;
+        bool denied = false;
     };
 
     void on(const watch_event::Begin&);
@@ -159,6 +163,8 @@ class TemplateWatcher {
 
     void render(size_t which);
     void follow();
+    void fail(const std::string& why);
+    void check_limits(size_t dependencies);
     void note_change(size_t which);
     void check_ready();
     bool refreshing(const One& one) const;

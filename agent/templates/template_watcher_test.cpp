@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "agent/templates/env_file.h"
+#include "agent/templates/limits.h"
 #include "base/strings.h"
 
 namespace drover::agent {
@@ -76,6 +77,23 @@ class Watch {
     TemplateWatcher watcher_;
     int64_t now_ = 0, timer_ = INT64_MAX;
 };
+
+TEST(TemplateWatcher, AllTemplatesShareTheLimits) {
+    Watch many({{}, {}});
+    many(watch_event::Begin{});
+    watch_event::Rendered full;
+    for (size_t i = 0; i < kTemplateDependenciesMax; ++i)
+        full.asked.insert({.kind = Question::Kind::Service, .name = std::to_string(i)});
+    EXPECT_TRUE(many(full).starts_with("follow 0"));
+    EXPECT_TRUE(many.change(1).starts_with("fail the task's templates exceed the limit of 2048"));
+
+    Watch large({{}, {}});
+    large.start(2);
+    large(watch_event::Rendered{.asked = {kVariable}});
+    EXPECT_EQ(large(watch_event::Answered{kKey, kTemplateDataBytesMax}), "render 1");
+    EXPECT_TRUE(large(watch_event::Answered{kVariable, 1})
+                    .starts_with("fail the task's templates exceed the limit of 64 MiB"));
+}
 
 TEST(TemplateWatcher, ATaskStartsWhenAllItsFilesAreWritten) {
     Watch watch({{}, {}});

@@ -163,7 +163,8 @@ class SecretsHook final : public LifeHook, public std::enable_shared_from_this<S
             if (!values) return finish(std::move(values).error());
             known_[question] = std::move(*values);
         } else if (!known) {
-            return wait(question, answer ? "there is none" : answer.error().message());
+            if (!answer) return wait(question, answer.error().message());
+            return wait(question, answer->state == Answer::State::Unknown ? answer->text : "there is none");
         }
         missing_.erase(found);
         if (missing_.empty()) ask_plugins_from(0);
@@ -215,14 +216,13 @@ class SecretsHook final : public LifeHook, public std::enable_shared_from_this<S
         const auto& context = *control_.context();
         const auto name = context.task->secrets(number).name();
         if (got) {
+            std::vector<std::string> secrets;
+            for (const auto& [key, value] : *got) secrets.push_back(value);
+            task_store(control_).redact("plugin/" + name, secrets);
             of_plugins_[name] = std::move(*got);
             return ask_plugins_from(number + 1);
         }
-        // A plugin may repeat what it was given. Shorter values would be found in any text.
-        constexpr size_t kHiddenFrom = 4;
-        auto why = got.error().message();
-        for (const auto& [key, value] : values())
-            if (value.size() >= kHiddenFrom) why = replace_all(why, value, "(a secret)");
+        const auto& why = got.error().message();
         if (!of_plugins_.contains(name))
             return finish(make_error(got.error().code(), "secret {:?}: {}", name, why));
         control_.show(

@@ -4,7 +4,9 @@
 #include "agent/consul/client.h"
 #include "agent/neighbour/tokens.h"
 #include "agent/task/hooks/hook.h"
+#include "agent/task/hooks/notify.h"
 #include "agent/task/runner_context.h"
+#include "agent/templates/secret_values.h"
 #include "agent/templates/vault_source.h"
 #include "agent/vault/client.h"
 #include "base/clock.h"
@@ -39,11 +41,16 @@ std::shared_ptr<Follower> follow_for_task(TaskControl& control, SourceUse use, F
                           .alloc_id = alloc.id(),
                           .task = context.task->name(),
                           .job_namespace = alloc.namespace_().empty() ? "default" : alloc.namespace_(),
-                          .variables = model::own_variables(alloc.job().id(), alloc.job().parent_id(),
-                                                            alloc.task_group(), context.task->name())};
+                          .own_variables = model::own_variables(alloc.job().id(), alloc.job().parent_id(),
+                                                                alloc.task_group(), context.task->name())};
     auto consul_token = [tokens = agent.tokens, owner = Tokens::Owner(alloc.id(), context.task->name())] {
         const auto token = tokens ? tokens->find(owner, "consul") : std::nullopt;
         return token ? token->secret() : std::string();
+    };
+    auto record_secrets = [store = task_store(control), told = std::move(told)](
+                              const templates::Question& question, Result<templates::Answer> answer) {
+        if (answer) store.redact(secret_source(question), secret_values(question, *answer));
+        told(question, std::move(answer));
     };
     return std::make_shared<Follower>(
         control.strand(), agent.pool,
@@ -52,7 +59,7 @@ std::shared_ptr<Follower> follow_for_task(TaskControl& control, SourceUse use, F
                           .consul_token = std::move(consul_token),
                           .vault = vault_of(control, use),
                           .consul_max_stale_ns = context.client->template_().max_stale()},
-        std::move(identity), std::move(version), std::move(told));
+        std::move(identity), std::move(version), std::move(record_secrets));
 }
 
 }  // namespace drover::agent

@@ -269,8 +269,10 @@ class TemplatesHook final : public LifeHook, public std::enable_shared_from_this
     void answered(const templates::Question& question, Result<templates::Answer> answer) {
         if (!answer)
             return step(watch_event::Unanswered{question, answer.error().message(), answer.error().retry()});
+        const bool unknown = answer->state == templates::Answer::State::Unknown;
+        const watch_event::Answered event{question, answer->text.size(), unknown ? answer->text : ""};
         answers_[question] = std::move(*answer);
-        step(watch_event::Answered{question});
+        step(event);
     }
 
     // Variables of env templates come last, so that they win over the env block.
