@@ -158,7 +158,7 @@ class Debug(unittest.TestCase):
     def test_texts_of_errors_are_kept_on_request_and_nothing_else(self) -> None:
         self.cli("operator", "debug", "-duration=0s", "-error-texts", "-max-jobs=1", "-output", self.output())
         files = unpacked(self.output())
-        self.assertIn("/no/planted-variable", files["allocations.json"])
+        self.assertIn("/no/[redacted]", files["allocations.json"])
         self.assertIn("1 of 2 are beyond -max-jobs", files["README.txt"])
         jobs, = (text for name, text in files.items() if name.startswith("jobs/"))
         self.assertNotIn("planted", jobs)
