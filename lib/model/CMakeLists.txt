@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 drover_room(NAME model PCH FULL
-  SRCS canonicalize.cpp connect.cpp cron.cpp diff.cpp diff_annotate.cpp implied.cpp job_compare.cpp next_launch.cpp readable.cpp resources.cpp status.cpp
+  SRCS canonicalize.cpp connect.cpp cron.cpp diff.cpp diff_annotate.cpp implied.cpp job_compare.cpp next_launch.cpp readable.cpp resources.cpp server_fields.cpp status.cpp
        task_hours.cpp time_zone.cpp validate.cpp validate_connect.cpp validate_group.cpp validate_network.cpp validate_task.cpp volumes.cpp
        written_empty.cpp json/decode.cpp json/encode.cpp json/plan.cpp json/reader.cpp json/text.cpp field_path.cpp filter.cpp devices.cpp csi.cpp
        feature_level.cpp

@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "base/clock.h"
+#include "model/server_fields.h"
 #include "proto/cluster/policy.pb.h"
 #include "server-lite/leader/term.h"
 
@@ -18,6 +19,17 @@ size_t rows(const State& state, TableId table) {
     const auto sizes = std::apply([](const auto&... each) { return std::array{each.size()...}; },
                                   const_cast<State&>(state).all());
     return sizes[static_cast<size_t>(table)];
+}
+
+// Clients are exempt: they report status in these fields, and their endpoints choose what to accept.
+std::shared_ptr<const Endpoints::Message> without_server_fields(
+    const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Endpoints::Message> request) {
+    if (method.options().GetExtension(cluster::policy).right() == "client" || !model::has_server_fields(*request))
+        return request;
+    std::shared_ptr<Endpoints::Message> copy(request->New());
+    copy->CopyFrom(*request);
+    model::clear_server_fields(*copy);
+    return copy;
 }
 
 }  // namespace
@@ -101,6 +113,7 @@ std::vector<const google::protobuf::MethodDescriptor*> Endpoints::methods() cons
 void Endpoints::call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
                      Done done, std::shared_ptr<ports::CancelToken> cancel) {
     if (auto writer = writers_.find(&method); writer != writers_.end()) {
+        request = without_server_fields(method, std::move(request));
         const bool here =
             !writer->second.pool || (writer->second.at_once && request->ByteSizeLong() <= kFewBytes);
         if (here) return writer->second.act(std::move(request), std::move(done));

@@ -28,6 +28,20 @@ model::CanonicalizeOptions defaults_of(const Core& core, const State& state, con
     return out;
 }
 
+void keep_parent(const State& state, Job& job) {
+    const auto stored = state.job(job.namespace_(), job.id());
+    // Older versions stored any parent that a request named.
+    const bool is_child =
+        stored && !stored->parent_id().empty() && stored->id().starts_with(stored->parent_id() + "/");
+    const Job& source = is_child ? *stored : Job::default_instance();
+    job.set_parent_id(source.parent_id());
+    job.set_dispatched(source.dispatched());
+    job.set_payload(source.payload());
+    job.clear_dispatch_idempotency_token();
+    if (source.has_dispatch_idempotency_token())
+        job.set_dispatch_idempotency_token(source.dispatch_idempotency_token());
+}
+
 Status may_follow(const Job& existing, const Job& job) {
     if (existing.type() != job.type())
         return make_error(
@@ -87,6 +101,7 @@ Status admit(Core& core, const State& state, Job& job, const std::string& ns,
         return make_error(Code::InvalidArgument, "missing job for registration");
     DROVER_CHECK(model::check_size(job));
     if (job.namespace_().empty()) job.set_namespace_(ns);
+    keep_parent(state, job);
     DROVER_CHECK(fit_to_region(job, core.region));
     // "global" is also what Nomad's clients write into jobs that name no region.
     if (job.region().empty() || job.region() == "global") job.set_region(core.region);

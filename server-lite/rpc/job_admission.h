@@ -13,6 +13,10 @@ namespace drover::server {
 Status admit(Core& core, const State& state, model::Job& job, const std::string& ns,
              const DriverConfigs::Places& places, std::string& warnings);
 
+// Sets the fields that tie a dispatched or periodic child to its parent from the stored job with the same ID,
+// so that an update cannot add, change or remove them.
+void keep_parent(const State& state, model::Job& job);
+
 // PermissionDenied unless the token's policies let it mount each volume of the job as the job wants to, and
 // run its storage plugins.
 Status may_mount(const Core& core, const State& state, const std::string& token, const model::Job& job);

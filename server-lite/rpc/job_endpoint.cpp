@@ -182,7 +182,8 @@ void job_revert(Core& core, const cluster::JobRevertRequest& request,
     cmd::JobUpsert upsert;
     *upsert.mutable_job() = *wanted;
     upsert.mutable_job()->set_stop(false);
-    if (wants_eval(*wanted)) *upsert.mutable_eval() = core.new_eval(*wanted, model::kTriggerJobRegister);
+    keep_parent(*state, *upsert.mutable_job());
+    if (wants_eval(upsert.job())) *upsert.mutable_eval() = core.new_eval(*wanted, model::kTriggerJobRegister);
     auto submission = state->submission(ns, request.job_id(), wanted->version());
     if (!submission && wanted->stop() && wanted->version() > 0)  // stopping creates a version without one
         submission = state->submission(ns, request.job_id(), wanted->version() - 1);

@@ -95,8 +95,9 @@ void job_validate(Core& core, const cluster::JobValidateRequest& request,
     Job job = request.job();
     if (job.namespace_().empty()) job.set_namespace_(namespace_of(request.write()));
     if (auto fitted = fit_to_region(job, core.region); !fitted) return done(std::move(fitted).error());
-    auto notes = model::job_warnings(job);
     const auto state = core.store.snapshot();
+    keep_parent(*state, job);
+    auto notes = model::job_warnings(job);
     model::canonicalize(job, defaults_of(core, *state, job.namespace_()));
     note_unmet(*state, job, notes);
     cluster::JobValidateResponse response;

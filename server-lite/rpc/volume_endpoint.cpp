@@ -67,10 +67,6 @@ Result<HostVolume> admit_volume(Core& core, const cluster::VolumeWriteRequest& r
     const auto state = core.store.snapshot();
     HostVolume volume = request.volume();
     volume.set_namespace_(namespace_of(request.write()));
-    volume.clear_allocations();
-    volume.clear_claims();
-    volume.clear_error();
-    volume.clear_create_time();
     volume.set_state(std::string(model::kVolumePending));
     if (registers) {
         volume.clear_plugin_id();
