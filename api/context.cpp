@@ -62,7 +62,7 @@ cluster::StatusRequest about_region(const ExchangePtr& exchange) {
 
 void read_write(const ExchangePtr& exchange, cluster::WriteOptions& write) {
     write.set_region(exchange->request.param_or("region", write.region()));
-    write.set_namespace_(exchange->request.param_or("namespace", write.namespace_()));
+    if (auto ns = exchange->request.param_or("namespace", ""); !ns.empty()) write.set_namespace_(std::move(ns));
     write.set_auth_token(token_of(exchange->request));
 }
 

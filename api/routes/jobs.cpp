@@ -210,12 +210,15 @@ bool check_job(const ExchangePtr& exchange, const model::Job& job, bool present)
     return false;
 }
 
-// The body of a request about a job. What the query says wins over what the body does; what the job itself
-// names over both. The region "global" is also what Nomad's clients write into jobs that name none.
+// Reads a request that contains a job. The query's namespace overrides the request body's, which overrides the
+// job's. The job's region overrides the other two. The region "global" is also what Nomad's clients write into jobs that name none.
 template <class Req>
 bool read_job(const ExchangePtr& exchange, Req& request) {
     if (!read_body(exchange, request) || !check_job(exchange, request.job(), request.has_job())) return false;
     read_write(exchange, *request.mutable_write());
+    // Servers use the job's namespace if it has one. Validation never overrides it, as in Nomad.
+    if (!request.write().namespace_().empty() && !std::is_same_v<Req, cluster::JobValidateRequest>)
+        request.mutable_job()->set_namespace_(request.write().namespace_());
     if (!request.job().namespace_().empty())
         request.mutable_write()->set_namespace_(request.job().namespace_());
     if (const auto& region = request.job().region(); !region.empty() && region != "global")
