@@ -22,4 +22,18 @@ bool Onlooker::reads_alloc(const std::string& id) const {
     return caller() && (caller()->node || caller()->rights.management());
 }
 
+bool Onlooker::reads_nodes() const {
+    static const auto kNeed = acl::Need::parse("node:read").value();
+    return caller() && caller()->rights.may(kNeed);
+}
+
+void Onlooker::hide_nodes(model::Evaluation& eval) const {
+    if (eval.failed_tg_allocs().empty() || reads_nodes()) return;
+    const auto about_nodes = [](const auto& shortage) { return !shortage.what().starts_with("gang "); };
+    for (auto& [group, metric] : *eval.mutable_failed_tg_allocs()) {
+        auto& shortages = *metric.mutable_shortages();
+        shortages.erase(std::remove_if(shortages.begin(), shortages.end(), about_nodes), shortages.end());
+    }
+}
+
 }  // namespace drover::server

@@ -26,6 +26,9 @@ class Onlooker {
         }
         return alloc;
     }
+    bool reads_nodes() const;
+    // Removes what placement failures report about nodes, unless the caller may read nodes.
+    void hide_nodes(model::Evaluation& eval) const;
 
  private:
     const Caller* caller() const;  // null: the secret is nobody's

@@ -205,8 +205,8 @@ void propose_for_index(Core& core, cmd::Command command,
 // In the order in which they were made.
 void add_stubs(std::vector<AllocPtr> records, const Onlooker& onlooker, cluster::AllocListResponse& out);
 
-// Fills in where a batch job stands in the queue. Only the leader knows.
-void tell_place(const Core& core, const Onlooker& onlooker, model::Evaluation& eval);
+// Returns an evaluation as the caller may see it. The leader adds a batch job's position in the queue.
+model::Evaluation shown_eval(const Core& core, const Onlooker& onlooker, model::Evaluation eval);
 
 // InvalidArgument for what is too long, or has other characters than names may have. `what`: "policy".
 Status check_name(std::string_view what, const std::string& name);

@@ -44,36 +44,43 @@ void add_related(const State& s, model::Evaluation& eval) {
     }
 }
 
-// Lists of what is shown whole.
-template <class T, class Wanted, class Add>
+// Lists whole rows. `shown` returns a row as the caller sees it, or null to skip it. The filter runs on that
+// result, so it cannot probe hidden fields.
+template <class T, class Shown, class Add>
 Status list_whole(const Table<std::shared_ptr<const T>>& table, const cluster::QueryOptions& query,
-                  const Sight& sight, cluster::QueryMeta& meta, Wanted&& wanted, Add&& add) {
+                  const Sight& sight, cluster::QueryMeta& meta, Shown&& shown, Add&& add) {
     static const Filter::View kViews[] = {{T::descriptor(), ""}};
     DROVER_TRY(auto page, Page::of(query, kViews, meta));
     return each_by_age(
         table, query, [](const auto& item) { return item->create_index(); },
-        [&](const Age& age, const std::shared_ptr<const T>& item) {
-            if (!sight.sees(item->namespace_()) || !wanted(*item)) return true;
+        [&](const Age& age, const std::shared_ptr<const T>& row) {
+            const std::shared_ptr<const T> item = sight.sees(row->namespace_()) ? shown(row) : nullptr;
+            if (!item) return true;
             if (page.takes([&](size_t) { return item; }, [&] { return age.token(); })) add(*item);
             return !page.full();
         });
 }
 
-Status eval_list(const cluster::EvalListRequest& r, const State& s, const Sight& sight,
+Status eval_list(const Endpoints& e, const cluster::EvalListRequest& r, const State& s, const Sight& sight,
                  cluster::EvalListResponse& out) {
     DROVER_CHECK(check_id_prefix(r.query(), "eval"));
-    auto wanted = [&](const model::Evaluation& eval) {
-        return (r.status().empty() || eval.status() == r.status()) &&
-               (r.job_id().empty() || eval.job_id() == r.job_id());
+    const auto onlooker = e.onlooker(r.query(), s);
+    const auto shown = [&](const EvalPtr& eval) -> EvalPtr {
+        if (!r.status().empty() && eval->status() != r.status()) return nullptr;
+        if (!r.job_id().empty() && eval->job_id() != r.job_id()) return nullptr;
+        if (eval->failed_tg_allocs().empty() || onlooker.reads_nodes()) return eval;
+        auto copy = std::make_shared<model::Evaluation>(*eval);
+        onlooker.hide_nodes(*copy);
+        return copy;
     };
-    return list_whole(s.evals, r.query(), sight, *out.mutable_meta(), wanted,
+    return list_whole(s.evals, r.query(), sight, *out.mutable_meta(), shown,
                       [&](const model::Evaluation& eval) { *out.add_evals() = eval; });
 }
 
-Status eval_count(const cluster::EvalListRequest& r, const State& s, const Sight& sight,
+Status eval_count(const Endpoints& e, const cluster::EvalListRequest& r, const State& s, const Sight& sight,
                   cluster::EvalCountResponse& out) {
     cluster::EvalListResponse list;
-    DROVER_CHECK(eval_list(r, s, sight, list));
+    DROVER_CHECK(eval_list(e, r, s, sight, list));
     out.set_count(list.evals_size());
     return {};
 }
@@ -133,7 +140,7 @@ Status deployment_list(const cluster::ListRequest& r, const State& s, const Sigh
                        cluster::DeploymentListResponse& out) {
     DROVER_CHECK(check_id_prefix(r.query(), "deployment"));
     return list_whole(
-        s.deployments, r.query(), sight, *out.mutable_meta(), [](const model::Deployment&) { return true; },
+        s.deployments, r.query(), sight, *out.mutable_meta(), std::identity(),
         [&](const model::Deployment& deployment) { *out.add_deployments() = deployment; });
 }
 
@@ -147,14 +154,16 @@ void add_stubs(std::vector<AllocPtr> records, const Onlooker& onlooker, cluster:
     for (const auto& record : records) *out.add_allocs() = onlooker.shown(alloc_stub(*record));
 }
 
-void tell_place(const Core& core, const Onlooker& onlooker, model::Evaluation& eval) {
+model::Evaluation shown_eval(const Core& core, const Onlooker& onlooker, model::Evaluation eval) {
+    onlooker.hide_nodes(eval);
     const auto term = eval.status() == model::kEvalStatusBlocked ? core.term() : nullptr;
-    if (!term) return;
+    if (!term) return eval;
     std::map<std::string, bool> seen;  // it is asked for each waiting job, under the queue's lock
     term->evaluations.batch.tell_place(eval, [&](const std::string& ns) {
         const auto [known, fresh] = seen.try_emplace(ns);
         return fresh ? known->second = onlooker.reads(ns) : known->second;
     });
+    return eval;
 }
 
 void register_eval_endpoints(Endpoints& e) {
@@ -166,12 +175,12 @@ void register_eval_endpoints(Endpoints& e) {
         [&e, &core](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             const auto eval = s.eval(r.eval_id());
             if (!eval) return s.table(TableId::Evals);
-            tell_place(core, e.onlooker(r.query(), s), *out.mutable_eval() = *eval);
+            *out.mutable_eval() = shown_eval(core, e.onlooker(r.query(), s), *eval);
             if (r.related()) add_related(s, *out.mutable_eval());
             return eval->modify_index();
         });
-    e.list<EvalListRequest, EvalListResponse>("Eval.List", {TableId::Evals}, eval_list);
-    e.list<EvalListRequest, EvalCountResponse>("Eval.Count", {TableId::Evals}, eval_count);
+    e.list<EvalListRequest, EvalListResponse>("Eval.List", {TableId::Evals}, std::bind_front(eval_list, std::cref(e)));
+    e.list<EvalListRequest, EvalCountResponse>("Eval.Count", {TableId::Evals}, std::bind_front(eval_count, std::cref(e)));
     e.write<EvalDeleteRequest, EvalDeleteResponse>(
         "Eval.Delete",
         [&core](const auto& r, auto done) {

@@ -6,6 +6,7 @@
 #include "model/status.h"
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
+#include "server-lite/rpc/endpoints.h"
 #include "server-lite/rpc/namespace_admission.h"
 #include "server-lite/scheduler/multiregion.h"
 #include "server-lite/scheduler/scheduler.h"
@@ -95,12 +96,12 @@ Status may_mount(const Core& core, const State& state, const std::string& token,
     return {};
 }
 
-Status admit(Core& core, const State& state, Job& job, const std::string& ns,
+Status admit(Core& core, const State& state, Job& job, const cluster::WriteOptions& write,
              const DriverConfigs::Places& places, std::string& warnings) {
     if (job.id().empty() && job.name().empty() && job.task_groups().empty())
         return make_error(Code::InvalidArgument, "missing job for registration");
     DROVER_CHECK(model::check_size(job));
-    if (job.namespace_().empty()) job.set_namespace_(ns);
+    if (job.namespace_().empty()) job.set_namespace_(namespace_of(write));
     keep_parent(state, job);
     DROVER_CHECK(fit_to_region(job, core.region));
     // "global" is also what Nomad's clients write into jobs that name no region.
@@ -110,7 +111,7 @@ Status admit(Core& core, const State& state, Job& job, const std::string& ns,
                           job.id(), job.region(), core.region);
     auto notes = model::job_warnings(job);
     model::canonicalize(job, defaults_of(core, state, job.namespace_()));
-    note_unmet(state, job, notes);
+    note_unmet(state, job, Onlooker(core.callers, state, write.auth_token()).reads_nodes(), notes);
     warnings = notes.empty() ? "" : model::format_warnings(notes);
     if (job.id().size() > kJobIdBytesMax)
         return make_error(Code::InvalidArgument, "job ID has {} bytes, at most {} are allowed",

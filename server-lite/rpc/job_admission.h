@@ -5,12 +5,13 @@
 #include <vector>
 
 #include "model/canonicalize.h"
+#include "proto/cluster/cluster.pb.h"
 #include "server-lite/core.h"
 
 namespace drover::server {
 
 // Everything that must be said about a job before it may be stored. Fills in what was left out, and `warnings`.
-Status admit(Core& core, const State& state, model::Job& job, const std::string& ns,
+Status admit(Core& core, const State& state, model::Job& job, const cluster::WriteOptions& write,
              const DriverConfigs::Places& places, std::string& warnings);
 
 // Sets the fields that tie a dispatched or periodic child to its parent from the stored job with the same ID,

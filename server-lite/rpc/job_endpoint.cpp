@@ -82,7 +82,7 @@ void job_register(Core& core, const cluster::JobRegisterRequest& request,
     Job job = request.job();
     std::string warnings;
     if (auto status =
-            admit(core, *state, job, namespace_of(request.write()), request.config_places(), warnings);
+            admit(core, *state, job, request.write(), request.config_places(), warnings);
         !status)
         return done(std::move(status).error());
     if (auto may = may_mount(core, *state, request.write().auth_token(), job); !may) return done(may.error());
@@ -376,7 +376,7 @@ void register_job_endpoints(Endpoints& e) {
                 return std::pair(a->create_index(), a->id()) < std::pair(b->create_index(), b->id());
             });
             const auto onlooker = e.onlooker(r.query(), s);
-            for (const auto& eval : evals) tell_place(core, onlooker, *out.add_evals() = *eval);
+            for (const auto& eval : evals) *out.add_evals() = shown_eval(core, onlooker, *eval);
             return s.table(TableId::Evals);
         });
     e.read<JobAllocationsRequest, DeploymentListResponse>(

@@ -30,7 +30,7 @@ void hide_victims(const Onlooker& onlooker, model::PlanAnnotations& plan) {
 }
 
 // Of each group, the first that is placed: where, and how the best nodes scored.
-void explain_placements(const State& state, const cmd::Plan& plan, cluster::JobPlanResponse& response) {
+void explain_placements(const State& state, const Onlooker& onlooker, const cmd::Plan& plan, cluster::JobPlanResponse& response) {
     std::set<std::string> told;
     for (const auto& placed : plan.placements()) {
         if (!told.insert(placed.task_group()).second) continue;
@@ -41,6 +41,7 @@ void explain_placements(const State& state, const cmd::Plan& plan, cluster::JobP
         out.set_node_name(placed.node_name());
         *out.mutable_metrics() = placed.metrics();
         spell_out_scores(*out.mutable_metrics());
+        if (!onlooker.reads_nodes()) continue;
         for (auto& score : *out.mutable_metrics()->mutable_score_meta_data())
             if (const auto node = state.node(score.node_id())) score.set_node_name(node->name());
     }
@@ -52,7 +53,7 @@ void job_plan(Core& core, const cluster::JobPlanRequest& request,
     auto copy = std::make_shared<State>(*core.store.snapshot());
     Job job = request.job();
     cluster::JobPlanResponse response;
-    if (auto status = admit(core, *copy, job, namespace_of(request.write()), request.config_places(),
+    if (auto status = admit(core, *copy, job, request.write(), request.config_places(),
                             *response.mutable_warnings());
         !status)
         return done(std::move(status).error());
@@ -75,13 +76,16 @@ void job_plan(Core& core, const cluster::JobPlanRequest& request,
     // annotations.
     const auto eval = copy->eval(upsert.eval().id());
     auto decision = schedule({copy, eval, core.runtime.unix_now(), std::hash<std::string>()(eval->id())});
+    const Onlooker onlooker(core.callers, *copy, request.write().auth_token());
+    onlooker.hide_nodes(decision.eval);
     *response.mutable_annotations() = decision.eval.plan_annotations();
     *response.mutable_failed_tg_allocs() = decision.eval.failed_tg_allocs();
-    hide_victims({core.callers, *copy, request.write().auth_token()}, *response.mutable_annotations());
+    hide_victims(onlooker, *response.mutable_annotations());
     for (const auto& followup : decision.plan.evals())
         if (followup.triggered_by() != model::kTriggerPreemption) *response.add_created_evals() = followup;
     if (decision.blocked) *response.add_created_evals() = *decision.blocked;
-    if (request.explain()) explain_placements(*copy, decision.plan, response);
+    for (auto& created : *response.mutable_created_evals()) onlooker.hide_nodes(created);
+    if (request.explain()) explain_placements(*copy, onlooker, decision.plan, response);
     if (request.diff()) {
         *response.mutable_diff() = model::diff_jobs(existing.get(), &job, true);
         model::annotate_diff(*response.mutable_diff(), response.annotations());
@@ -99,7 +103,7 @@ void job_validate(Core& core, const cluster::JobValidateRequest& request,
     keep_parent(*state, job);
     auto notes = model::job_warnings(job);
     model::canonicalize(job, defaults_of(core, *state, job.namespace_()));
-    note_unmet(*state, job, notes);
+    note_unmet(*state, job, Onlooker(core.callers, *state, request.write().auth_token()).reads_nodes(), notes);
     cluster::JobValidateResponse response;
     response.set_driver_config_validated(true);
     auto errors =

@@ -76,6 +76,9 @@ void note_volumes(const State& state, const Job& job, std::vector<std::string>& 
             if (volume.type() == "host" && missing.contains(volume.source()))
                 notes.push_back(fmt::format("group \"{}\": no node has the host volume \"{}\"; {}",
                                             group.name(), volume.source(), there_are(known)));
+}
+
+void note_csi_volumes(const State& state, const Job& job, std::vector<std::string>& notes) {
     for (const auto& group : job.task_groups())
         for (const auto& [name, volume] : group.volumes())
             if (volume.type() == "csi" && !volume.per_alloc() &&
@@ -150,12 +153,14 @@ void note_resources(const State& state, const Job& job, std::vector<std::string>
 
 }  // namespace
 
-void note_unmet(const State& state, const Job& job, std::vector<std::string>& notes) {
+void note_unmet(const State& state, const Job& job, bool reads_nodes, std::vector<std::string>& notes) {
     if (state.config().pause_eval_broker())
         notes.push_back(
             "nothing is placed for now: the scheduler's configuration has the evaluation broker paused");
     note_resources(state, job, notes);
     if (state.nodes.size() == 0) return;  // none has come yet
+    note_csi_volumes(state, job, notes);
+    if (!reads_nodes) return;
     note_datacenters(state, job, notes);
     note_drivers(state, job, notes);
     note_volumes(state, job, notes);

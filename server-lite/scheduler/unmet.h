@@ -9,6 +9,7 @@
 
 namespace drover::server {
 
-void note_unmet(const State& state, const model::Job& job, std::vector<std::string>& notes);
+// Compares the job with the nodes only if the submitter `reads_nodes`.
+void note_unmet(const State& state, const model::Job& job, bool reads_nodes, std::vector<std::string>& notes);
 
 }  // namespace drover::server
