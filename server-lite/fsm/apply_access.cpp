@@ -1,15 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 // Policies, tokens and roles of access control.
+#include "server-lite/fsm/apply_access.h"
+
 #include "server-lite/fsm/apply_parts.h"
+#include "server-lite/state/feature_level.h"
 
 namespace drover::server {
 namespace {
 
-Status begin_access(StateWriter& w, uint64_t reset_index) {
-    const auto before = w.state().access_bootstrap.get("");
+constexpr uint32_t kUniqueSecretsLevel = 2;
+
+Status check_bootstrap(const State& state, uint64_t reset_index) {
+    const auto before = state.access_bootstrap.get("");
     if (before && before->index() != reset_index)
         return make_error(Code::FailedPrecondition, "ACL bootstrap already done (reset index: {})",
                           before->index());
+    return {};
+}
+
+Status begin_access(StateWriter& w, uint64_t reset_index) {
+    DROVER_CHECK(check_bootstrap(w.state(), reset_index));
     cmd::AccessBootstrap now;
     now.set_index(w.index());
     w.put<AccessBootstrap>(std::make_shared<const cmd::AccessBootstrap>(now));
@@ -26,7 +36,22 @@ Status check_role_names(const State& state, const cmd::AccessChange& change) {
 
 }  // namespace
 
+Status check_token_change(const State& state, const cmd::AccessChange& change) {
+    // First, since anyone may try to bootstrap and must learn nothing about secrets.
+    if (change.bootstrap()) DROVER_CHECK(check_bootstrap(state, change.reset_index()));
+    for (const auto& token : change.tokens()) {
+        const auto before = state.access_tokens.get(token.accessor_id());
+        if (before && before->secret_id() == token.secret_id()) continue;
+        const auto others = state.access_tokens.in(AccessTokens::BySecret, token.secret_id());
+        if (!others.empty())
+            return make_error(Code::InvalidArgument, "token {} already has this SecretID: delete it first, or use another secret", others.front()->accessor_id());
+    }
+    return {};
+}
+
 Status access_change(StateWriter& w, const cmd::AccessChange& change) {
+    if (!change.copied() && state::feature_level(w.state()) >= kUniqueSecretsLevel)
+        DROVER_CHECK(check_token_change(w.state(), change));
     if (change.bootstrap()) DROVER_CHECK(begin_access(w, change.reset_index()));
     if (!change.copied()) DROVER_CHECK(check_role_names(w.state(), change));
     for (const auto& policy : change.policies()) put_row<AccessPolicies>(w, policy);

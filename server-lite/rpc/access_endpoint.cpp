@@ -10,6 +10,7 @@
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/access.pb.h"
+#include "server-lite/fsm/apply_access.h"
 #include "server-lite/rpc/access_parts.h"
 
 namespace drover::server {
@@ -50,6 +51,7 @@ void bootstrap(Core& core, const cluster::AccessBootstrapRequest& r, Then<cluste
     token.set_type("management");
     token.set_global(true);
     token.set_create_time(core.runtime.unix_now());
+    if (auto status = check_token_change(*core.store.snapshot(), made); !status) return done(std::move(status).error());
     change<cluster::TokenResponse>(core, r.write(), std::move(made), std::move(done),
                                    [&core, reset](uint64_t index) {
                                        if (!reset.empty()) static_cast<void>(remove_tree(reset));
@@ -80,6 +82,7 @@ Status complete(const Core& core, const State& state, ACLToken& token) {
         link.set_id(role->id());
         link.set_name(role->name());
     }
+    if (token.expiration_time() != 0) token.clear_expiration_ttl();  // Nomad shows both
     if (!is_new) {
         if (token.global() != before->global())
             return invalid("a token stays global, or local, as it was made");
@@ -93,6 +96,8 @@ Status complete(const Core& core, const State& state, ACLToken& token) {
     }
     const auto now = core.runtime.unix_now();
     token.set_create_time(now);
+    // A token copied from another cluster may be close to its expiry, or past it.
+    const bool is_copy = !token.accessor_id().empty() && token.expiration_time() > 0;
     if (token.accessor_id().empty()) {
         token.set_accessor_id(core.runtime.new_uuid());
         token.set_secret_id(core.runtime.new_uuid());
@@ -104,7 +109,7 @@ Status complete(const Core& core, const State& state, ACLToken& token) {
     const auto& limits = core.options.config->acl();
     const auto shortest = limits.token_min_expiration_ttl(), longest = limits.token_max_expiration_ttl();
     if (const auto life = token.expiration_time() - now;
-        token.expiration_time() != 0 && (life < shortest || life > longest))
+        token.expiration_time() != 0 && ((life < shortest && !is_copy) || life > longest))
         return invalid(fmt::format("the token would live {}: {} to {} are expected", format_duration(life),
                                    format_duration(shortest), format_duration(longest)));
     return {};
@@ -117,6 +122,7 @@ void put_token(Core& core, const cluster::PutTokenRequest& r, Then<cluster::Toke
         return done(std::move(status).error());
     cmd::AccessChange made;
     *made.add_tokens() = token;
+    if (auto status = check_token_change(*core.store.snapshot(), made); !status) return done(std::move(status).error());
     change<cluster::TokenResponse>(
         core, r.write(), std::move(made), std::move(done),
         [&core](uint64_t index) { return token_at(*core.store.snapshot(), index); });
