@@ -39,7 +39,7 @@ drover_room(NAME server-lite PCH FULL SUBS etcd gossip
     leader/journeys.cpp telemetry/journey.cpp telemetry/measures.cpp telemetry/trace_sender.cpp
     handover.cpp rpc/client_allocs.cpp rpc/job_status_endpoint.cpp rpc/node_eval_endpoint.cpp
     broker/rejections.cpp broker/turns.cpp fsm/apply_csi.cpp fsm/proposals.cpp leader/csi_attacher.cpp leader/csi_calls.cpp state/csi_plugins.cpp
-    rpc/csi_controller_endpoint.cpp rpc/csi_endpoint.cpp rpc/csi_node_endpoint.cpp
+    rpc/csi_controller_endpoint.cpp rpc/csi_endpoint.cpp rpc/csi_node_endpoint.cpp rpc/csi_ownership.cpp
   DEPS base proto model acl http jwt ports sqlite
   LIBS drover_proto_peer drover_proto_raft PkgConfig::SQLITE3 PkgConfig::OPENSSL PkgConfig::ARCHIVE ZLIB::ZLIB re2)
 drover_room(NAME simulation ROOM server-lite PCH FULL

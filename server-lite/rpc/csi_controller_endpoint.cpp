@@ -4,6 +4,7 @@
 #include "base/uuid.h"
 #include "model/csi.h"
 #include "server-lite/leader/term.h"
+#include "server-lite/rpc/csi_ownership.h"
 #include "server-lite/rpc/endpoints.h"
 #include "server-lite/state/csi_plugins.h"
 
@@ -62,7 +63,7 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
 
     void start(bool creates) {
         auto status = admit(creates);
-        if (status) status = creates && !before_ ? create() : validate();
+        if (status) status = creates && !before_ ? authorize_source() : validate();
         if (!status) done_(std::move(status).error());
     }
 
@@ -101,7 +102,11 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
         if (!creates && volume_.external_id().empty())
             return make_error(Code::InvalidArgument,
                               "external_id is missing: what the storage system calls the volume");
-        return {};
+        return creates ? Status() : authorize(volume_.external_id());
+    }
+
+    Status authorize(const std::string& external_id) const {
+        return authorize_external_id(core_, request_->write().auth_token(), volume_.plugin_id(), external_id);
     }
 
     Status keep_what_is_known() {
@@ -140,6 +145,16 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
                                               answer ? (*self.*next)(*answer) : Status(answer.error());
                                           if (!status) self->done_(status.error());
                                       });
+    }
+
+    Status authorize_source() {
+        if (!volume_.clone_id().empty()) DROVER_CHECK(authorize(volume_.clone_id()));
+        if (volume_.snapshot_id().empty()) return create();
+        authorize_csi_snapshot(core_, request_->write().auth_token(), volume_.plugin_id(), volume_.snapshot_id(), volume_.secrets(), [self = shared_from_this()](Status status) {
+            if (status) status = self->create();
+            if (!status) self->done_(std::move(status).error());
+        });
+        return {};
     }
 
     Status create() {
@@ -223,6 +238,8 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
     }
 
     Status store() {
+        // The plugin may have returned an existing volume, or another request registered it meanwhile.
+        if (!before_) DROVER_CHECK(authorize(volume_.external_id()));
         cmd::Command command;
         command.set_request_id(request_->write().request_id());
         command.set_in_namespace(volume_.namespace_());
@@ -281,6 +298,7 @@ Status delete_csi_volume(Core& core, const std::shared_ptr<const cluster::CSIReq
     DROVER_CHECK(may_read_plugins(core, r->write().auth_token()));
     const auto volume = core.store.snapshot()->csi_volumes.get(pair_key(namespace_of(r->write()), r->id()));
     if (!volume) return make_error(Code::NotFound, "volume not found: {}", r->id());
+    DROVER_CHECK(authorize_external_id(core, r->write().auth_token(), volume->plugin_id(), volume->external_id()));
     DROVER_TRY(const auto term,
                able_controller(core, volume->plugin_id(), &CSIControllerInfo::supports_create_delete,
                                "delete volumes: deregister it"));
@@ -361,13 +379,17 @@ Status delete_csi_snapshot(Core& core, const std::shared_ptr<const cluster::CSIR
     DROVER_TRY(const auto term,
                able_controller(core, r->plugin_id(), &CSIControllerInfo::supports_create_delete_snapshot,
                                "delete snapshots"));
-    csi::DeleteRequest request;
-    request.set_id(r->id());
+    const auto authorized = [term, r, done](const Status& status) {
+ if (!status) return done(status.error());
+ csi::DeleteRequest request;
+ request.set_id(r->id());
     *request.mutable_secrets() = r->secrets();
     term->csi_calls.call<csi::Nothing>(r->plugin_id(), "Controller/DeleteSnapshot", request,
                                        [done](const Result<csi::Nothing>& answer) {
                                            answer ? done(cluster::WriteMeta()) : done(answer.error());
-                                       });
+ });
+    };
+    authorize_csi_snapshot(core, r->write().auth_token(), r->plugin_id(), r->id(), r->secrets(), authorized);
     return {};
 }
 
@@ -387,12 +409,14 @@ Status list_csi_snapshots(Core& core, const std::shared_ptr<const cluster::CSIQu
     *request.mutable_secrets() = r->secrets();
     term->csi_calls.call<csi::ListSnapshotsResponse>(
         r->plugin_id(), "Controller/ListSnapshots", request,
-        [r, done](const Result<csi::ListSnapshotsResponse>& answer) {
+        [&core, r, done](const Result<csi::ListSnapshotsResponse>& answer) {
             if (!answer) return done(answer.error());
+            const auto hidden = hidden_external_ids(core, r->query().auth_token(), r->plugin_id());
+            if (!hidden) return done(hidden.error());
             CSISnapshotsResponse response;
             response.mutable_meta()->set_next_token(answer->next_token());
             for (const auto& entry : answer->entries())
-                *response.add_snapshots() = snapshot_of_plugin(entry.snapshot(), r->plugin_id());
+                if (!hidden->contains(entry.snapshot().source_volume_id())) *response.add_snapshots() = snapshot_of_plugin(entry.snapshot(), r->plugin_id());
             done(std::move(response));
         });
     return {};
@@ -405,11 +429,14 @@ Status list_external_volumes(Core& core, const std::shared_ptr<const cluster::CS
         able_controller(core, r->plugin_id(), &CSIControllerInfo::supports_list_volumes, "list its volumes"));
     term->csi_calls.call<csi::ListVolumesResponse>(
         r->plugin_id(), "Controller/ListVolumes", csi_page(*r),
-        [done](const Result<csi::ListVolumesResponse>& answer) {
+        [&core, r, done](const Result<csi::ListVolumesResponse>& answer) {
             if (!answer) return done(answer.error());
+            const auto hidden = hidden_external_ids(core, r->query().auth_token(), r->plugin_id());
+            if (!hidden) return done(hidden.error());
             cluster::CSIExternalVolumesResponse response;
             response.mutable_meta()->set_next_token(answer->next_token());
             for (const auto& entry : answer->entries()) {
+                if (hidden->contains(entry.volume().volume_id())) continue;
                 auto& one = *response.add_volumes();
                 one.set_external_id(entry.volume().volume_id());
                 one.set_capacity_bytes(entry.volume().capacity_bytes());
