@@ -119,7 +119,8 @@ void ask_about(const ExchangePtr& exchange, const std::string& region, cluster::
                std::function<void(const cluster::JudgeResponse*)> then) {
     constexpr int64_t kRememberedNs = 5 * kSecond;
     auto& known = exchange->services;
-    if (region.empty() && known.open && mono_now() < known.open_until_ns) return then(nullptr);
+    const bool needs_namespace = exchange->audit && !request.alloc_id().empty();
+    if (!needs_namespace && region.empty() && known.open && mono_now() < known.open_until_ns) return then(nullptr);
     auto& query = *request.mutable_query();
     query.set_region(region);
     query.set_namespace_(exchange->request.param_or("namespace", ""));
@@ -129,6 +130,7 @@ void ask_about(const ExchangePtr& exchange, const std::string& region, cluster::
         *known.options.cluster, "Access.Judge", std::move(request),
         [exchange, &known, own = region.empty(),
          then = std::move(then)](const Result<cluster::JudgeResponse>& judged) {
+            if (judged && exchange->audit) exchange->audit->in_namespace(judged->object_namespace());
             bool open = judged && judged->everything();
             if (own) {
                 if (judged || judged.error().code() == Code::PermissionDenied) known.open = open;
@@ -161,7 +163,6 @@ void judge(const ExchangePtr& exchange, const Route& route) {
                   if (!judged) return perform(exchange, route);
                   if (!judged->allowed()) return exchange->fail(403, "Permission denied");
                   if (of_alloc && judged->node_id().empty()) return exchange->fail(404, "alloc not found");
-                  if (exchange->audit && of_alloc) exchange->audit->in_namespace(judged->object_namespace());
                   perform(exchange, route);
               });
 }

@@ -65,6 +65,21 @@ std::string namespace_in(const google::protobuf::Message& request) {
     return "";
 }
 
+// Builds the query for the namespace of the object that a request names by ID.
+cluster::JudgeRequest namespace_lookup(const google::protobuf::Message& request, const std::string& right, bool changes) {
+    cluster::JudgeRequest lookup;
+    lookup.set_right(right);
+    lookup.set_alloc_id(text_in(request, "alloc_id"));
+    lookup.set_eval_id(text_in(request, "eval_id"));
+    lookup.set_deployment_id(text_in(request, "deployment_id"));
+    const char* options = request.GetDescriptor()->FindFieldByName("write") ? "write" : "query";
+    auto& query = *lookup.mutable_query();
+    query.set_region(text_in_part(request, options, "region"));
+    query.set_auth_token(text_in_part(request, options, "auth_token"));
+    query.set_allow_stale(!changes);
+    return lookup;
+}
+
 bool fits(const std::vector<std::string>& patterns, std::string_view text) {
     return std::any_of(patterns.begin(), patterns.end(),
                        [&](const std::string& pattern) { return glob_matches(pattern, text); });
@@ -125,16 +140,30 @@ void AuditRecord::find_who(const std::string& secret, const std::string& region,
 }
 
 void AuditRecord::look_at(const google::protobuf::MethodDescriptor& method, const Message& request) {
-    if (!right_.empty()) return;
     right_ = method.options().GetExtension(cluster::policy).right();
-    if (auto name = namespace_in(request); !name.empty()) namespace_ = std::move(name);
+    in_namespace(namespace_in(request));
     if (auto object = object_in(request); !object.empty()) object_ = std::move(object);
 }
 
 void AuditRecord::call(const google::protobuf::MethodDescriptor& method,
                        std::shared_ptr<const Message> request, Done done,
                        std::shared_ptr<ports::CancelToken> cancel) {
-    look_at(method, *request);
+    // A multiregion registration lists the regions first. The record describes the call that follows.
+    if (&method == &ports::cluster_method("Regions.List"))
+        return cluster_.call(method, std::move(request), std::move(done), std::move(cancel));
+    const bool first = right_.empty();
+    if (first) look_at(method, *request);
+    if (!first || method.options().GetExtension(cluster::policy).in() != cluster::OBJECTS)
+        return forward(method, std::move(request), std::move(done), std::move(cancel));
+    ports::call<cluster::JudgeResponse>(
+        cluster_, "Access.Judge", namespace_lookup(*request, right_, changes_),
+        [self = shared_from_this(), &method, request, done = std::move(done), cancel = std::move(cancel)](const Result<cluster::JudgeResponse>& found) {
+            if (found) self->in_namespace(found->object_namespace());
+            self->forward(method, request, done, cancel);
+        });
+}
+
+void AuditRecord::forward(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request, Done done, std::shared_ptr<ports::CancelToken> cancel) {
     if (!changes_ || received_)
         return cluster_.call(method, std::move(request), std::move(done), std::move(cancel));
     received([self = shared_from_this(), &method, request = std::move(request), done = std::move(done),
@@ -144,9 +173,15 @@ void AuditRecord::call(const google::protobuf::MethodDescriptor& method,
     });
 }
 
+// Commands in tasks and garbage collection change state by GET. A filter for reads must not drop them.
+bool AuditRecord::wanted(std::string_view stage) const {
+    const bool changes_by_get = changes_ && (operation_ == "GET" || operation_ == "HEAD");
+    return trail_.wants(endpoint_, stage, operation_) || (changes_by_get && trail_.wants(endpoint_, stage, "PUT"));
+}
+
 void AuditRecord::received(Then then) {
     received_ = true;
-    if (!trail_.wants(endpoint_, kReceived, operation_)) return then({});
+    if (!wanted(kReceived)) return then({});
     trail_.sink_->write(line(kReceived, 0),
                         [self = shared_from_this(), then = std::move(then)](const Status& written) {
                             if (self->trail_.enforced_) self->refused_ = written;
@@ -156,7 +191,7 @@ void AuditRecord::received(Then then) {
 }
 
 void AuditRecord::complete(int status, Then then) {
-    if (!refused_ || !trail_.wants(endpoint_, kComplete, operation_)) return then(refused_);
+    if (!refused_ || !wanted(kComplete)) return then(refused_);
     // What was done is answered as it is: the trail has that it was asked for.
     const bool must = trail_.enforced_ && !received_;
     trail_.sink_->write(line(kComplete, status), [must, then = std::move(then)](const Status& written) {

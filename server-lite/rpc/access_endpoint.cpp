@@ -269,6 +269,11 @@ void register_access_endpoints(Endpoints& e) {
             const bool own = who->node && need->any_of == acl::capability(need->scope, "read");
             out.set_allowed(alloc || own || who->rights.may(*need, namespace_of(r.query())));
             out.set_everything(!core.callers.enabled());
+            const auto report_namespace = [&](const auto& object) {
+                if (object && who->rights.may(*need, object->namespace_())) out.set_object_namespace(object->namespace_());
+            };
+            report_namespace(s.eval(r.eval_id()));
+            report_namespace(s.deployment(r.deployment_id()));
             if (!out.allowed()) return s.index;
             if (alloc) out.set_object_namespace(alloc->alloc->namespace_());
             if (const auto node = s.node(alloc ? alloc->alloc->node_id() : r.node_id())) {
