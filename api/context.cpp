@@ -2,6 +2,7 @@
 #include "api/context.h"
 
 #include "api/limits.h"
+#include "api/page_token.h"
 #include "base/clock.h"
 #include "base/strings.h"
 
@@ -21,7 +22,7 @@ bool read_query(const ExchangePtr& exchange, cluster::QueryOptions& query) {
     query.set_namespace_(request.param_or("namespace", ""));
     query.set_auth_token(token_of(request));
     query.set_prefix(request.param_or("prefix", ""));
-    query.set_next_token(request.param_or("next_token", ""));
+    query.set_next_token(decode_page_token(request.param_or("next_token", "")));
     query.set_filter(request.param_or("filter", ""));
     if (auto text = request.param_or("index", ""); !text.empty()) {
         auto index = parse_uint(text);
@@ -70,7 +71,7 @@ Headers meta_headers(const cluster::QueryMeta& meta) {
     Headers headers = {{"X-Nomad-Index", std::to_string(std::max<uint64_t>(meta.index(), 1))},
                        {"X-Nomad-Knownleader", meta.known_leader() ? "true" : "false"},
                        {"X-Nomad-Lastcontact", std::to_string(meta.last_contact_ns() / kMillisecond)}};
-    if (!meta.next_token().empty()) headers.emplace_back("X-Nomad-Nexttoken", meta.next_token());
+    if (!meta.next_token().empty()) headers.emplace_back("X-Nomad-Nexttoken", encode_page_token(meta.next_token()));
     return headers;
 }
 

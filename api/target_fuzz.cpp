@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Request targets and bodies as they come from the network: parsing, routing, indenting.
+#include "api/page_token.h"
 #include "api/router.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
@@ -8,5 +9,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     if (drover::api::parse_target(text, request))
         static_cast<void>(drover::api::find_route("GET", request.segments));
     static_cast<void>(drover::api::indent_json(text, 4));
+    static_cast<void>(drover::api::decode_page_token(text));
+    DROVER_ASSERT(drover::api::decode_page_token(drover::api::encode_page_token(text)) == text);
     return 0;
 }
