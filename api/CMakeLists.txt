@@ -9,7 +9,7 @@ drover_room(NAME api PCH FULL
   SRCS audit/sink.cpp audit/trail.cpp body_pump.cpp context.cpp exchange.cpp exec_socket.cpp greeting.cpp http_server.cpp message.cpp rates.cpp request.cpp request_body.cpp router.cpp session.cpp tunnel.cpp workers.cpp
        routes/access.cpp routes/agent.cpp routes/allocs.cpp routes/client.cpp routes/cluster.cpp routes/dispatch.cpp routes/evals.cpp routes/events.cpp routes/exec.cpp routes/multiregion.cpp routes/volumes.cpp routes/jobs.cpp routes/login.cpp
        routes/metrics.cpp routes/namespaces.cpp routes/nodes.cpp routes/operator.cpp routes/parse.cpp routes/proxy.cpp routes/services.cpp routes/variables.cpp
-       exec_handshake.cpp page_token.cpp routes/metrics_format.cpp
+       exec_handshake.cpp host_check.cpp page_token.cpp routes/metrics_format.cpp
        routes/csi.cpp routes/page.cpp routes/usage.cpp
   DEPS base model ports jobspec http
   SUBS api_client

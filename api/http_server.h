@@ -69,6 +69,7 @@ struct HttpOptions {
     // How the HTTP port of another agent of that region (empty: this one) is called where it speaks TLS.
     // Empty: it can't be.
     std::function<drover::http::TlsOptions(const std::string& region)> agents_tls;
+    std::vector<std::string> allowed_hosts;  // for browsers (host_check.h); empty: any
     AuditTrail* audit = nullptr;  // null: none; must outlive the server
     // Where tasks ask, always with a token; null: nowhere.
     std::shared_ptr<ports::TaskSockets> tasks;

@@ -3,6 +3,7 @@
 
 #include "api/context.h"
 #include "api/exec_handshake.h"
+#include "api/host_check.h"
 #include "api/routes/page.h"
 #include "api/services.h"
 #include "base/clock.h"
@@ -202,6 +203,8 @@ void answer(const ExchangePtr& exchange) {
 }  // namespace
 
 void dispatch(const ExchangePtr& exchange) {
+    if (const auto& hosts = exchange->services.options.allowed_hosts; !hosts.empty())
+        if (const auto status = check_browser_host(exchange->request, hosts); !status) return exchange->fail(403, status.error().message());
     if (!exchange->request.of_task) {
         if (!token_comes_later(exchange->request)) return answer(exchange);
         const auto* route = find_route(exchange->request.method, exchange->request.segments).route;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Request targets and bodies as they come from the network: parsing, routing, indenting.
+#include "api/host_check.h"
 #include "api/page_token.h"
 #include "api/router.h"
 
@@ -11,5 +12,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     static_cast<void>(drover::api::indent_json(text, 4));
     static_cast<void>(drover::api::decode_page_token(text));
     DROVER_ASSERT(drover::api::decode_page_token(drover::api::encode_page_token(text)) == text);
+    request.headers = {{"origin", "null"}, {"host", std::string(text)}};
+    static_cast<void>(drover::api::check_browser_host(request, {}));
     return 0;
 }

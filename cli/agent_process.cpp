@@ -226,6 +226,11 @@ void AgentProcess::serve_http() {
     o.audit = audit_.get();
     o.tasks = sockets_;
     o.access_control = c.acl().enabled();
+    const bool relies_on_loopback = !o.access_control && !https_ && !http_->beyond_this_machine();
+    if (relies_on_loopback || !c.http_allowed_hosts().empty()) {
+        o.allowed_hosts.assign(c.http_allowed_hosts().begin(), c.http_allowed_hosts().end());
+        o.allowed_hosts.push_back(c.advertise().http());  // other agents forward requests to this name
+    }
     if (tls_->identity())
         o.agents_tls = [tls = tls_](const std::string& region) {
             return http::TlsOptions{.identity = tls->identity(), .names = tls->agent_names(region)};

@@ -29,6 +29,7 @@ constexpr std::string_view kWorking[] = {
     "leave_on_terminate",
     "disable_update_check",
     "disable_anonymous_signature",
+    "http_allowed_hosts",
     "http_api_response_headers",
     "bind_addr",
     "ports",

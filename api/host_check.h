@@ -1,0 +1,13 @@
+// SPDX-License-Identifier: Apache-2.0
+// Guards against DNS rebinding: a web page whose own name resolves to the agent passes the same-origin check.
+#pragma once
+#include <span>
+
+#include "api/request.h"
+
+namespace drover::api {
+
+// Refuses a browser's request unless its Host is localhost, an IP address or one of `allowed`.
+Status check_browser_host(const Request& request, std::span<const std::string> allowed);
+
+}  // namespace drover::api
