@@ -176,6 +176,13 @@ bool tells_everybody(const Route& route) {
     return false;
 }
 
+// As in Nomad, a GET can also collect garbage and change gossip keys.
+bool is_read(const Request& request, const RouteMatch& match) {
+    if (request.method != "GET" && request.method != "HEAD") return false;
+    if (match.route->pattern == "/v1/agent/keyring/*") return match.args[0] == "list";
+    return !match.route->pattern.ends_with("/gc");
+}
+
 void answer(const ExchangePtr& exchange) {
     const auto& request = exchange->request;
     if (serve_page(exchange)) return;
@@ -185,9 +192,8 @@ void answer(const ExchangePtr& exchange) {
     if (!match.route && match.path_known && request.method == "OPTIONS") return cors_preflight(exchange);
     if (!match.route)
         return match.path_known ? exchange->fail(405, "Invalid method") : exchange->fail(404, "");
-    // Any page can send a request that changes something to an agent on the reader's machine. Garbage is collected by
-    // GET too, since that is how clients of Nomad ask.
-    const bool reads = (request.method == "GET" || request.method == "HEAD") && !match.route->pattern.ends_with("/gc");
+    // Any page can send a request that changes something to an agent on the reader's machine.
+    const bool reads = is_read(request, match);
     if (!reads && !request.same_origin())
         return exchange->fail(403, "request origin not allowed by this server");
     exchange->args = std::move(match.args);

@@ -270,7 +270,7 @@ void register_access_endpoints(Endpoints& e) {
             out.set_allowed(alloc || own || who->rights.may(*need, namespace_of(r.query())));
             out.set_everything(!core.callers.enabled());
             const auto report_namespace = [&](const auto& object) {
-                if (object && who->rights.may(*need, object->namespace_())) out.set_object_namespace(object->namespace_());
+                if (object && !need->open && need->scope == acl::Scope::Namespace && who->rights.may(*need, object->namespace_())) out.set_object_namespace(object->namespace_());
             };
             report_namespace(s.eval(r.eval_id()));
             report_namespace(s.deployment(r.deployment_id()));
