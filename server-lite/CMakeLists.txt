@@ -59,6 +59,7 @@ drover_test(NAME server_handover PCH FULL DEPS server-lite SRCS handover_test.cp
 drover_test(NAME server_access PCH FULL DEPS server-lite SRCS access/callers_test.cpp)
 drover_test(NAME server_etcd PCH FULL DEPS server-lite http_testing SRCS etcd/etcd_faults_test.cpp etcd/etcd_log_test.cpp)
 drover_test(NAME server_replicas PCH FULL DEPS server-lite simulation jobspec SRCS leader/replicas_test.cpp voters_test.cpp)
+drover_test(NAME server_admission PCH FULL DEPS server-lite SRCS rpc/admission_test.cpp)
 drover_test(NAME server_tls PCH FULL DEPS server-lite simulation jobspec tls SRCS rpc/cluster_tls_test.cpp)
 drover_test(NAME gossip PCH FULL DEPS gossip SRCS gossip/pool_test.cpp)
 drover_test(NAME gossip_simulation LABEL sim PCH FULL DEPS gossip SRCS gossip/simulation_test.cpp)
