@@ -63,7 +63,8 @@ cluster::StatusRequest about_region(const ExchangePtr& exchange) {
 
 void read_write(const ExchangePtr& exchange, cluster::WriteOptions& write) {
     write.set_region(exchange->request.param_or("region", write.region()));
-    if (auto ns = exchange->request.param_or("namespace", ""); !ns.empty()) write.set_namespace_(std::move(ns));
+    if (auto ns = exchange->request.param_or("namespace", ""); !ns.empty())
+        write.set_namespace_(std::move(ns));
     write.set_auth_token(token_of(exchange->request));
 }
 
@@ -71,7 +72,8 @@ Headers meta_headers(const cluster::QueryMeta& meta) {
     Headers headers = {{"X-Nomad-Index", std::to_string(std::max<uint64_t>(meta.index(), 1))},
                        {"X-Nomad-Knownleader", meta.known_leader() ? "true" : "false"},
                        {"X-Nomad-Lastcontact", std::to_string(meta.last_contact_ns() / kMillisecond)}};
-    if (!meta.next_token().empty()) headers.emplace_back("X-Nomad-Nexttoken", encode_page_token(meta.next_token()));
+    if (!meta.next_token().empty())
+        headers.emplace_back("X-Nomad-Nexttoken", encode_page_token(meta.next_token()));
     return headers;
 }
 

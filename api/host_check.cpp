@@ -19,14 +19,16 @@ bool is_from_browser(const Request& request) {
 
 // Returns the host in lower case, without port, brackets and final dot.
 std::string bare_host(std::string_view authority) {
-    auto host = authority.starts_with('[') ? authority.substr(1, authority.find(']') - 1) : authority.substr(0, authority.find(':'));
+    auto host = authority.starts_with('[') ? authority.substr(1, authority.find(']') - 1)
+                                           : authority.substr(0, authority.find(':'));
     if (host.ends_with('.')) host.remove_suffix(1);
     return to_lower(host);
 }
 
 bool is_ip_literal(const std::string& host) {
     in6_addr unused{};
-    return ::inet_pton(AF_INET, host.c_str(), &unused) == 1 || ::inet_pton(AF_INET6, host.c_str(), &unused) == 1;
+    return ::inet_pton(AF_INET, host.c_str(), &unused) == 1 ||
+           ::inet_pton(AF_INET6, host.c_str(), &unused) == 1;
 }
 
 }  // namespace
@@ -38,7 +40,10 @@ Status check_browser_host(const Request& request, std::span<const std::string> a
     if (host == "localhost" || host.ends_with(".localhost") || is_ip_literal(host) ||
         std::ranges::any_of(allowed, [&](const std::string& name) { return bare_host(name) == host; }))
         return {};
-    return make_error(Code::PermissionDenied, "host {:?} is not allowed for browsers: use localhost or an IP address, or add the name to http_allowed_hosts in the agent's configuration", host);
+    return make_error(Code::PermissionDenied,
+                      "host {:?} is not allowed for browsers: use localhost or an IP address, or add the "
+                      "name to http_allowed_hosts in the agent's configuration",
+                      host);
 }
 
 }  // namespace drover::api

@@ -70,7 +70,7 @@ struct HttpOptions {
     // Empty: it can't be.
     std::function<drover::http::TlsOptions(const std::string& region)> agents_tls;
     std::vector<std::string> allowed_hosts;  // for browsers (host_check.h); empty: any
-    AuditTrail* audit = nullptr;  // null: none; must outlive the server
+    AuditTrail* audit = nullptr;             // null: none; must outlive the server
     // Where tasks ask, always with a token; null: nowhere.
     std::shared_ptr<ports::TaskSockets> tasks;
     // Whether callers need a token while no server has said so yet.

@@ -26,7 +26,8 @@ std::string refused(std::string_view target) {
 TEST(PageToken, IsEncodedOnlyWhereNeeded) {
     EXPECT_EQ(encode_page_token("default.web/1%"), "default.web/1%");
     EXPECT_EQ(encode_page_token("a\n\xff"), "hex~610aff");
-    for (const char* token : {"", "a ", "a\n\xff", "hex~61"}) EXPECT_EQ(decode_page_token(encode_page_token(token)), token);
+    for (const char* token : {"", "a ", "a\n\xff", "hex~61"})
+        EXPECT_EQ(decode_page_token(encode_page_token(token)), token);
     for (const char* invalid : {"hex~6", "hex~6g", "hex~-1"}) EXPECT_EQ(decode_page_token(invalid), invalid);
 }
 

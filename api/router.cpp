@@ -121,7 +121,8 @@ void ask_about(const ExchangePtr& exchange, const std::string& region, cluster::
     constexpr int64_t kRememberedNs = 5 * kSecond;
     auto& known = exchange->services;
     const bool needs_namespace = exchange->audit && !request.alloc_id().empty();
-    if (!needs_namespace && region.empty() && known.open && mono_now() < known.open_until_ns) return then(nullptr);
+    if (!needs_namespace && region.empty() && known.open && mono_now() < known.open_until_ns)
+        return then(nullptr);
     auto& query = *request.mutable_query();
     query.set_region(region);
     query.set_namespace_(exchange->request.param_or("namespace", ""));
@@ -210,7 +211,8 @@ void answer(const ExchangePtr& exchange) {
 
 void dispatch(const ExchangePtr& exchange) {
     if (const auto& hosts = exchange->services.options.allowed_hosts; !hosts.empty())
-        if (const auto status = check_browser_host(exchange->request, hosts); !status) return exchange->fail(403, status.error().message());
+        if (const auto status = check_browser_host(exchange->request, hosts); !status)
+            return exchange->fail(403, status.error().message());
     if (!exchange->request.of_task) {
         if (!token_comes_later(exchange->request)) return answer(exchange);
         const auto* route = find_route(exchange->request.method, exchange->request.segments).route;

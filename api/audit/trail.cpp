@@ -66,7 +66,8 @@ std::string namespace_in(const google::protobuf::Message& request) {
 }
 
 // Builds the query for the namespace of the object that a request names by ID.
-cluster::JudgeRequest namespace_lookup(const google::protobuf::Message& request, const std::string& right, bool changes) {
+cluster::JudgeRequest namespace_lookup(const google::protobuf::Message& request, const std::string& right,
+                                       bool changes) {
     cluster::JudgeRequest lookup;
     lookup.set_right(right);
     lookup.set_alloc_id(text_in(request, "alloc_id"));
@@ -157,13 +158,16 @@ void AuditRecord::call(const google::protobuf::MethodDescriptor& method,
         return forward(method, std::move(request), std::move(done), std::move(cancel));
     ports::call<cluster::JudgeResponse>(
         cluster_, "Access.Judge", namespace_lookup(*request, right_, changes_),
-        [self = shared_from_this(), &method, request, done = std::move(done), cancel = std::move(cancel)](const Result<cluster::JudgeResponse>& found) {
+        [self = shared_from_this(), &method, request, done = std::move(done),
+         cancel = std::move(cancel)](const Result<cluster::JudgeResponse>& found) {
             if (found) self->in_namespace(found->object_namespace());
             self->forward(method, request, done, cancel);
         });
 }
 
-void AuditRecord::forward(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request, Done done, std::shared_ptr<ports::CancelToken> cancel) {
+void AuditRecord::forward(const google::protobuf::MethodDescriptor& method,
+                          std::shared_ptr<const Message> request, Done done,
+                          std::shared_ptr<ports::CancelToken> cancel) {
     if (!changes_ || received_)
         return cluster_.call(method, std::move(request), std::move(done), std::move(cancel));
     received([self = shared_from_this(), &method, request = std::move(request), done = std::move(done),
@@ -176,7 +180,8 @@ void AuditRecord::forward(const google::protobuf::MethodDescriptor& method, std:
 // Commands in tasks and garbage collection change state by GET. A filter for reads must not drop them.
 bool AuditRecord::wanted(std::string_view stage) const {
     const bool changes_by_get = changes_ && (operation_ == "GET" || operation_ == "HEAD");
-    return trail_.wants(endpoint_, stage, operation_) || (changes_by_get && trail_.wants(endpoint_, stage, "PUT"));
+    return trail_.wants(endpoint_, stage, operation_) ||
+           (changes_by_get && trail_.wants(endpoint_, stage, "PUT"));
 }
 
 void AuditRecord::received(Then then) {

@@ -39,7 +39,9 @@ class AuditRecord final : public ports::ClusterPort, public std::enable_shared_f
     void find_who(const std::string& secret, const std::string& region, std::function<void()> then);
     bool changes() const { return changes_; }
     const std::string& id() const { return id_; }
-    void in_namespace(const std::string& name) { if (!name.empty()) namespace_ = name; }
+    void in_namespace(const std::string& name) {
+        if (!name.empty()) namespace_ = name;
+    }
     // Before a change is made. `then` runs on the session's strand.
     void received(Then then);
     // Before the request is answered. An error is to be the answer instead. `then` runs on any thread, and is
@@ -51,7 +53,8 @@ class AuditRecord final : public ports::ClusterPort, public std::enable_shared_f
 
  private:
     void look_at(const google::protobuf::MethodDescriptor& method, const Message& request);
-    void forward(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request, Done done, std::shared_ptr<ports::CancelToken> cancel);
+    void forward(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
+                 Done done, std::shared_ptr<ports::CancelToken> cancel);
     bool wanted(std::string_view stage) const;
     std::string line(std::string_view stage, int status) const;
 

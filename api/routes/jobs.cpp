@@ -210,8 +210,9 @@ bool check_job(const ExchangePtr& exchange, const model::Job& job, bool present)
     return false;
 }
 
-// Reads a request that contains a job. The query's namespace overrides the request body's, which overrides the
-// job's. The job's region overrides the other two. The region "global" is also what Nomad's clients write into jobs that name none.
+// Reads a request that contains a job. The query's namespace overrides the request body's, which overrides
+// the job's. The job's region overrides the other two. The region "global" is also what Nomad's clients write
+// into jobs that name none.
 template <class Req>
 bool read_job(const ExchangePtr& exchange, Req& request) {
     if (!read_body(exchange, request) || !check_job(exchange, request.job(), request.has_job())) return false;

@@ -44,7 +44,9 @@ Status check_token_change(const State& state, const cmd::AccessChange& change) {
         if (before && before->secret_id() == token.secret_id()) continue;
         const auto others = state.access_tokens.in(AccessTokens::BySecret, token.secret_id());
         if (!others.empty())
-            return make_error(Code::InvalidArgument, "token {} already has this SecretID: delete it first, or use another secret", others.front()->accessor_id());
+            return make_error(Code::InvalidArgument,
+                              "token {} already has this SecretID: delete it first, or use another secret",
+                              others.front()->accessor_id());
     }
     return {};
 }

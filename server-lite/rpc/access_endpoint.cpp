@@ -51,7 +51,8 @@ void bootstrap(Core& core, const cluster::AccessBootstrapRequest& r, Then<cluste
     token.set_type("management");
     token.set_global(true);
     token.set_create_time(core.runtime.unix_now());
-    if (auto status = check_token_change(*core.store.snapshot(), made); !status) return done(std::move(status).error());
+    if (auto status = check_token_change(*core.store.snapshot(), made); !status)
+        return done(std::move(status).error());
     change<cluster::TokenResponse>(core, r.write(), std::move(made), std::move(done),
                                    [&core, reset](uint64_t index) {
                                        if (!reset.empty()) static_cast<void>(remove_tree(reset));
@@ -122,7 +123,8 @@ void put_token(Core& core, const cluster::PutTokenRequest& r, Then<cluster::Toke
         return done(std::move(status).error());
     cmd::AccessChange made;
     *made.add_tokens() = token;
-    if (auto status = check_token_change(*core.store.snapshot(), made); !status) return done(std::move(status).error());
+    if (auto status = check_token_change(*core.store.snapshot(), made); !status)
+        return done(std::move(status).error());
     change<cluster::TokenResponse>(
         core, r.write(), std::move(made), std::move(done),
         [&core](uint64_t index) { return token_at(*core.store.snapshot(), index); });
@@ -270,7 +272,9 @@ void register_access_endpoints(Endpoints& e) {
             out.set_allowed(alloc || own || who->rights.may(*need, namespace_of(r.query())));
             out.set_everything(!core.callers.enabled());
             const auto report_namespace = [&](const auto& object) {
-                if (object && !need->open && need->scope == acl::Scope::Namespace && who->rights.may(*need, object->namespace_())) out.set_object_namespace(object->namespace_());
+                if (object && !need->open && need->scope == acl::Scope::Namespace &&
+                    who->rights.may(*need, object->namespace_()))
+                    out.set_object_namespace(object->namespace_());
             };
             report_namespace(s.eval(r.eval_id()));
             report_namespace(s.deployment(r.deployment_id()));

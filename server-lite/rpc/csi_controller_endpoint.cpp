@@ -150,10 +150,12 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
     Status authorize_source() {
         if (!volume_.clone_id().empty()) DROVER_CHECK(authorize(volume_.clone_id()));
         if (volume_.snapshot_id().empty()) return create();
-        authorize_csi_snapshot(core_, request_->write().auth_token(), volume_.plugin_id(), volume_.snapshot_id(), volume_.secrets(), [self = shared_from_this()](Status status) {
-            if (status) status = self->create();
-            if (!status) self->done_(std::move(status).error());
-        });
+        authorize_csi_snapshot(core_, request_->write().auth_token(), volume_.plugin_id(),
+                               volume_.snapshot_id(), volume_.secrets(),
+                               [self = shared_from_this()](Status status) {
+                                   if (status) status = self->create();
+                                   if (!status) self->done_(std::move(status).error());
+                               });
         return {};
     }
 
@@ -298,7 +300,8 @@ Status delete_csi_volume(Core& core, const std::shared_ptr<const cluster::CSIReq
     DROVER_CHECK(may_read_plugins(core, r->write().auth_token()));
     const auto volume = core.store.snapshot()->csi_volumes.get(pair_key(namespace_of(r->write()), r->id()));
     if (!volume) return make_error(Code::NotFound, "volume not found: {}", r->id());
-    DROVER_CHECK(authorize_external_id(core, r->write().auth_token(), volume->plugin_id(), volume->external_id()));
+    DROVER_CHECK(
+        authorize_external_id(core, r->write().auth_token(), volume->plugin_id(), volume->external_id()));
     DROVER_TRY(const auto term,
                able_controller(core, volume->plugin_id(), &CSIControllerInfo::supports_create_delete,
                                "delete volumes: deregister it"));
@@ -380,14 +383,14 @@ Status delete_csi_snapshot(Core& core, const std::shared_ptr<const cluster::CSIR
                able_controller(core, r->plugin_id(), &CSIControllerInfo::supports_create_delete_snapshot,
                                "delete snapshots"));
     const auto authorized = [term, r, done](const Status& status) {
- if (!status) return done(status.error());
- csi::DeleteRequest request;
- request.set_id(r->id());
-    *request.mutable_secrets() = r->secrets();
-    term->csi_calls.call<csi::Nothing>(r->plugin_id(), "Controller/DeleteSnapshot", request,
-                                       [done](const Result<csi::Nothing>& answer) {
-                                           answer ? done(cluster::WriteMeta()) : done(answer.error());
- });
+        if (!status) return done(status.error());
+        csi::DeleteRequest request;
+        request.set_id(r->id());
+        *request.mutable_secrets() = r->secrets();
+        term->csi_calls.call<csi::Nothing>(r->plugin_id(), "Controller/DeleteSnapshot", request,
+                                           [done](const Result<csi::Nothing>& answer) {
+                                               answer ? done(cluster::WriteMeta()) : done(answer.error());
+                                           });
     };
     authorize_csi_snapshot(core, r->write().auth_token(), r->plugin_id(), r->id(), r->secrets(), authorized);
     return {};
@@ -416,7 +419,8 @@ Status list_csi_snapshots(Core& core, const std::shared_ptr<const cluster::CSIQu
             CSISnapshotsResponse response;
             response.mutable_meta()->set_next_token(answer->next_token());
             for (const auto& entry : answer->entries())
-                if (!hidden->contains(entry.snapshot().source_volume_id())) *response.add_snapshots() = snapshot_of_plugin(entry.snapshot(), r->plugin_id());
+                if (!hidden->contains(entry.snapshot().source_volume_id()))
+                    *response.add_snapshots() = snapshot_of_plugin(entry.snapshot(), r->plugin_id());
             done(std::move(response));
         });
     return {};

@@ -11,46 +11,60 @@ namespace {
 
 constexpr std::string_view kCsiWriteVolume = "csi-write-volume";
 
-// A plugin's registered IDs, by whether a token has a capability in their namespace. A shared ID can be in both.
+// A plugin's registered IDs, by whether a token has a capability in their namespace. A shared ID can be in
+// both.
 struct ExternalIds {
     std::set<std::string> allowed, denied;
 };
 
-Result<ExternalIds> external_ids(const Core& core, const std::string& token, const std::string& plugin_id, std::string_view capability) {
+Result<ExternalIds> external_ids(const Core& core, const std::string& token, const std::string& plugin_id,
+                                 std::string_view capability) {
     const auto state = core.store.snapshot();
     DROVER_TRY(const auto caller, core.callers.of(*state, token));
     const auto need = acl::Need::parse(capability).value();
     ExternalIds ids;
     state->csi_volumes.each([&](std::string_view, const RowPtr<CsiVolumes>& volume) {
         if (volume->plugin_id() != plugin_id) return;
-        (caller->rights.may(need, volume->namespace_()) ? ids.allowed : ids.denied).insert(volume->external_id());
+        (caller->rights.may(need, volume->namespace_()) ? ids.allowed : ids.denied)
+            .insert(volume->external_id());
     });
     return ids;
 }
 
 Error owned_elsewhere(std::string_view kind, const std::string& id, const std::string& plugin_id) {
-    return make_error(Code::PermissionDenied, "Permission denied: {} {:?} of plugin {:?} belongs to another namespace: use a token that has {} there too", kind, id, plugin_id, kCsiWriteVolume);
+    return make_error(Code::PermissionDenied,
+                      "Permission denied: {} {:?} of plugin {:?} belongs to another namespace: use a token "
+                      "that has {} there too",
+                      kind, id, plugin_id, kCsiWriteVolume);
 }
 
 Error unknown_snapshot_owner(const std::string& id, const std::string& plugin_id) {
-    return make_error(Code::PermissionDenied, "Permission denied: plugin {:?} reports no source volume for snapshot {:?}: check the ID, or use a token that has {} in every namespace that uses the plugin", plugin_id, id, kCsiWriteVolume);
+    return make_error(Code::PermissionDenied,
+                      "Permission denied: plugin {:?} reports no source volume for snapshot {:?}: check the "
+                      "ID, or use a token that has {} in every namespace that uses the plugin",
+                      plugin_id, id, kCsiWriteVolume);
 }
 
 }  // namespace
 
-Result<std::set<std::string>> hidden_external_ids(const Core& core, const std::string& token, const std::string& plugin_id) {
+Result<std::set<std::string>> hidden_external_ids(const Core& core, const std::string& token,
+                                                  const std::string& plugin_id) {
     DROVER_TRY(auto ids, external_ids(core, token, plugin_id, right_of("CSI.ListVolumes")));
     for (const auto& id : ids.allowed) ids.denied.erase(id);
     return std::move(ids.denied);
 }
 
-Status authorize_external_id(const Core& core, const std::string& token, const std::string& plugin_id, const std::string& external_id) {
+Status authorize_external_id(const Core& core, const std::string& token, const std::string& plugin_id,
+                             const std::string& external_id) {
     DROVER_TRY(const auto ids, external_ids(core, token, plugin_id, kCsiWriteVolume));
     if (ids.denied.contains(external_id)) return owned_elsewhere("volume", external_id, plugin_id);
     return {};
 }
 
-void authorize_csi_snapshot(const Core& core, const std::string& token, const std::string& plugin_id, const std::string& snapshot_id, const google::protobuf::Map<std::string, std::string>& secrets, std::function<void(Status)> done) {
+void authorize_csi_snapshot(const Core& core, const std::string& token, const std::string& plugin_id,
+                            const std::string& snapshot_id,
+                            const google::protobuf::Map<std::string, std::string>& secrets,
+                            std::function<void(Status)> done) {
     auto ids = external_ids(core, token, plugin_id, kCsiWriteVolume);
     if (!ids) return done(ids.error());
     if (ids->denied.empty()) return done({});
@@ -60,7 +74,8 @@ void authorize_csi_snapshot(const Core& core, const std::string& token, const st
     const auto term = core.term();
     if (!term) return done(Core::not_leading());
 
-    auto check = [denied = std::move(ids->denied), plugin_id, snapshot_id](const csi::ListSnapshotsResponse& response) -> Status {
+    auto check = [denied = std::move(ids->denied), plugin_id,
+                  snapshot_id](const csi::ListSnapshotsResponse& response) -> Status {
         for (const auto& entry : response.entries()) {
             const auto& source = entry.snapshot().source_volume_id();
             if (entry.snapshot().snapshot_id() != snapshot_id || source.empty()) continue;
@@ -74,7 +89,8 @@ void authorize_csi_snapshot(const Core& core, const std::string& token, const st
     *request.mutable_secrets() = secrets;
     term->csi_calls.call<csi::ListSnapshotsResponse>(
         plugin_id, "Controller/ListSnapshots", request,
-        [check = std::move(check), done = std::move(done)](const Result<csi::ListSnapshotsResponse>& response) {
+        [check = std::move(check),
+         done = std::move(done)](const Result<csi::ListSnapshotsResponse>& response) {
             done(response ? check(*response) : Status(response.error()));
         });
 }

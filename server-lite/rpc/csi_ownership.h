@@ -10,14 +10,20 @@
 
 namespace drover::server {
 
-// Returns the plugin's external IDs that are registered only in namespaces where the token cannot list volumes.
-Result<std::set<std::string>> hidden_external_ids(const Core& core, const std::string& token, const std::string& plugin_id);
+// Returns the plugin's external IDs that are registered only in namespaces where the token cannot list
+// volumes.
+Result<std::set<std::string>> hidden_external_ids(const Core& core, const std::string& token,
+                                                  const std::string& plugin_id);
 
 // Fails unless the token may write volumes in every namespace that has registered the ID.
-Status authorize_external_id(const Core& core, const std::string& token, const std::string& plugin_id, const std::string& external_id);
+Status authorize_external_id(const Core& core, const std::string& token, const std::string& plugin_id,
+                             const std::string& external_id);
 
 // The same for a snapshot's source volume, which it asks the plugin for. If the plugin cannot tell, the token
 // needs the capability for all of the plugin's volumes. Calls `done` once, possibly before it returns.
-void authorize_csi_snapshot(const Core& core, const std::string& token, const std::string& plugin_id, const std::string& snapshot_id, const google::protobuf::Map<std::string, std::string>& secrets, std::function<void(Status)> done);
+void authorize_csi_snapshot(const Core& core, const std::string& token, const std::string& plugin_id,
+                            const std::string& snapshot_id,
+                            const google::protobuf::Map<std::string, std::string>& secrets,
+                            std::function<void(Status)> done);
 
 }  // namespace drover::server

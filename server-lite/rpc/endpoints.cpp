@@ -24,7 +24,8 @@ size_t rows(const State& state, TableId table) {
 // Clients are exempt: they report status in these fields, and their endpoints choose what to accept.
 std::shared_ptr<const Endpoints::Message> without_server_fields(
     const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Endpoints::Message> request) {
-    if (method.options().GetExtension(cluster::policy).right() == "client" || !model::has_server_fields(*request))
+    if (method.options().GetExtension(cluster::policy).right() == "client" ||
+        !model::has_server_fields(*request))
         return request;
     std::shared_ptr<Endpoints::Message> copy(request->New());
     copy->CopyFrom(*request);

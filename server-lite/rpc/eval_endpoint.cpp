@@ -139,9 +139,8 @@ void delete_evals(Core& core, const std::string& request_id,
 Status deployment_list(const cluster::ListRequest& r, const State& s, const Sight& sight,
                        cluster::DeploymentListResponse& out) {
     DROVER_CHECK(check_id_prefix(r.query(), "deployment"));
-    return list_whole(
-        s.deployments, r.query(), sight, *out.mutable_meta(), std::identity(),
-        [&](const model::Deployment& deployment) { *out.add_deployments() = deployment; });
+    return list_whole(s.deployments, r.query(), sight, *out.mutable_meta(), std::identity(),
+                      [&](const model::Deployment& deployment) { *out.add_deployments() = deployment; });
 }
 
 }  // namespace
@@ -179,8 +178,10 @@ void register_eval_endpoints(Endpoints& e) {
             if (r.related()) add_related(s, *out.mutable_eval());
             return eval->modify_index();
         });
-    e.list<EvalListRequest, EvalListResponse>("Eval.List", {TableId::Evals}, std::bind_front(eval_list, std::cref(e)));
-    e.list<EvalListRequest, EvalCountResponse>("Eval.Count", {TableId::Evals}, std::bind_front(eval_count, std::cref(e)));
+    e.list<EvalListRequest, EvalListResponse>("Eval.List", {TableId::Evals},
+                                              std::bind_front(eval_list, std::cref(e)));
+    e.list<EvalListRequest, EvalCountResponse>("Eval.Count", {TableId::Evals},
+                                               std::bind_front(eval_count, std::cref(e)));
     e.write<EvalDeleteRequest, EvalDeleteResponse>(
         "Eval.Delete",
         [&core](const auto& r, auto done) {

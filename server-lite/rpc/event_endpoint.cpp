@@ -167,7 +167,8 @@ void tell_change(const Change& change, const Wanted& wanted, const Onlooker& onl
                 *event.mutable_payload()->mutable_allocation() = onlooker.shown(spelled_alloc(row));
             else
                 show(row, *event.mutable_payload());
-            if constexpr (std::is_same_v<T, Evals>) onlooker.hide_nodes(*event.mutable_payload()->mutable_evaluation());
+            if constexpr (std::is_same_v<T, Evals>)
+                onlooker.hide_nodes(*event.mutable_payload()->mutable_evaluation());
         }
     });
 }

@@ -81,9 +81,7 @@ void job_register(Core& core, const cluster::JobRegisterRequest& request,
         return done(make_error(Code::PermissionDenied, "job registration, dispatch, and scale are disabled"));
     Job job = request.job();
     std::string warnings;
-    if (auto status =
-            admit(core, *state, job, request.write(), request.config_places(), warnings);
-        !status)
+    if (auto status = admit(core, *state, job, request.write(), request.config_places(), warnings); !status)
         return done(std::move(status).error());
     if (auto may = may_mount(core, *state, request.write().auth_token(), job); !may) return done(may.error());
     preserve(job, state->job(job.namespace_(), job.id()).get(), request);

@@ -30,7 +30,8 @@ void hide_victims(const Onlooker& onlooker, model::PlanAnnotations& plan) {
 }
 
 // Of each group, the first that is placed: where, and how the best nodes scored.
-void explain_placements(const State& state, const Onlooker& onlooker, const cmd::Plan& plan, cluster::JobPlanResponse& response) {
+void explain_placements(const State& state, const Onlooker& onlooker, const cmd::Plan& plan,
+                        cluster::JobPlanResponse& response) {
     std::set<std::string> told;
     for (const auto& placed : plan.placements()) {
         if (!told.insert(placed.task_group()).second) continue;
@@ -53,8 +54,8 @@ void job_plan(Core& core, const cluster::JobPlanRequest& request,
     auto copy = std::make_shared<State>(*core.store.snapshot());
     Job job = request.job();
     cluster::JobPlanResponse response;
-    if (auto status = admit(core, *copy, job, request.write(), request.config_places(),
-                            *response.mutable_warnings());
+    if (auto status =
+            admit(core, *copy, job, request.write(), request.config_places(), *response.mutable_warnings());
         !status)
         return done(std::move(status).error());
     const auto existing = copy->job(job.namespace_(), job.id());
@@ -103,7 +104,8 @@ void job_validate(Core& core, const cluster::JobValidateRequest& request,
     keep_parent(*state, job);
     auto notes = model::job_warnings(job);
     model::canonicalize(job, defaults_of(core, *state, job.namespace_()));
-    note_unmet(*state, job, Onlooker(core.callers, *state, request.write().auth_token()).reads_nodes(), notes);
+    note_unmet(*state, job, Onlooker(core.callers, *state, request.write().auth_token()).reads_nodes(),
+               notes);
     cluster::JobValidateResponse response;
     response.set_driver_config_validated(true);
     auto errors =
