@@ -174,7 +174,7 @@ class Audit(WithAgent):
     def check(self, acl: bool) -> None:
         self.start(AUDIT, acl=acl)
         blue = self.token("blue") if acl else ""
-        web = job("web", [task(Actions=[{"Name": "noop", "Command": "/bin/true"}])], Update={"MaxParallel": 1})
+        web = job("web", [task()], Update={"MaxParallel": 1})
         self.agent.run_job(dict(web, Namespace="blue"))
         [alloc] = wait_for("a running task", lambda: [
             one for one in self.agent.get("/v1/job/web/allocations?namespace=blue")
@@ -182,9 +182,10 @@ class Audit(WithAgent):
         deployment = self.agent.get("/v1/job/web/deployment?namespace=blue")["ID"]
 
         with self.subTest("filter"):
-            self.agent.cli("job", "action", "-namespace=blue", "-job=web", "-group=g", "-task=t", "noop", stdin="")
+            with self.assertRaisesRegex(ApiError, "has no action"):
+                self.agent.get(f"/v1/job/web/action?allocID={alloc['ID']}&task=t&action=missing")
             self.agent.get("/v1/client/gc")
-            self.assertEqual(set(self.logged("/v1/job/web/action")), {"blue"})
+            self.assertEqual(self.logged("/v1/job/web/action"), ["blue", "blue"])
             self.assertEqual(len(self.logged("/v1/client/gc")), 2)
             self.assertEqual(self.logged("/v1/job/web/allocations"), [])
             for action, lines in (("list", 0), ("install", 2)):
