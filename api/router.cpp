@@ -3,6 +3,7 @@
 
 #include "api/context.h"
 #include "api/exec_handshake.h"
+#include "api/host_check.h"
 #include "api/routes/page.h"
 #include "api/services.h"
 #include "base/clock.h"
@@ -119,7 +120,9 @@ void ask_about(const ExchangePtr& exchange, const std::string& region, cluster::
                std::function<void(const cluster::JudgeResponse*)> then) {
     constexpr int64_t kRememberedNs = 5 * kSecond;
     auto& known = exchange->services;
-    if (region.empty() && known.open && mono_now() < known.open_until_ns) return then(nullptr);
+    const bool needs_namespace = exchange->audit && !request.alloc_id().empty();
+    if (!needs_namespace && region.empty() && known.open && mono_now() < known.open_until_ns)
+        return then(nullptr);
     auto& query = *request.mutable_query();
     query.set_region(region);
     query.set_namespace_(exchange->request.param_or("namespace", ""));
@@ -129,6 +132,7 @@ void ask_about(const ExchangePtr& exchange, const std::string& region, cluster::
         *known.options.cluster, "Access.Judge", std::move(request),
         [exchange, &known, own = region.empty(),
          then = std::move(then)](const Result<cluster::JudgeResponse>& judged) {
+            if (judged && exchange->audit) exchange->audit->in_namespace(judged->object_namespace());
             bool open = judged && judged->everything();
             if (own) {
                 if (judged || judged.error().code() == Code::PermissionDenied) known.open = open;
@@ -161,7 +165,6 @@ void judge(const ExchangePtr& exchange, const Route& route) {
                   if (!judged) return perform(exchange, route);
                   if (!judged->allowed()) return exchange->fail(403, "Permission denied");
                   if (of_alloc && judged->node_id().empty()) return exchange->fail(404, "alloc not found");
-                  if (exchange->audit && of_alloc) exchange->audit->in_namespace(judged->object_namespace());
                   perform(exchange, route);
               });
 }
@@ -174,6 +177,13 @@ bool tells_everybody(const Route& route) {
     return false;
 }
 
+// As in Nomad, a GET can also collect garbage and change gossip keys.
+bool is_read(const Request& request, const RouteMatch& match) {
+    if (request.method != "GET" && request.method != "HEAD") return false;
+    if (match.route->pattern == "/v1/agent/keyring/*") return match.args[0] == "list";
+    return !match.route->pattern.ends_with("/gc");
+}
+
 void answer(const ExchangePtr& exchange) {
     const auto& request = exchange->request;
     if (serve_page(exchange)) return;
@@ -183,9 +193,8 @@ void answer(const ExchangePtr& exchange) {
     if (!match.route && match.path_known && request.method == "OPTIONS") return cors_preflight(exchange);
     if (!match.route)
         return match.path_known ? exchange->fail(405, "Invalid method") : exchange->fail(404, "");
-    // Any page can send a request that changes something to an agent on the reader's machine. Garbage is collected by
-    // GET too, since that is how clients of Nomad ask.
-    const bool reads = (request.method == "GET" || request.method == "HEAD") && !match.route->pattern.ends_with("/gc");
+    // Any page can send a request that changes something to an agent on the reader's machine.
+    const bool reads = is_read(request, match);
     if (!reads && !request.same_origin())
         return exchange->fail(403, "request origin not allowed by this server");
     exchange->args = std::move(match.args);
@@ -201,6 +210,9 @@ void answer(const ExchangePtr& exchange) {
 }  // namespace
 
 void dispatch(const ExchangePtr& exchange) {
+    if (const auto& hosts = exchange->services.options.allowed_hosts; !hosts.empty())
+        if (const auto status = check_browser_host(exchange->request, hosts); !status)
+            return exchange->fail(403, status.error().message());
     if (!exchange->request.of_task) {
         if (!token_comes_later(exchange->request)) return answer(exchange);
         const auto* route = find_route(exchange->request.method, exchange->request.segments).route;

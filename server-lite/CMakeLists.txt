@@ -40,7 +40,7 @@ drover_room(NAME server-lite PCH FULL SUBS etcd gossip
     leader/journeys.cpp telemetry/journey.cpp telemetry/measures.cpp telemetry/trace_sender.cpp
     handover.cpp rpc/client_allocs.cpp rpc/job_status_endpoint.cpp rpc/node_eval_endpoint.cpp
     broker/rejections.cpp broker/turns.cpp fsm/apply_csi.cpp fsm/proposals.cpp leader/csi_attacher.cpp leader/csi_calls.cpp state/csi_plugins.cpp
-    rpc/csi_controller_endpoint.cpp rpc/csi_endpoint.cpp rpc/csi_node_endpoint.cpp
+    rpc/csi_controller_endpoint.cpp rpc/csi_endpoint.cpp rpc/csi_node_endpoint.cpp rpc/csi_ownership.cpp
   DEPS base proto model acl http jwt ports sqlite
   LIBS drover_proto_peer drover_proto_raft PkgConfig::SQLITE3 PkgConfig::OPENSSL PkgConfig::ARCHIVE ZLIB::ZLIB re2)
 drover_room(NAME simulation ROOM server-lite PCH FULL
@@ -61,6 +61,7 @@ drover_test(NAME server_handover PCH FULL DEPS server-lite SRCS handover_test.cp
 drover_test(NAME server_access PCH FULL DEPS server-lite SRCS access/callers_test.cpp)
 drover_test(NAME server_etcd PCH FULL DEPS server-lite http_testing SRCS etcd/etcd_faults_test.cpp etcd/etcd_log_test.cpp)
 drover_test(NAME server_replicas PCH FULL DEPS server-lite simulation jobspec SRCS leader/replicas_test.cpp voters_test.cpp)
+drover_test(NAME server_admission PCH FULL DEPS server-lite SRCS rpc/admission_test.cpp)
 drover_test(NAME server_tls PCH FULL DEPS server-lite simulation jobspec tls SRCS rpc/cluster_tls_test.cpp)
 drover_test(NAME gossip PCH FULL DEPS gossip SRCS gossip/pool_test.cpp)
 drover_test(NAME gossip_simulation LABEL sim PCH FULL DEPS gossip SRCS gossip/simulation_test.cpp)

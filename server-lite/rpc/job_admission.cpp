@@ -6,6 +6,7 @@
 #include "model/status.h"
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
+#include "server-lite/rpc/endpoints.h"
 #include "server-lite/rpc/namespace_admission.h"
 #include "server-lite/scheduler/multiregion.h"
 #include "server-lite/scheduler/scheduler.h"
@@ -26,6 +27,20 @@ model::CanonicalizeOptions defaults_of(const Core& core, const State& state, con
     if (const auto of = state.namespaces.get(ns))
         if (const auto& pool = of->node_pool_configuration().default_(); !pool.empty()) out.node_pool = pool;
     return out;
+}
+
+void keep_parent(const State& state, Job& job) {
+    const auto stored = state.job(job.namespace_(), job.id());
+    // Older versions stored any parent that a request named.
+    const bool is_child =
+        stored && !stored->parent_id().empty() && stored->id().starts_with(stored->parent_id() + "/");
+    const Job& source = is_child ? *stored : Job::default_instance();
+    job.set_parent_id(source.parent_id());
+    job.set_dispatched(source.dispatched());
+    job.set_payload(source.payload());
+    job.clear_dispatch_idempotency_token();
+    if (source.has_dispatch_idempotency_token())
+        job.set_dispatch_idempotency_token(source.dispatch_idempotency_token());
 }
 
 Status may_follow(const Job& existing, const Job& job) {
@@ -81,12 +96,13 @@ Status may_mount(const Core& core, const State& state, const std::string& token,
     return {};
 }
 
-Status admit(Core& core, const State& state, Job& job, const std::string& ns,
+Status admit(Core& core, const State& state, Job& job, const cluster::WriteOptions& write,
              const DriverConfigs::Places& places, std::string& warnings) {
     if (job.id().empty() && job.name().empty() && job.task_groups().empty())
         return make_error(Code::InvalidArgument, "missing job for registration");
     DROVER_CHECK(model::check_size(job));
-    if (job.namespace_().empty()) job.set_namespace_(ns);
+    if (job.namespace_().empty()) job.set_namespace_(namespace_of(write));
+    keep_parent(state, job);
     DROVER_CHECK(fit_to_region(job, core.region));
     // "global" is also what Nomad's clients write into jobs that name no region.
     if (job.region().empty() || job.region() == "global") job.set_region(core.region);
@@ -95,7 +111,7 @@ Status admit(Core& core, const State& state, Job& job, const std::string& ns,
                           job.id(), job.region(), core.region);
     auto notes = model::job_warnings(job);
     model::canonicalize(job, defaults_of(core, state, job.namespace_()));
-    note_unmet(state, job, notes);
+    note_unmet(state, job, Onlooker(core.callers, state, write.auth_token()).reads_nodes(), notes);
     warnings = notes.empty() ? "" : model::format_warnings(notes);
     if (job.id().size() > kJobIdBytesMax)
         return make_error(Code::InvalidArgument, "job ID has {} bytes, at most {} are allowed",

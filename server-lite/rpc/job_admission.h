@@ -5,13 +5,18 @@
 #include <vector>
 
 #include "model/canonicalize.h"
+#include "proto/cluster/cluster.pb.h"
 #include "server-lite/core.h"
 
 namespace drover::server {
 
 // Everything that must be said about a job before it may be stored. Fills in what was left out, and `warnings`.
-Status admit(Core& core, const State& state, model::Job& job, const std::string& ns,
+Status admit(Core& core, const State& state, model::Job& job, const cluster::WriteOptions& write,
              const DriverConfigs::Places& places, std::string& warnings);
+
+// Sets the fields that tie a dispatched or periodic child to its parent from the stored job with the same ID,
+// so that an update cannot add, change or remove them.
+void keep_parent(const State& state, model::Job& job);
 
 // PermissionDenied unless the token's policies let it mount each volume of the job as the job wants to, and
 // run its storage plugins.

@@ -99,9 +99,7 @@ void job_register(Core& core, const cluster::JobRegisterRequest& request,
         return done(make_error(Code::PermissionDenied, "job registration, dispatch, and scale are disabled"));
     Job job = request.job();
     std::string warnings;
-    if (auto status =
-            admit(core, *state, job, namespace_of(request.write()), request.config_places(), warnings);
-        !status)
+    if (auto status = admit(core, *state, job, request.write(), request.config_places(), warnings); !status)
         return done(std::move(status).error());
     if (auto may = may_mount(core, *state, request.write().auth_token(), job); !may) return done(may.error());
     preserve(job, state->job(job.namespace_(), job.id()).get(), request);
@@ -201,7 +199,8 @@ void job_revert(Core& core, const cluster::JobRevertRequest& request,
     cmd::JobUpsert upsert;
     *upsert.mutable_job() = *wanted;
     upsert.mutable_job()->set_stop(false);
-    if (wants_eval(*wanted)) *upsert.mutable_eval() = core.new_eval(*wanted, model::kTriggerJobRegister);
+    keep_parent(*state, *upsert.mutable_job());
+    if (wants_eval(upsert.job())) *upsert.mutable_eval() = core.new_eval(*wanted, model::kTriggerJobRegister);
     auto submission = state->submission(ns, request.job_id(), wanted->version());
     if (!submission && wanted->stop() && wanted->version() > 0)  // stopping creates a version without one
         submission = state->submission(ns, request.job_id(), wanted->version() - 1);
@@ -394,7 +393,7 @@ void register_job_endpoints(Endpoints& e) {
                 return std::pair(a->create_index(), a->id()) < std::pair(b->create_index(), b->id());
             });
             const auto onlooker = e.onlooker(r.query(), s);
-            for (const auto& eval : evals) tell_place(core, onlooker, *out.add_evals() = *eval);
+            for (const auto& eval : evals) *out.add_evals() = shown_eval(core, onlooker, *eval);
             return s.table(TableId::Evals);
         });
     e.read<JobAllocationsRequest, DeploymentListResponse>(
