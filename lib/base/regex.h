@@ -19,7 +19,7 @@ namespace drover {
 class Regex {
  public:
     struct Limits {
-        size_t bytes_max;  // of what a replacement makes
+        size_t bytes_max;  // of the result
         // Of processor time: each match may look at the text up to its end, so many of them on a long one
         // take long.
         int64_t cpu_ns_max;
@@ -28,12 +28,18 @@ class Regex {
         size_t from, to;
     };
 
+    // With a RegexBudget of its own.
     static Result<Regex> compile(std::string_view pattern);
     // What stands for itself only.
     static std::string quote(std::string_view text);
 
+    // The worst case of one search in a text of this size, at about 10 ns a step. A search cannot be
+    // interrupted, so the methods below return ResourceExhausted instead of starting one above the limit.
+    uint64_t search_steps(size_t text_bytes) const;
+    static constexpr uint64_t kSearchStepsMax = 500'000'000;
+
     // Anywhere in the text.
-    bool matches(std::string_view text) const;
+    Result<bool> matches(std::string_view text) const;
     // The first `count` matches; all when it is negative.
     Result<std::vector<Span>> find(std::string_view text, int64_t count, const Limits& limits) const;
     // $1, $name and ${name} are groups, $$ is a dollar sign.
@@ -44,12 +50,28 @@ class Regex {
                                           const Limits& limits) const;
 
  private:
+    friend class RegexBudget;
+    Status check_search(std::string_view text) const;
     template <class Each>
     Status each(std::string_view text, int64_t count, const Limits& limits, Each&& each) const;
     template <class Expand>
     Result<std::string> replaced(std::string_view text, const Limits& limits, Expand&& expand) const;
 
     std::shared_ptr<const re2::RE2> pattern_;
+};
+
+// Limits the time and memory for compiling all patterns of one request. The unit is one instruction of a
+// compiled pattern: an ASCII character takes one, a Unicode class such as \pL about 1,200.
+class RegexBudget {
+ public:
+    static constexpr uint64_t kInstructionsMax = 500'000;
+
+    // InvalidArgument for a syntax error, ResourceExhausted above a limit.
+    Result<Regex> compile(std::string_view pattern);
+    Status spend(uint64_t instructions);
+
+ private:
+    uint64_t spent_ = 0;
 };
 
 }  // namespace drover

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 drover_room(NAME template
-  SRCS certificate.cpp digest.cpp evaluate.cpp functions_builtin.cpp functions_consul.cpp functions_encoding.cpp functions_environment.cpp
+  SRCS budget.cpp
+       certificate.cpp digest.cpp evaluate.cpp functions_builtin.cpp functions_consul.cpp functions_encoding.cpp functions_environment.cpp
        functions_map.cpp functions_nomad.cpp functions_number.cpp functions_sprig_list.cpp
        functions_sprig_path.cpp functions_sprig_secret.cpp functions_sprig_text.cpp functions_sprig_value.cpp
        functions_text.cpp functions_vault.cpp go_time.cpp

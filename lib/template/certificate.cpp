@@ -13,6 +13,7 @@
 #include <openssl/x509v3.h>
 
 #include "base/clock.h"
+#include "template/limits.h"
 #include "template/value.h"
 
 namespace drover::templates {
@@ -44,6 +45,9 @@ Bytes reader(const std::string& text) {
 }
 
 Key read_key(const std::string& pem) {
+    // Signing cannot be interrupted, and its time grows with the cube of the key's size.
+    if (pem.size() > kPrivateKeyBytesMax)
+        throw Failure{"the private key is longer than " + std::to_string(kPrivateKeyBytesMax) + " bytes"};
     // Without a callback a key with a password would ask for it on the terminal.
     Key key(PEM_read_bio_PrivateKey(
         reader(pem).get(), nullptr, [](char*, int, int, void*) { return -1; }, nullptr));

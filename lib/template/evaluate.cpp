@@ -3,8 +3,8 @@
 
 #include <fmt/format.h>
 
-#include "base/clock.h"
 #include "base/strings.h"
+#include "template/budget.h"
 #include "template/limits.h"
 #include "template/print.h"
 
@@ -82,7 +82,7 @@ class Evaluator {
         explicit Deeper(Evaluator& e) : evaluator(e) {
             if (++evaluator.depth_ > kDepthMax)
                 evaluator.fail(fmt::format("exceeded maximum depth ({})", kDepthMax));
-            evaluator.run_.spend(1);
+            spend(1);
         }
         ~Deeper() { --evaluator.depth_; }
         Deeper(const Deeper&) = delete;
@@ -99,13 +99,17 @@ class Evaluator {
     }
 
     [[noreturn]] void fail(const std::string& what) const {
+        // Dropped whole: a secret that was cut in half could not be redacted.
+        if (what.size() > kErrorBytesMax)
+            fail(fmt::format("the error message is longer than {} KiB", kErrorBytesMax >> 10));
         if (!describe_) throw Failure{"template: " + what};
         const auto before = std::string_view(syntax_.source).substr(0, place_);
         const auto line_start = before.rfind('\n');
         throw Failure{fmt::format("template: :{}:{}: executing {} at <{}>: {}",
                                   1 + std::count(before.begin(), before.end(), '\n'),
                                   line_start == before.npos ? place_ : place_ - line_start - 1,
-                                  go_quoted(*name_), describe_(node_), what)};
+                                  go_quoted(name_->substr(0, kErrorSourceBytesMax)),
+                                  describe_(node_).substr(0, kErrorSourceBytesMax), what)};
     }
 
     static std::string source_of(const Piece& piece) {
@@ -133,7 +137,7 @@ class Evaluator {
     }
 
     Flow walk_one(const Piece& piece, const Value& dot) {
-        run_.spend(1);
+        spend(1);
         switch (piece.kind) {
             case Piece::Text:
                 write(piece.text);
@@ -173,6 +177,7 @@ class Evaluator {
     void write(std::string_view text) {
         if (out_.size() + text.size() > kOutputBytesMax)
             throw Failure{fmt::format("the text is longer than {} MiB", kOutputBytesMax >> 20)};
+        spend_bytes(text.size());
         out_ += text;
     }
 
@@ -207,8 +212,8 @@ class Evaluator {
             for (size_t i = 0; i < over.items().size(); ++i)
                 if (!once(static_cast<int>(i), over.items()[i])) break;
         } else if (over.kind() == Kind::Map) {
+            spend(over.entries().size());
             const Map entries = over.entries();  // the body may change them
-            run_.spend(entries.size());
             for (const auto& [key, item] : entries)
                 if (!once(key, item)) break;
         } else if (over.exists() && !over.is_nil()) {
@@ -222,6 +227,7 @@ class Evaluator {
     // ---- values
 
     Value& variable(std::string_view name) {
+        tick();
         const auto found = std::find_if(variables_.rbegin(), variables_.rend(),
                                         [&](const auto& known) { return known.first == name; });
         if (found == variables_.rend()) fail(fmt::format("undefined variable: {}", name));
@@ -347,8 +353,10 @@ class Evaluator {
                              given.words.size()));
         if (!variadic && given.count() != fixed)
             fail(fmt::format("wrong number of args for {}: want {} got {}", name, fixed, given.count()));
+        spend(given.count() / 3);  // the call's own step covers two arguments
         if (!function.call) return decide(function.name == "or", dot, given);
         Call call{run_, {}};
+        call.args.reserve(given.count() + 1);
         if (receiver.exists()) call.args.push_back(receiver);
         auto type_of = [&](size_t i) { return parameter_type(letters[std::min(i, letters.size() - 1)]); };
         for (size_t i = 0; i < given.words.size(); ++i)
@@ -357,11 +365,11 @@ class Evaluator {
         try {
             size_t bytes = 0;
             for (const auto& value : call.args) bytes += text_size(value);
-            run_.spend_bytes(bytes);
+            require_text(bytes);
+            spend_bytes(bytes);
             auto value = function.call(call);
-            bytes += text_size(value);
-            run_.spend_bytes(text_size(value));
-            if (bytes > 1024) run_.check_time();
+            tick();  // the function may have caught the budget's Failure
+            check_time();
             return value;
         } catch (const Failure& failure) {
             at_call();
@@ -424,8 +432,8 @@ class Evaluator {
     const MissingKey missing_key_;
     Run& run_;
     std::string out_;
-    std::vector<std::pair<std::string, Value>> variables_;  // inner ones last
-    const std::string* name_ = nullptr;                     // of the part that runs
+    std::vector<std::pair<std::string_view, Value>> variables_;  // inner ones last
+    const std::string* name_ = nullptr;                          // of the part that runs
     int depth_ = 0;
 
     size_t place_ = 0;
@@ -435,39 +443,14 @@ class Evaluator {
 
 }  // namespace
 
-void Run::spend(uint64_t steps) {
-    if (steps > steps_left) {
-        steps_left = 0;
-        throw Failure{fmt::format("the template does too much: it was given up after {} steps", kStepsMax)};
-    }
-    constexpr uint64_t kLook = 4096;  // the clock costs more than a step
-    const bool look = steps_left / kLook != (steps_left - steps) / kLook;
-    steps_left -= steps;
-    if (look) check_time();
-}
-
-void Run::spend_parsing(std::string_view text) {
-    constexpr std::string_view kBefore = ",[{\n";
-    spend_items(static_cast<size_t>(
-        std::count_if(text.begin(), text.end(), [&](char c) { return kBefore.find(c) != kBefore.npos; })));
-}
-
-void Run::check_time() const {
-    if (thread_cpu_now() - processor_ns_start > processor_ns)
-        throw Failure{fmt::format("the template takes too long: it was given up after {} seconds",
-                                  processor_ns / kSecond)};
-}
-
-void Run::spend_bytes(size_t bytes) {
-    spend(bytes / kBytesPerStep);
-}
-
-void Run::spend_items(size_t count) {
-    spend(count > kStepsMax ? kStepsMax + 1 : count * kStepsPerItem);
-}
-
 std::optional<std::string> Run::ask(const Question& question, const std::string& words, Wait wait) {
-    asked.insert(question);
+    if (!asked.contains(question)) {
+        constexpr size_t kCopies = 16;  // callers keep a question in several tables, and send it
+        spend_bytes(kCopies * (question.name.size() + words.size()));
+        for (const auto& parameter : question.parameters)
+            spend_bytes(kCopies * (sizeof(std::string) + parameter.size()));
+        asked.insert(question);
+    }
     auto answer = sources->answer(question);
     if (!answer) throw Failure{answer.error().message()};
     if (answer->state == Answer::State::Here) return std::move(answer->text);

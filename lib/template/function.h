@@ -43,20 +43,8 @@ struct Function {
 // Whether rendering waits until there is something by that name, or takes its absence for an answer.
 enum class Wait { ForAnswer, ForThing };
 
-// One rendering: what it has cost, what it asked, and what it keeps from action to action.
+// One rendering: what it asked, and what it keeps from action to action.
 struct Run {
-    uint64_t steps_left;
-    // Throws when the template has done too much.
-    void spend(uint64_t steps);
-    void spend_bytes(size_t bytes);
-    // Before a list or map of so many is made.
-    void spend_items(size_t count);
-    // Before JSON or YAML is read: as many items as the text can have.
-    void spend_parsing(std::string_view text);
-    int64_t processor_ns;  // that it may take
-    int64_t processor_ns_start;
-    void check_time() const;
-
     Sources* sources = nullptr;
     std::set<Question> asked;
     std::set<std::string> missing;  // in words

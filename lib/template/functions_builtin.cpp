@@ -5,6 +5,7 @@
 #include "base/escape.h"
 #include "base/strings.h"
 #include "base/unicode.h"
+#include "template/budget.h"
 #include "template/functions.h"
 #include "template/print.h"
 
@@ -157,7 +158,9 @@ std::string text_to_escape(const Call& c) {
     List values = c.args;
     for (auto& value : values)
         if (!value.exists()) value = "<no value>";
-    return print(values);
+    auto text = print(values);
+    require_text(text.size());
+    return text;
 }
 
 Value html(Call& c) {

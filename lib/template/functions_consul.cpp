@@ -4,6 +4,7 @@
 
 #include "base/escape.h"
 #include "base/strings.h"
+#include "template/budget.h"
 #include "template/functions.h"
 #include "template/json.h"
 #include "template/literal.h"
@@ -41,7 +42,7 @@ Asked asked(Question::Kind kind, const std::string& text, const char* pattern, s
     out.words = (part("tag").empty() ? "" : part("tag") + ".") + out.question.name;
     if (!out.question.place.empty()) out.words += "@" + out.question.place;
     if (!part("query").empty())
-        for (const auto& parameter : split(part("query"), '&')) {
+        for (const auto& parameter : split_text(part("query"), "&")) {
             const auto key = parameter.substr(0, parameter.find('='));
             if (key != "ns" && key != "partition" && key != "peer" && key != "sameness-group")
                 throw Failure{
@@ -148,7 +149,7 @@ std::string status_of(const Value* checks) {
 
 std::vector<std::string> filters_of(const std::string& words, const std::string& service) {
     std::vector<std::string> out;
-    for (const auto& word : words.empty() ? std::vector<std::string>{"passing"} : split(words, ',')) {
+    for (const auto& word : words.empty() ? std::vector<std::string>{"passing"} : split_text(words, ",")) {
         if (word.empty()) continue;
         if (word != "any" && word != "passing" && word != "warning" && word != "critical" &&
             word != "maintenance")
@@ -175,6 +176,7 @@ Value health(Call& c) {
     const auto& tag = service.parts.find("tag")->second;
     List out;
     for (const auto& entry : json->items()) {
+        tick();
         const auto status = status_of(at_path(entry, "Checks"));
         const bool fits = std::any_of(filters.begin(), filters.end(), [&](const auto& filter) {
             return filter == "any" || filter == status;
@@ -430,7 +432,7 @@ Value by_meta(Call& c) {
     std::map<std::string, List> groups;
     for (const auto& service : c[1].items()) {
         std::vector<std::string> parts;
-        for (const auto& name : split(c.text(0), ',')) {
+        for (const auto& name : split_text(c.text(0), ",")) {
             const bool number = ends_with(name, "|int");
             const auto key = name.substr(0, name.size() - (number ? 4 : 0));
             const auto* found = service.find("ServiceMeta")->find(key);
@@ -444,6 +446,7 @@ Value by_meta(Call& c) {
                                     text, go_quoted(text))};
                 text = fmt::format("{:05}", *value);
             }
+            spend_bytes(text.size());
             parts.push_back(value_of(kOdd.replace(text, "_", kRegexLimits)));
         }
         groups[join(parts, "_")].push_back(service);

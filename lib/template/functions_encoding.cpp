@@ -56,13 +56,11 @@ std::optional<bool> truth_of(std::string_view text) {
 
 Value read_json(Call& c) {
     if (c.text(0).empty()) return Map();
-    c.run.spend_parsing(c.text(0));
     return parse_json(c.text(0));
 }
 
 Value read_yaml(Call& c) {
     if (c.text(0).empty()) return Map();
-    c.run.spend_parsing(c.text(0));
     return parse_yaml(c.text(0));
 }
 

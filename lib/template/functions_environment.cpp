@@ -59,7 +59,7 @@ Value refused(Call&) {
 // The map that is named, made when there is none.
 Value inner_map(Call& c, const Value& name) {
     const auto* there = c[0].find(name.text());
-    if (!there) put(c.run, c[0], name, Map());
+    if (!there) put(c[0], name, Map());
     const auto map = *c[0].find(name.text());
     if (!map.is(kAnyMap)) throw Failure{fmt::format("{} is not a map", go_quoted(name.text()))};
     return map;
@@ -67,14 +67,14 @@ Value inner_map(Call& c, const Value& name) {
 
 template <bool kOverwrite>
 Value set(Call& c) {
-    if (kOverwrite || !c[0].find(c.text(1))) put(c.run, c[0], c[1], c[2]);
+    if (kOverwrite || !c[0].find(c.text(1))) put(c[0], c[1], c[2]);
     return "";
 }
 
 template <bool kOverwrite>
 Value map_set(Call& c) {
     const auto map = inner_map(c, c[1]);
-    if (kOverwrite || !map.find(c.text(2))) put(c.run, map, c[2], c[3]);
+    if (kOverwrite || !map.find(c.text(2))) put(map, c[2], c[3]);
     return "";
 }
 

@@ -10,13 +10,12 @@ namespace drover::templates {
 namespace {
 
 // "a/b/c" into maps within maps.
-void explode_into(Call& c, std::string_view function, const Value& root, const std::string& path,
-                  const Value& value) {
+void explode_into(std::string_view function, const Value& root, const std::string& path, const Value& value) {
     auto map = root;
     size_t from = 0;
     for (auto slash = path.find('/'); slash != path.npos; slash = path.find('/', from)) {
         const Value name(path.substr(from, slash - from));
-        if (!map.find(name.text())) put(c.run, map, name, Map());
+        if (!map.find(name.text())) put(map, name, Map());
         const auto next = *map.find(name.text());
         if (!next.is(kAnyMap))
             throw Failure{fmt::format("{}: not a map: {}: {} already has value {}", function,
@@ -25,7 +24,7 @@ void explode_into(Call& c, std::string_view function, const Value& root, const s
         map = next;
         from = slash + 1;
     }
-    if (from < path.size()) put(c.run, map, path.substr(from), value);
+    if (from < path.size()) put(map, path.substr(from), value);
 }
 
 Value explode_pairs(Call& c) {
@@ -34,21 +33,21 @@ Value explode_pairs(Call& c) {
         if (pair.type().name != "*dependency.KeyPair")
             throw Failure{fmt::format("wrong type for value; expected []*dependency.KeyPair; got {}",
                                       c[0].type().name)};
-        explode_into(c, "explode", out, pair.find("Key")->text(), *pair.find("Value"));
+        explode_into("explode", out, pair.find("Key")->text(), *pair.find("Value"));
     }
     return out;
 }
 
 Value explode_map(Call& c) {
     const Value out = Map();
-    for (const auto& [key, value] : c[0].entries()) explode_into(c, "explodeMap", out, key.text(), value);
+    for (const auto& [key, value] : c[0].entries()) explode_into("explodeMap", out, key.text(), value);
     return out;
 }
 
 template <Prefer kPrefer>
 Value merged(Call& c) {
     const auto into = c[0].is_nil() ? Value(Map()) : c[0];
-    merge(c.run, into, c[1], kPrefer);
+    merge(into, c[1], kPrefer);
     return into;
 }
 

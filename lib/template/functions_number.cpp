@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 
+#include "template/budget.h"
 #include "template/functions.h"
 #include "template/literal.h"
 #include "template/print.h"
@@ -70,7 +71,7 @@ Value loop(Call& c) {
     List out;
     if (from < to) {
         const auto count = static_cast<uint64_t>(to) - static_cast<uint64_t>(from);
-        c.run.spend_items(count);
+        require_items(count);
         out.reserve(count);
     }
     for (auto i = from; i < to; ++i) out.emplace_back(i);

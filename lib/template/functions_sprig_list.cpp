@@ -2,6 +2,7 @@
 // sprig's functions over lists and maps.
 #include <fmt/format.h>
 
+#include "template/budget.h"
 #include "template/functions.h"
 #include "template/limits.h"
 #include "template/maps.h"
@@ -12,9 +13,8 @@
 namespace drover::templates {
 namespace {
 
-// A list of any values from a part of another, paid for.
-Value part_of(Call& c, const List& items, size_t from, size_t to) {
-    c.run.spend_items(to - from);
+// A list of any values from a part of another.
+Value part_of(const List& items, size_t from, size_t to) {
     return List(items.begin() + static_cast<int64_t>(from), items.begin() + static_cast<int64_t>(to));
 }
 
@@ -35,18 +35,17 @@ Value last(Call& c) {
 
 Value rest(Call& c) {
     const auto& items = sprig_items(c[0], "find rest");
-    return items.empty() ? Value::nil(kAnyList) : part_of(c, items, 1, items.size());
+    return items.empty() ? Value::nil(kAnyList) : part_of(items, 1, items.size());
 }
 
 Value initial(Call& c) {
     const auto& items = sprig_items(c[0], "find initial");
-    return items.empty() ? Value::nil(kAnyList) : part_of(c, items, 0, items.size() - 1);
+    return items.empty() ? Value::nil(kAnyList) : part_of(items, 0, items.size() - 1);
 }
 
 template <bool kBefore>
 Value with_one(Call& c) {
     const auto& items = sprig_items(c[0], kBefore ? "prepend" : "push");
-    c.run.spend_items(items.size() + 1);
     List out = items;
     out.insert(kBefore ? out.begin() : out.end(), c[1]);
     return out;
@@ -58,7 +57,7 @@ Value concat(Call& c) {
         if (list.kind() != Kind::List)
             throw Failure{
                 fmt::format("Cannot concat type {} as list", list.exists() ? list.type().name : "<nil>")};
-        c.run.spend_items(list.items().size());
+        require_items(out.size() + list.items().size());
         out.insert(out.end(), list.items().begin(), list.items().end());
     }
     return out;
@@ -66,12 +65,11 @@ Value concat(Call& c) {
 
 Value reverse(Call& c) {
     const auto& items = sprig_items(c[0], "find reverse");
-    c.run.spend_items(items.size());
     return List(items.rbegin(), items.rend());
 }
 
-bool among(Call& c, const List& items, const Value& wanted) {
-    c.run.spend(items.size());
+bool among(const List& items, const Value& wanted) {
+    spend(items.size());
     return std::any_of(items.begin(), items.end(),
                        [&](const Value& item) { return deep_equal(item, wanted); });
 }
@@ -79,7 +77,7 @@ bool among(Call& c, const List& items, const Value& wanted) {
 Value unique(Call& c) {
     List out;
     for (const auto& item : sprig_items(c[0], "find uniq"))
-        if (!among(c, out, item)) out.push_back(item);
+        if (!among(out, item)) out.push_back(item);
     return out;
 }
 
@@ -87,7 +85,7 @@ Value without(Call& c) {
     const List dropped(c.args.begin() + 1, c.args.end());
     List out;
     for (const auto& item : sprig_items(c[0], "find without"))
-        if (!among(c, dropped, item)) out.push_back(item);
+        if (!among(dropped, item)) out.push_back(item);
     return out;
 }
 
@@ -99,7 +97,7 @@ Value compact(Call& c) {
 }
 
 Value has(Call& c) {
-    return c[1].exists() && among(c, sprig_items(c[1], "find has"), c[0]);
+    return c[1].exists() && among(sprig_items(c[1], "find has"), c[0]);
 }
 
 Value slice_of(Call& c) {
@@ -109,7 +107,6 @@ Value slice_of(Call& c) {
     const auto from = c.size() > 1 ? sprig_whole(c[1]) : 0, to = c.size() > 2 ? sprig_whole(c[2]) : size;
     if (from < 0 || from > to || to > size)
         throw Failure{fmt::format("reflect.Value.Slice: slice index out of bounds")};
-    c.run.spend_items(static_cast<size_t>(to - from));
     return {List(items.begin() + from, items.begin() + to), c[0].type()};
 }
 
@@ -121,7 +118,7 @@ Value chunk(Call& c) {
     const auto size = static_cast<size_t>(c.whole(0));
     List out;
     for (size_t from = 0; from < items.size(); from += std::min(size, items.size() - from))
-        out.push_back(part_of(c, items, from, std::min(items.size(), from + std::min(size, items.size()))));
+        out.push_back(part_of(items, from, std::min(items.size(), from + std::min(size, items.size()))));
     return {std::move(out), kLists};
 }
 
@@ -135,34 +132,33 @@ Value joined_texts(Call& c) {
     std::string out;
     bool any = false;
     for (const auto& text : sprig_texts(c[1])) {
-        if (std::exchange(any, true)) out += c.text(0);
-        out += text;
+        if (std::exchange(any, true)) append_text(out, c.text(0));
+        append_text(out, text);
     }
     return out;
 }
 
 // Parts by name: ._0, ._1.
 Value split_parts(Call& c, const std::string& text, int64_t count) {
-    c.run.spend_items(count_parts(text, c.text(0)));
     Map out;
     size_t number = 0;
-    for (auto& part : split_text(text, c.text(0), count))
-        out.emplace(fmt::format("_{}", number++), std::move(part));
+    auto parts = split_text(text, c.text(0), count);
+    require_items(parts.size());
+    for (auto& part : parts) out.emplace(fmt::format("_{}", number++), std::move(part));
     return {std::move(out), kTextMap};
 }
 
 Value split_into_list(Call& c) {
-    c.run.spend_items(count_parts(c.text(1), c.text(0)));
     return split_text(c.text(1), c.text(0));
 }
 
-Value steps(Call& c, int64_t from, int64_t to, int64_t step) {
+Value steps(int64_t from, int64_t to, int64_t step) {
     List out;
     if (step == 0 || (from < to) != (step > 0)) return {std::move(out), kIntList};
     const auto count = (static_cast<uint64_t>(step > 0 ? to - from : from - to) - 1) /
                            static_cast<uint64_t>(std::abs(step)) +
                        1;
-    c.run.spend_items(count);
+    require_items(count);
     for (uint64_t i = 0; i < count; ++i) out.emplace_back(from + static_cast<int64_t>(i) * step, kInt);
     return {std::move(out), kIntList};
 }
@@ -173,7 +169,7 @@ Value sequence(Call& c) {
     const auto from = c.size() == 1 ? 1 : c.whole(0), to = c.whole(c.size() - 1);
     const auto step = c.size() == 3 ? c.whole(1) : to < from ? -1 : 1;
     if (c.size() == 3 && step > 0 && to < from) return "";
-    const auto numbers = steps(c, from, to + (step > 0 ? 1 : -1), step);
+    const auto numbers = steps(from, to + (step > 0 ? 1 : -1), step);
     auto text = plain_text(numbers);
     return text.substr(1, text.size() - 2);
 }
@@ -193,7 +189,7 @@ Value get_key(Call& c) {
 }
 
 Value set_key(Call& c) {
-    put(c.run, c[0], c[1], c[2]);
+    put(c[0], c[1], c[2]);
     return c[0];
 }
 
@@ -209,15 +205,19 @@ const Value& as_dict(const Value& value) {
 
 Value pluck(Call& c) {
     List out;
-    for (const auto& map : c.from(1))
+    for (const auto& map : c.from(1)) {
+        tick();
         if (const auto* value = as_dict(map).find(c.text(0))) out.push_back(*value);
+    }
     return out;
 }
 
 Value keys_of(Call& c) {
     List out;
-    for (const auto& map : c.args)
-        for (const auto& [key, value] : as_dict(map).entries()) out.push_back(key);
+    for (const auto& map : c.args) {
+        require_items(out.size() + as_dict(map).entries().size());
+        for (const auto& [key, value] : map.entries()) out.push_back(key);
+    }
     return {std::move(out), kTextList};
 }
 
@@ -231,6 +231,7 @@ template <bool kNamed>
 Value chosen(Call& c) {
     Map out;
     for (const auto& [key, value] : c[0].entries()) {
+        tick();
         const auto names = c.from(1);
         const bool named = std::any_of(names.begin(), names.end(),
                                        [&](const Value& name) { return name.text() == key.text(); });
@@ -241,7 +242,7 @@ Value chosen(Call& c) {
 
 template <Prefer kPrefer>
 Value merge_all(Call& c) {
-    for (const auto& from : c.from(1)) merge(c.run, c[0], from, kPrefer);
+    for (const auto& from : c.from(1)) merge(c[0], from, kPrefer);
     return c[0];
 }
 
@@ -298,8 +299,8 @@ constexpr Function kSprigLists[] = {
     {"sprig_split", "ss", [](Call& c) { return split_parts(c, c.text(1), -1); }},
     {"sprig_splitn", "sis", [](Call& c) { return split_parts(c, c.text(2), c.whole(1)); }},
     {"sprig_splitList", "ss", split_into_list},
-    {"sprig_until", "i", [](Call& c) { return steps(c, 0, c.whole(0), c.whole(0) < 0 ? -1 : 1); }},
-    {"sprig_untilStep", "iii", [](Call& c) { return steps(c, c.whole(0), c.whole(1), c.whole(2)); }},
+    {"sprig_until", "i", [](Call& c) { return steps(0, c.whole(0), c.whole(0) < 0 ? -1 : 1); }},
+    {"sprig_untilStep", "iii", [](Call& c) { return steps(c.whole(0), c.whole(1), c.whole(2)); }},
     {"sprig_seq", "i*", sequence},
     {"sprig_dict", "v*", dict},
     {"sprig_get", "Ms", get_key},
@@ -316,8 +317,8 @@ constexpr Function kSprigLists[] = {
     {"sprig_mergeOverwrite", "MM*", merge_all<Prefer::New>},
     {"sprig_mustMergeOverwrite", "MM*", merge_all<Prefer::New>},
     {"sprig_dig", "v*", dig},
-    {"sprig_deepCopy", "v", [](Call& c) { return deep_copy(c.run, c[0]); }},
-    {"sprig_mustDeepCopy", "v", [](Call& c) { return deep_copy(c.run, c[0]); }},
+    {"sprig_deepCopy", "v", [](Call& c) { return deep_copy(c[0]); }},
+    {"sprig_mustDeepCopy", "v", [](Call& c) { return deep_copy(c[0]); }},
 };
 
 }  // namespace

@@ -4,8 +4,10 @@
 
 #include "base/escape.h"
 #include "base/strings.h"
+#include "template/budget.h"
 #include "template/functions.h"
 #include "template/print.h"
+#include "template/text.h"
 
 namespace drover::templates {
 namespace {
@@ -14,7 +16,7 @@ std::string clean(const std::string& path) {
     if (path.empty()) return ".";
     const bool rooted = path[0] == '/';
     std::vector<std::string> parts;
-    for (auto& part : split(path, '/')) {
+    for (auto& part : split_text(path, "/")) {
         if (part.empty() || part == ".") continue;
         if (part == ".." && !parts.empty() && parts.back() != "..")
             parts.pop_back();
@@ -94,6 +96,8 @@ Value url_join(Call& c) {
         if (!value) return std::string();
         if (value->kind() != Kind::Text)
             throw Failure{fmt::format("unable to parse {} key, must be of type string", name)};
+        spend_bytes(value->text().size());
+        require_text(value->text().size());
         return value->text();
     };
     const auto scheme = part("scheme"), host = part("host"), user = part("userinfo"), opaque = part("opaque");

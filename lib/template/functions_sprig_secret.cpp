@@ -8,10 +8,11 @@
 #include <fmt/format.h>
 
 #include "base/strings.h"
-#include "base/unicode.h"
 #include "template/certificate.h"
 #include "template/digest.h"
 #include "template/functions.h"
+#include "template/sprig.h"
+#include "template/text.h"
 
 namespace drover::templates {
 namespace {
@@ -37,10 +38,7 @@ Value random_number(Call& c) {
 }
 
 Value shuffle(Call& c) {
-    std::vector<std::string> all;
-    const auto& text = c.text(0);
-    for (size_t i = 0; i < text.size(); i += all.back().size())
-        all.push_back(text.substr(i, next_code_point(text, i).length));
+    auto all = split_text(c.text(0), "");
     for (size_t i = all.size(); i > 1; --i) std::swap(all[i - 1], all[random_below(i)]);
     return join(all, "");
 }
@@ -195,12 +193,9 @@ Certificate certificate_of(const Value& value) {
 }
 
 std::vector<std::string> names_in(const Value& list) {
-    std::vector<std::string> out;
-    for (const auto& item : list.items()) {
+    for (const auto& item : list.items())
         if (item.kind() != Kind::Text) throw Failure{"names and addresses of a certificate are texts"};
-        out.push_back(item.text());
-    }
-    return out;
+    return sprig_texts(list);
 }
 
 template <bool kKey>

@@ -3,7 +3,9 @@
 #include <fmt/format.h>
 
 #include "base/strings.h"
+#include "base/substring.h"
 #include "base/unicode.h"
+#include "template/budget.h"
 #include "template/functions.h"
 #include "template/limits.h"
 #include "template/print.h"
@@ -58,15 +60,14 @@ std::string wrapped(std::string_view text, int64_t wanted, std::string_view line
         }
         auto blank = text.substr(at, width + 1).rfind(' ');
         if (blank == text.npos && cut) {
-            (out += text.substr(at, width)) += line_end;
+            append_text(out += text.substr(at, width), line_end);
             at += width;
             continue;
         }
         if (blank == text.npos) blank = text.find(' ', at + width) - at;
         if (blank > text.size()) break;
-        (out += text.substr(at, blank)) += line_end;
+        append_text(out += text.substr(at, blank), line_end);
         at += blank + 1;
-        if (out.size() > kOutputBytesMax) throw Failure{"the text is too long"};
     }
     return out + std::string(text.substr(at));
 }
@@ -117,13 +118,14 @@ bool joins_words(uint32_t c) {
 std::string separated(std::string_view text, char separator) {
     const auto all = characters_of(text);
     auto small = [&](size_t i) { return i < all.size() && is_letter(all[i]) && !is_upper(all[i]); };
+    size_t behind = 0;  // the end of the digits that begin at i
     std::string out;
     for (size_t i = 0; i < all.size(); ++i) {
         if (joins_words(all[i])) {
             out += separator;
             continue;
         }
-        size_t behind = i;  // the digits that begin here
+        behind = std::max(behind, i);
         while (behind < all.size() && is_digit(all[behind])) ++behind;
         const bool word = i > 0 && (is_upper(all[i]) ? small(i - 1) || is_digit(all[i - 1]) ||
                                                            (is_upper(all[i - 1]) && small(i + 1))
@@ -161,7 +163,7 @@ Value quoted_all(Call& c) {
     for (const auto& value : c.args) {
         if (!value.exists()) continue;
         if (!out.empty()) out += ' ';
-        out += kQuote == '"' ? go_quoted(sprig_text(value)) : "'" + plain_text(value) + "'";
+        append_text(out, kQuote == '"' ? go_quoted(sprig_text(value)) : "'" + plain_text(value) + "'");
     }
     return out;
 }
@@ -169,7 +171,7 @@ Value quoted_all(Call& c) {
 Value concatenated(Call& c) {
     std::string out;
     for (const auto& value : c.args)
-        if (value.exists()) out += plain_text(value) + " ";
+        if (value.exists()) append_text(out, plain_text(value) + " ");
     return trim_space(out);
 }
 
@@ -183,7 +185,6 @@ Value find_all(Call& c) {
     const auto pattern = regex(c.text(0));
     std::vector<std::string> out;
     for (const auto& span : value_of(pattern.find(c.text(1), c.whole(2), kRegexLimits))) {
-        c.run.spend_items(1);
         out.push_back(c.text(1).substr(span.from, span.to - span.from));
     }
     return out;
@@ -203,7 +204,6 @@ Value split_by(Call& c) {
     size_t from = 0, last = 0;
     for (const auto& span : value_of(regex(pattern).find(text, count, kRegexLimits))) {
         if (count > 0 && static_cast<int64_t>(out.size()) == count - 1) break;
-        c.run.spend_items(1);
         last = span.from;
         if (span.to != 0) out.push_back(text.substr(from, span.from - from));
         from = span.to;
@@ -267,7 +267,8 @@ constexpr Function kSprigText[] = {
     {"sprig_wrap", "is", [](Call& c) -> Value { return wrapped(c.text(1), c.whole(0), "\n", false); }},
     {"sprig_wrapWith", "iss",
      [](Call& c) -> Value { return wrapped(c.text(2), c.whole(0), c.text(1), true); }},
-    {"sprig_contains", "ss", [](Call& c) -> Value { return c.text(1).find(c.text(0)) != std::string::npos; }},
+    {"sprig_contains", "ss",
+     [](Call& c) -> Value { return find_substring(c.text(1), c.text(0)) != std::string::npos; }},
     {"sprig_hasPrefix", "ss", [](Call& c) -> Value { return starts_with(c.text(1), c.text(0)); }},
     {"sprig_hasSuffix", "ss", [](Call& c) -> Value { return ends_with(c.text(1), c.text(0)); }},
     {"sprig_quote", "v*", quoted_all<'"'>},
@@ -284,8 +285,10 @@ constexpr Function kSprigText[] = {
     {"sprig_swapcase", "s", [](Call& c) -> Value { return swapped(c.text(0)); }},
     {"sprig_toString", "v", [](Call& c) -> Value { return sprig_text(c[0]); }},
     {"sprig_toStrings", "v", [](Call& c) -> Value { return sprig_texts(c[0]); }},
-    {"sprig_regexMatch", "ss", [](Call& c) -> Value { return regex(c.text(0)).matches(c.text(1)); }},
-    {"sprig_mustRegexMatch", "ss", [](Call& c) -> Value { return regex(c.text(0)).matches(c.text(1)); }},
+    {"sprig_regexMatch", "ss",
+     [](Call& c) -> Value { return value_of(regex(c.text(0)).matches(c.text(1))); }},
+    {"sprig_mustRegexMatch", "ss",
+     [](Call& c) -> Value { return value_of(regex(c.text(0)).matches(c.text(1))); }},
     {"sprig_regexFind", "ss", find_one},
     {"sprig_mustRegexFind", "ss", find_one},
     {"sprig_regexFindAll", "ssi", find_all},

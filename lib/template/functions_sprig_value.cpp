@@ -167,7 +167,6 @@ constexpr JsonStyle kSprigRaw{.indent = "", .escape_html = false};
 
 template <bool kMust>
 Value from_json(Call& c) {
-    c.run.spend_parsing(c.text(0));
     try {
         return parse_json(c.text(0));
     } catch (const Failure&) {

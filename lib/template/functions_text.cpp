@@ -3,7 +3,9 @@
 #include <fmt/format.h>
 
 #include "base/strings.h"
+#include "base/substring.h"
 #include "base/unicode.h"
+#include "template/budget.h"
 #include "template/functions.h"
 #include "template/limits.h"
 #include "template/text.h"
@@ -13,9 +15,9 @@ namespace {
 
 Value split_to_map(Call& c) {
     Map out;
-    c.run.spend_items(count_parts(c.text(2), c.text(0)));
     for (const auto& part : split_text(trim_space(c.text(2)), c.text(0))) {
-        const auto at = c.text(1).empty() ? std::string::npos : part.find(c.text(1));
+        require_items(out.size());
+        const auto at = c.text(1).empty() ? std::string::npos : find_substring(part, c.text(1));
         if (at != std::string::npos)
             out.insert_or_assign(Value(part.substr(0, at)), Value(part.substr(at + c.text(1).size())));
     }
@@ -25,15 +27,14 @@ Value split_to_map(Call& c) {
 Value split_list(Call& c) {
     const auto text = trim_space(c.text(1));
     if (text.empty()) return {List(), kTextList};
-    c.run.spend_items(count_parts(text, c.text(0)));
     return split_text(text, c.text(0));
 }
 
 Value join_list(Call& c) {
     std::string out;
     for (const auto& item : c[1].items()) {
-        if (&item != c[1].items().data()) out += c.text(0);
-        out += item.text();
+        if (&item != c[1].items().data()) append_text(out, c.text(0));
+        append_text(out, item.text());
     }
     return out;
 }
@@ -55,10 +56,13 @@ Value title(Call& c) {
 
 // Part of a text, or an entry of a list of the same kind.
 bool holds(const Value& all, const Value& one) {
+    tick();
     if (all.kind() == Kind::Text)
-        return one.type().name == all.type().name && all.text().find(one.text()) != std::string::npos;
+        return one.type().name == all.type().name &&
+               find_substring(all.text(), one.text()) != std::string::npos;
     if (all.kind() != Kind::List) return false;
     return std::any_of(all.items().begin(), all.items().end(), [&](const Value& item) {
+        tick();
         if (item.kind() != one.kind() || item.is_nil()) return false;
         if (item.kind() == Kind::Int) return item.integer() == one.integer();
         if (item.kind() == Kind::Float) return item.real() == one.real();
@@ -80,7 +84,7 @@ constexpr Function kTextFunctions[] = {
     {"replaceAll", "sss", [](Call& c) -> Value { return replace_text(c.text(2), c.text(0), c.text(1), -1); }},
     {"regexReplaceAll", "sss",
      [](Call& c) -> Value { return value_of(regex(c.text(0)).replace(c.text(2), c.text(1), kRegexLimits)); }},
-    {"regexMatch", "ss", [](Call& c) -> Value { return regex(c.text(0)).matches(c.text(1)); }},
+    {"regexMatch", "ss", [](Call& c) -> Value { return value_of(regex(c.text(0)).matches(c.text(1))); }},
     {"trim", "ss", [](Call& c) -> Value { return trim_any(c.text(1), c.text(0), Ends::Both); }},
     {"trimSpace", "s", [](Call& c) -> Value { return trim_space(c.text(0)); }},
     {"trimPrefix", "ss",

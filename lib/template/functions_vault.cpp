@@ -51,7 +51,7 @@ std::string read_words(const std::string& path) {
     const auto query = path.find('?');
     std::string version;
     if (query != std::string::npos)
-        for (const auto& parameter : split(path.substr(query + 1), '&'))
+        for (const auto& parameter : split_text(path.substr(query + 1), "&"))
             if (starts_with(parameter, "version=")) version = ".v" + parameter.substr(8);
     return fmt::format("vault.read({}{})", path.substr(0, query), version);
 }

@@ -1,12 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 // Templates that would run for ever, fill the memory or the stack: each ends with an error that says so.
 #include <gtest/gtest.h>
+#include <sys/resource.h>
 
+#include "base/clock.h"
 #include "template/given_sources.h"
 #include "template/template.h"
 
 namespace drover::templates {
 namespace {
+
+// A function that is charged only after it has allocated fails with std::bad_alloc.
+class HostileTemplates : public ::testing::Test {
+    void SetUp() override {
+#ifndef DROVER_SANITIZED  // sanitizers map terabytes
+        constexpr rlimit kMemory{768u << 20, 768u << 20};
+        ASSERT_EQ(::setrlimit(RLIMIT_AS, &kMemory), 0);
+#endif
+    }
+};
 
 // Only the test of the time limit has one: on a slow machine it would end a template before the limit under
 // test does.
@@ -30,7 +42,7 @@ void expect_refused(std::string text, const std::string& why) {
     EXPECT_NE(got.find(why), std::string::npos) << got.substr(0, 300);
 }
 
-TEST(HostileTemplates, LoopsEnd) {
+TEST_F(HostileTemplates, LoopsEnd) {
     expect_refused("{{ range 1000000000 }}{{ end }}", "does too much");
     expect_refused("{{ range 5000 }}{{ range 5000 }}x{{ end }}{{ end }}", "does too much");
     expect_refused("{{ range loop 1000000000000 }}{{ end }}", "does too much");
@@ -40,13 +52,13 @@ TEST(HostileTemplates, LoopsEnd) {
                    "exceeded maximum depth");
 }
 
-TEST(HostileTemplates, TimeIsBounded) {
+TEST_F(HostileTemplates, TimeIsBounded) {
     const std::string loop = "{{ range 10000 }}{{ end }}";
     EXPECT_EQ(outcome(loop), "text of 0");
     EXPECT_NE(outcome(loop, 0).find("the template takes too long"), std::string::npos);
 }
 
-TEST(HostileTemplates, MemoryIsBounded) {
+TEST_F(HostileTemplates, MemoryIsBounded) {
     expect_refused("{{ $x := \"12345678\" }}{{ range 100 }}{{ $x = print $x $x }}{{ end }}", "does too much");
     expect_refused(
         "{{ $x := split \"\" \"12345678\" }}{{ range 100 }}{{ $x = split \"\" (print $x $x) }}{{ end }}",
@@ -64,14 +76,101 @@ TEST(HostileTemplates, MemoryIsBounded) {
         "too long to be printed");
 }
 
-TEST(HostileTemplates, NothingHoldsItself) {
+// Leaves about 8 MB of the budget, so that a test reaches its end early. $s has 100 kB, $list holds it
+// 16,384 times, and $map has 1,000 entries.
+const std::string kNearlySpent = R"(
+    {{ $s := sprig_repeat 100000 "a" }}{{ range 2430 }}{{ $n := len $s }}{{ end }}
+    {{ $list := sprig_list $s }}{{ range 14 }}{{ $list = sprig_concat $list $list }}{{ end }}
+    {{ $map := sprig_split "" (sprig_repeat 1000 "a") | toJSON | parseJSON }})";
+
+void expect_over_budget(const std::string& action, const std::string& function) {
+    SCOPED_TRACE(action.substr(0, 100));
+    expect_refused(kNearlySpent + "{{ " + action + " }}",
+                   function + ": the template does too much: the limit is 4000000 steps or 256 MB");
+}
+
+TEST_F(HostileTemplates, FunctionsStopBeforeTheyMultiplyTheirArguments) {
+    expect_over_budget(R"(split "" (slice $s 0 20000) | join $s)", "join");
+    expect_over_budget("sprig_join $s (sprig_until 20000)", "sprig_join");
+    expect_over_budget("sprig_toStrings $list", "sprig_toStrings");
+    expect_over_budget("sprig_sortAlpha $list", "sprig_sortAlpha");
+    expect_over_budget("sprig_wrapWith 1 $s $s", "sprig_wrapWith");
+    expect_over_budget("sprig_shuffle $s", "sprig_shuffle");
+    expect_over_budget(R"(sprig_clean (sprig_repeat 100000 "/"))", "sprig_clean");
+    expect_over_budget(R"(sprig_genSelfSignedCert "a" nil $list 1)", "sprig_genSelfSignedCert");
+    expect_over_budget("sprig_keys" + repeat(" $map", 100), "sprig_keys");
+    expect_over_budget(R"(parseYAML (sprig_repeat 50000 "- a\r"))", "parseYAML");
+    for (const std::string function : {"print", "println", "html", "sprig_cat", "sprig_squote"})
+        expect_over_budget(function + repeat(" (sprig_list $s)", 20), function);
+    expect_refused(
+        R"({{ $s := sprig_repeat 100000 "a" }}{{ regexReplaceAll ".+" (sprig_repeat 50000 "$0") $s }})",
+        "the limit is 16777216 bytes");
+    expect_refused(kNearlySpent + "{{ toTOML $list }}", "the limit is 16 MiB");
+}
+
+TEST_F(HostileTemplates, EveryCopyIsCharged) {
+    for (const std::string function : {"slice", "sprig_compact", "sprig_deepCopy"})
+        expect_over_budget("range 100 }}{{ $copy := " + function + " $list }}{{ end", function);
+    for (const std::string function : {"sprig_values", "sprig_omit", "explodeMap"})
+        expect_over_budget("range 100 }}{{ $copy := " + function + " $map }}{{ end", function);
+    expect_refused(kNearlySpent + R"({{ define "a" }}{{ . }}{{ . }}{{ executeTemplate "a" . }}{{ end }})"
+                                  R"({{ template "a" $s }})",
+                   "does too much");
+}
+
+TEST_F(HostileTemplates, NoFunctionHidesOrRenewsTheBudget) {
+    expect_over_budget(R"(sprig_fromJson (print "[" (sprig_repeat 100000 "1,") "1]"))", "sprig_fromJson");
+    expect_over_budget(R"(sockaddr "range 200000 }}{{ end")", "sockaddr");
+}
+
+TEST_F(HostileTemplates, TheTimeLimitInterruptsAFunction) {
+    for (const char* text :
+         {"{{ $a := 1 }}{{ $b := 1 }}{{ range 60 }}{{ $a = sprig_list $a $a }}{{ $b = sprig_list $b $b }}"
+          "{{ end }}{{ sprig_deepEqual $a $b }}",
+          "{{ containsNone (sprig_reverse (sprig_until 100000)) (sprig_untilStep -100000 0 1) }}",
+          R"({{ range 100 }}{{ sprig_bcrypt "a" }}{{ end }})"})
+        EXPECT_NE(outcome(text, 200 * kMillisecond).find("takes too long"), std::string::npos) << text;
+}
+
+TEST_F(HostileTemplates, RegularExpressionsAreBounded) {
+    EXPECT_EQ(outcome(R"({{ regexMatch `^\pL{1,63}$` "a" }})"), "text of 4");
+    expect_refused(R"({{ regexMatch `\pL{300}` "a" }})", "limit of 2 MiB");
+    for (const std::string part : {"\\pL", "a{0,1000}", "a{1000,}b", "(a)(b)"})
+        expect_refused("{{ regexMatch `" + repeat(part, 1000) + "` `a` }}", "limit of 500000 instructions");
+    expect_refused(R"({{ regexMatch "a[ab]{999}c" (sprig_repeat 1000000 "a") }})",
+                   "the text has 1000000 bytes, the limit for this regular expression is");
+}
+
+TEST_F(HostileTemplates, ErrorMessagesAreBounded) {
+    expect_refused(R"({{ sprig_fail (sprig_repeat 100000 "a") }})", "message is longer than 64 KiB");
+}
+
+TEST_F(HostileTemplates, ALargeProxyConfigurationFits) {
+    const std::string service = R"({"ID": "_nomad-task-0b0f3a52-6c1e-4b7a-9d55-3f1c2a7e8b90-web-http",
+        "ServiceName": "web", "Namespace": "default", "NodeID": "0b0f3a52-6c1e-4b7a-9d55-3f1c2a7e8b90",
+        "AllocID": "0b0f3a52-6c1e-4b7a-9d55-3f1c2a7e8b90", "Datacenter": "dc1", "JobID": "web",
+        "Tags": ["a", "b"], "Address": "10.0.0.1", "Port": 80, "CreateIndex": 1, "ModifyIndex": 1})";
+    const Value given =
+        Map{{"answers", Map{{"service web", "[" + repeat(service + ",", 999) + service + "]"}}}};
+    GivenSources sources(given);
+    // 1,000 instances in a thirtieth of the budget.
+    const auto parsed = Template::parse(
+        kNearlySpent +
+            R"({{ range nomadService "web" }}{{ .Address }}:{{ .Port }} {{ join "," .Tags }};{{ end }})",
+        {.processor_ns = INT64_MAX}, job_functions());
+    const auto out = parsed->render(&sources);
+    ASSERT_TRUE(out) << out.error().message();
+    EXPECT_TRUE(out->text.ends_with(repeat("10.0.0.1:80 a,b;", 1000)));
+}
+
+TEST_F(HostileTemplates, NothingHoldsItself) {
     expect_refused("{{ scratch.Set \"s\" scratch }}", "a map cannot be put into itself");
     expect_refused(
         "{{ scratch.MapSet \"m\" \"a\" 1 }}{{ $m := scratch.Get \"m\" }}{{ scratch.MapSet \"m\" \"b\" $m }}",
         "a map cannot be put into itself");
 }
 
-TEST(HostileTemplates, TheStackHolds) {
+TEST_F(HostileTemplates, TheStackHolds) {
     expect_refused(repeat("{{ if true }}", 100000), "nested too deeply");
     expect_refused("{{ " + repeat("(", 100000) + "1" + repeat(")", 100000) + " }}", "nested too deeply");
     expect_refused("{{ parseJSON `" + repeat("[", 100000) + "` }}", "nested too deeply");
@@ -83,7 +182,7 @@ TEST(HostileTemplates, TheStackHolds) {
         expect_refused(chain + use, "nested too deeply");
 }
 
-TEST(HostileTemplates, NumbersDoNotTrap) {
+TEST_F(HostileTemplates, NumbersDoNotTrap) {
     EXPECT_EQ(outcome("{{ divide -1 (parseInt \"-9223372036854775808\") }}"), "text of 20");
     EXPECT_EQ(outcome("{{ modulo -1 (parseInt \"-9223372036854775808\") }}"), "text of 1");
     expect_refused("{{ divide 0 5 }}", "divide by zero");

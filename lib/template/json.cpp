@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 
 #include "base/unicode.h"
+#include "template/budget.h"
 #include "template/limits.h"
 #include "template/literal.h"
 #include "template/print.h"
@@ -50,6 +51,7 @@ class JsonBuilder : public nlohmann::json_sax<Json> {
     bool end_object() override {
         auto level = std::move(open_.back());
         open_.pop_back();
+        uncharged_ -= level.entries.size();
         return add(Value(std::move(level.entries)));
     }
     bool start_array(size_t /*count*/) override {
@@ -58,6 +60,7 @@ class JsonBuilder : public nlohmann::json_sax<Json> {
     bool end_array() override {
         auto level = std::move(open_.back());
         open_.pop_back();
+        uncharged_ -= level.list.size();
         return add(Value(std::move(level.list)));
     }
     bool parse_error(size_t at, const std::string& token, const Json::exception& /*error*/) override {
@@ -80,6 +83,7 @@ class JsonBuilder : public nlohmann::json_sax<Json> {
     }
 
     bool add(Value value) {
+        require_items(++uncharged_);
         if (open_.empty())
             root_ = std::move(value);
         else if (open_.back().map)
@@ -91,6 +95,7 @@ class JsonBuilder : public nlohmann::json_sax<Json> {
 
     const Numbers numbers_;
     const size_t size_;
+    size_t uncharged_ = 0;  // values in open arrays and objects
     Value root_;
     std::vector<Level> open_;
 };
@@ -107,7 +112,7 @@ class JsonWriter {
  private:
     void add(const Value& value, int depth) {
         if (depth > kValueDepthMax) throw Failure{"the value is nested too deeply for JSON"};
-        if (out_.size() > kOutputBytesMax) throw Failure{"the value is too long for JSON"};
+        check_output_size(out_.size(), "the value is too long for JSON");
         if (value.is_nil()) {
             out_ += "null";
             return;
@@ -195,6 +200,7 @@ class JsonWriter {
     }
 
     void text(std::string_view text) {
+        require_text(text.size());
         out_ += '"';
         for (size_t i = 0; i < text.size();) {
             const auto point = next_code_point(text, i);

@@ -14,13 +14,20 @@ inline constexpr int kDepthMax = 400;                 // evaluation: blocks, pip
 inline constexpr int kValueDepthMax = 200;            // lists in lists
 inline constexpr size_t kOutputBytesMax = 16u << 20;
 
-// What one rendering may cost: a step is an action, an operand or an entry of a list, or this many bytes that
-// a function read or made. A proxy's configuration for two thousand services takes a tenth of it.
+// What one rendering may cost: a step is an action, a call, or this many bytes that a function read
+// or made. A proxy's configuration for two thousand services takes a tenth of it.
 inline constexpr uint64_t kStepsMax = 4'000'000;
 inline constexpr uint64_t kBytesPerStep = 64;
-inline constexpr uint64_t kStepsPerItem = 4;  // of a new list or map
+inline constexpr uint64_t kStepsPerItem = 2;   // of a new list
+inline constexpr uint64_t kStepsPerEntry = 3;  // of a new map
+// Escaping makes a string up to six times as long, in a buffer that grows by doubling.
+inline constexpr uint64_t kTextGrowthMax = 12;
 // Patterns, keys and slow hashes cost more than their bytes say.
 inline constexpr int64_t kProcessorNsMax = 10'000'000'000;
+
+inline constexpr size_t kErrorBytesMax = 64u << 10;
+inline constexpr size_t kErrorSourceBytesMax = 1000;      // of the template, quoted in an error
+inline constexpr size_t kPrivateKeyBytesMax = 16u << 10;  // PEM; enough for RSA with 16,384 bits
 
 inline constexpr int kWidthMax = 1'000'000;  // of printf, as Go has it
 

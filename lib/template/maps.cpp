@@ -3,13 +3,14 @@
 
 #include <set>
 
+#include "template/budget.h"
 #include "template/limits.h"
 
 namespace drover::templates {
 namespace {
 
 // Without recursion: maps can be linked into long chains.
-bool reaches(Run& run, const Value& from, const void* map) {
+bool reaches(const Value& from, const void* map) {
     std::set<const void*> seen;
     std::vector<const Value*> left = {&from};
     while (!left.empty()) {
@@ -18,7 +19,7 @@ bool reaches(Run& run, const Value& from, const void* map) {
         const auto* here = value.identity();
         if (!here || !seen.insert(here).second) continue;
         if (here == map) return true;
-        run.spend(1);
+        spend(1);
         if (value.kind() == Kind::Map)
             for (const auto& [key, item] : value.entries()) left.push_back(&item);
         else
@@ -29,38 +30,39 @@ bool reaches(Run& run, const Value& from, const void* map) {
 
 }  // namespace
 
-void put(Run& run, const Value& map, const Value& key, Value value) {
+void put(const Value& map, const Value& key, Value value) {
     if (map.is_nil()) throw Failure{"assignment to entry in nil map"};
-    if (reaches(run, value, map.identity())) throw Failure{"a map cannot be put into itself"};
+    if (reaches(value, map.identity())) throw Failure{"a map cannot be put into itself"};
+    if (!map.entries().contains(key)) spend(kStepsPerEntry);
     map.changed().insert_or_assign(key, std::move(value));
 }
 
-void merge(Run& run, const Value& into, const Value& from, Prefer prefer, int depth) {
+void merge(const Value& into, const Value& from, Prefer prefer, int depth) {
     if (depth > kValueDepthMax) throw Failure{"the maps are nested too deeply"};
     if (into.identity() == from.identity()) return;
-    run.spend(from.entries().size());
+    spend(from.entries().size());
     for (const auto& [key, value] : from.entries()) {
         const auto there = into.entries().find(key);
         if (there == into.entries().end())
-            put(run, into, key, value);
+            put(into, key, value);
         else if (there->second.kind() == Kind::Map && value.kind() == Kind::Map && !there->second.is_nil())
-            merge(run, there->second, value, prefer, depth + 1);
+            merge(there->second, value, prefer, depth + 1);
         else if (prefer == Prefer::New ? truth(value) : !truth(there->second))
-            put(run, into, key, value);  // what is empty wins over nothing
+            put(into, key, value);  // what is empty wins over nothing
     }
 }
 
-Value deep_copy(Run& run, const Value& value, int depth) {
+Value deep_copy(const Value& value, int depth) {
     if (depth > kValueDepthMax) throw Failure{"the value is nested too deeply"};
     if (value.is_nil() || !value.identity()) return value;
-    run.spend(1);
+    spend(1);
     if (value.kind() == Kind::Map) {
         Map out;
-        for (const auto& [key, item] : value.entries()) out.emplace(key, deep_copy(run, item, depth + 1));
+        for (const auto& [key, item] : value.entries()) out.emplace(key, deep_copy(item, depth + 1));
         return {std::move(out), value.type()};
     }
     List out;
-    for (const auto& item : value.items()) out.push_back(deep_copy(run, item, depth + 1));
+    for (const auto& item : value.items()) out.push_back(deep_copy(item, depth + 1));
     return {std::move(out), value.type()};
 }
 

@@ -3,11 +3,13 @@
 
 #include <charconv>
 #include <deque>
+#include <set>
 
 #include <fmt/format.h>
 
 #include "base/strings.h"
 #include "base/unicode.h"
+#include "template/budget.h"
 #include "template/lexer.h"
 #include "template/limits.h"
 #include "template/literal.h"
@@ -15,6 +17,23 @@
 
 namespace drover::templates {
 namespace {
+
+// The declared variables. Indexed, since a template can declare and use 100,000 of them.
+class VariableScope {
+ public:
+    size_t size() const { return in_order_.size(); }
+    bool contains(const std::string& name) const { return name == "$" || names_.contains(name); }
+    void add(const std::string& name) {
+        if (names_.insert(name).second) in_order_.push_back(name);
+    }
+    void truncate(size_t size) {
+        for (; in_order_.size() > size; in_order_.pop_back()) names_.erase(in_order_.back());
+    }
+
+ private:
+    std::vector<std::string> in_order_;
+    std::set<std::string> names_;
+};
 
 class Parser {
  public:
@@ -87,6 +106,7 @@ class Parser {
     }
 
     void count() {
+        spend_bytes(sizeof(Piece) + sizeof(Operand));  // `sockaddr` parses during a rendering
         if (++pieces_ > kPiecesMax) fail(fmt::format("the template has more than {} parts", kPiecesMax));
     }
 
@@ -175,7 +195,7 @@ class Parser {
                 if (ended != "{{end}}") fail("expected end; found " + ended);
             }
         }
-        variables_.resize(variables);
+        variables_.truncate(variables);
         return piece;
     }
 
@@ -212,12 +232,12 @@ class Parser {
 
     // A part knows no variables of what is around it.
     void body_of(const std::string& name, const std::string& context) {
-        const auto variables = std::exchange(variables_, {"$"});
+        auto variables = std::exchange(variables_, {});
         const auto ranges = std::exchange(ranges_, 0);
         std::string ended;
         auto pieces = list(ended);
         if (ended != "{{end}}") fail(fmt::format("unexpected {} in {}", ended, context));
-        variables_ = variables;
+        variables_ = std::move(variables);
         ranges_ = ranges;
         define(name, std::move(pieces));
     }
@@ -274,7 +294,7 @@ class Parser {
             }
             next();
             out.variables.push_back(variable.text);
-            variables_.push_back(variable.text);
+            variables_.add(variable.text);
             if (kind != Tok::Comma) {
                 out.declares = kind == Tok::Declare;
                 return;
@@ -310,7 +330,10 @@ class Parser {
         if (!term || peek().kind != Tok::Field) return term;
         if (term->kind >= Operand::Dot) fail("unexpected . after term " + go_quoted(term->source));
         term->at = peek().at;
-        while (peek().kind == Tok::Field) term->names.push_back(next().text.substr(1));
+        while (peek().kind == Tok::Field) {
+            count();
+            term->names.push_back(next().text.substr(1));
+        }
         return term;
     }
 
@@ -333,7 +356,7 @@ class Parser {
                 return out;
             case Tok::Variable:
                 out.kind = Operand::Variable;
-                if (std::find(variables_.begin(), variables_.end(), token.text) == variables_.end())
+                if (!variables_.contains(token.text))
                     fail(fmt::format("undefined variable {}", go_quoted(token.text)));
                 return out;
             case Tok::Field:
@@ -407,7 +430,7 @@ class Parser {
     Lexer lexer_;
     const FindFunction& find_;
     std::deque<Token> pending_;
-    std::vector<std::string> variables_ = {"$"};
+    VariableScope variables_;
     int line_ = 1;
     int action_line_ = 0;
     int ranges_ = 0;

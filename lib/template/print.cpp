@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include "base/unicode.h"
+#include "template/budget.h"
 #include "template/limits.h"
 #include "template/print_number.h"
 
@@ -23,7 +24,7 @@ class Printer {
  private:
     void add(const Value& value, int depth) {
         if (depth > kValueDepthMax) throw Failure{"a value is nested too deeply to be printed"};
-        if (out_.size() > kOutputBytesMax) throw Failure{"a value is too long to be printed"};
+        check_output_size(out_.size(), "a value is too long to be printed");
         const auto& type = value.type();
         if (!value.exists() || &type == &kAny) return nil(depth);
         if (type.text && !flags_.source && text_verb()) return text(type.text(value));
@@ -77,6 +78,7 @@ class Printer {
     }
 
     void text(const std::string& all) {
+        require_text(all.size());
         std::string_view text = all;
         if (flags_.precision) {
             const bool bytes = verb_ == 'x' || verb_ == 'X';
@@ -220,7 +222,7 @@ class Format {
             out_ += format_.substr(at_, percent - at_);
             at_ = percent + 1;
             if (percent < format_.size()) directive();
-            if (out_.size() > kOutputBytesMax) throw Failure{"the text is too long"};
+            check_output_size(out_.size(), "the text is too long");
         }
         if (!reordered_ && next_ < values_.size()) extra();
         return std::move(out_);
@@ -230,6 +232,7 @@ class Format {
     char peek() const { return at_ < format_.size() ? format_[at_] : '\0'; }
 
     void directive() {
+        tick();
         Flags flags;
         good_index_ = true;
         after_index_ = false;
@@ -348,7 +351,8 @@ class Format {
         for (size_t i = next_; i < values_.size(); ++i) {
             if (i > next_) out_ += ", ";
             const bool nil = !values_[i].exists() || values_[i].is(kAny);
-            out_ += nil ? "<nil>" : fmt::format("{}={}", values_[i].type().name, plain_text(values_[i]));
+            append_text(out_,
+                        nil ? "<nil>" : fmt::format("{}={}", values_[i].type().name, plain_text(values_[i])));
         }
         out_ += ')';
     }
@@ -378,7 +382,7 @@ std::string print(std::span<const Value> values) {
     for (size_t i = 0; i < values.size(); ++i) {
         // Two neighbours of which none is a text stand apart.
         if (i > 0 && values[i].kind() != Kind::Text && values[i - 1].kind() != Kind::Text) out += ' ';
-        out += plain_text(values[i]);
+        append_text(out, plain_text(values[i]));
     }
     return out;
 }
@@ -387,7 +391,7 @@ std::string println(std::span<const Value> values) {
     std::string out;
     for (const auto& value : values) {
         if (&value != values.data()) out += ' ';
-        out += plain_text(value);
+        append_text(out, plain_text(value));
     }
     return out + '\n';
 }

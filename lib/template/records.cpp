@@ -64,7 +64,6 @@ Value records(const Value& json, const Record& record, const Type& list) {
 std::optional<Value> ask_json(Call& call, const Question& question, const std::string& words, Wait wait) {
     const auto text = call.run.ask(question, words, wait);
     if (!text) return std::nullopt;
-    call.run.spend_parsing(*text);
     return text->empty() ? Value::nil() : parse_json(*text, Numbers::Digits);
 }
 

@@ -7,8 +7,10 @@
 #include <re2/re2.h>
 
 #include "base/strings.h"
+#include "template/budget.h"
 #include "template/function.h"
 #include "template/literal.h"
+#include "template/text.h"
 
 namespace drover::templates {
 namespace {
@@ -37,7 +39,7 @@ std::optional<Version> read(const std::string& text) {
 // Parts that are numbers before others, and by size; none at all is the finished version.
 int compare_prerelease(const std::string& a, const std::string& b) {
     if (a.empty() || b.empty()) return a.empty() == b.empty() ? 0 : a.empty() ? 1 : -1;
-    const auto x = split(a, '.'), y = split(b, '.');
+    const auto x = split_text(a, "."), y = split_text(b, ".");
     for (size_t i = 0; i < x.size() && i < y.size(); ++i) {
         if (x[i] == y[i]) continue;
         const auto m = parse_natural(x[i], 10), n = parse_natural(y[i], 10);
@@ -87,6 +89,7 @@ bool fits_all(const Version& version, std::string text, const std::string& whole
     std::string sign, limit;
     bool any = false;
     while (re2::RE2::Consume(&rest, kNext, &sign, &limit)) {
+        check_time();
         const auto parsed = read(limit);
         if (!parsed) break;
         any = true;
@@ -140,7 +143,7 @@ bool semver_fits(const std::string& text, const std::string& constraint) {
     const auto version = read(text);
     if (!version || version->given == 0) throw Failure{"Invalid Semantic Version"};
     bool fits = false;
-    for (const auto& one : split(replace_all(constraint, "||", "|"), '|'))
+    for (const auto& one : split_text(replace_all(constraint, "||", "|"), "|"))
         fits |= fits_all(*version, one, constraint);
     return fits;
 }

@@ -6,6 +6,7 @@
 #include <fmt/format.h>
 
 #include "base/strings.h"
+#include "template/budget.h"
 #include "template/literal.h"
 #include "template/print.h"
 #include "template/template.h"
@@ -94,7 +95,7 @@ int prefix_of(const Value& address) {
     return static_cast<int>(address.items()[2].integer());
 }
 bool has_flag(const Value& address, const std::string& flag) {
-    const auto flags = split(address.items()[3].text(), '|');
+    const auto flags = split_text(address.items()[3].text(), "|");
     return std::find(flags.begin(), flags.end(), flag) != flags.end();
 }
 bool on_default(const Value& address) {
@@ -151,9 +152,10 @@ template <bool kInclude>
 Value filtered(Call& c) {
     const auto field = to_lower(c.text(0));
     const auto& wanted = c.text(1);
-    const auto choices = split(wanted, '|');
+    const auto choices = split_text(wanted, "|");
     auto any = [&](auto fits) {
         return [&choices, fits](const Value& address) {
+            check_time();
             return std::any_of(choices.begin(), choices.end(),
                                [&](const auto& choice) { return fits(address, choice); });
         };
@@ -161,7 +163,7 @@ Value filtered(Call& c) {
     std::function<bool(const Value&)> fits;
     if (field == "name" || field == "address")
         fits = [pattern = regex(wanted), field](const Value& address) {
-            return pattern.matches(field == "name" ? name_of(address) : address.items()[1].text());
+            return value_of(pattern.matches(field == "name" ? name_of(address) : address.items()[1].text()));
         };
     else if (field == "network")
         fits = any(
@@ -202,7 +204,7 @@ int compare_by(const std::string& field, const Value& a, const Value& b) {
 }
 
 List sorted(List all, const std::string& by) {
-    const auto fields = split(to_lower(by), ',');
+    const auto fields = split_text(to_lower(by), ",");
     for (const auto& field : fields)
         if (!all.empty()) compare_by(trim_any(trim_space(field), "+-", Ends::Left), all[0], all[0]);
     std::stable_sort(all.begin(), all.end(), [&](const Value& a, const Value& b) {
@@ -246,7 +248,7 @@ std::string attribute(const std::string& name, const Value& address) {
 std::string joined(const List& all, const std::string& name, std::string_view between) {
     std::string out;
     for (const auto& address : all)
-        (out += &address == all.data() ? "" : between) += attribute(name, address);
+        append_text(out, std::string(&address == all.data() ? "" : between) + attribute(name, address));
     return out;
 }
 

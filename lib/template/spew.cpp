@@ -3,6 +3,7 @@
 
 #include <fmt/format.h>
 
+#include "template/budget.h"
 #include "template/limits.h"
 #include "template/print.h"
 
@@ -11,7 +12,7 @@ namespace {
 
 void dump(std::string& out, const Value& value, int depth) {
     if (depth > kValueDepthMax) throw Failure{"the value is nested too deeply"};
-    if (out.size() > kOutputBytesMax) throw Failure{"the value is too long"};
+    check_output_size(out.size(), "the value is too long");
     const std::string indent(static_cast<size_t>(depth), ' ');
     if (!value.exists() || value.is(kAny)) {
         out += "(interface {}) <nil>";
@@ -33,6 +34,7 @@ void dump(std::string& out, const Value& value, int depth) {
     };
     switch (value.kind()) {
         case Kind::Text:
+            require_text(value.text().size());
             out += fmt::format("(len={}) {}", value.text().size(), go_quoted(value.text()));
             return;
         case Kind::List:

@@ -5,6 +5,7 @@
 
 #include <fmt/format.h>
 
+#include "template/budget.h"
 #include "template/literal.h"
 #include "template/print.h"
 #include "template/text.h"
@@ -51,8 +52,12 @@ std::vector<std::string> sprig_texts(const Value& value) {
     std::vector<std::string> out;
     if (value.is_nil()) return out;
     if (value.kind() != Kind::List) return {sprig_text(value)};
-    for (const auto& item : value.items())
-        if (item.exists() && !item.is(kAny)) out.push_back(sprig_text(item));
+    size_t bytes = 0;
+    for (const auto& item : value.items()) {
+        if (!item.exists() || item.is(kAny)) continue;
+        out.push_back(sprig_text(item));
+        require_text(bytes += out.back().size());
+    }
     return out;
 }
 

@@ -4,6 +4,7 @@
 #include <fnmatch.h>
 
 #include "base/clock.h"
+#include "template/budget.h"
 #include "template/limits.h"
 #include "template/parser.h"
 
@@ -47,15 +48,8 @@ Result<Template> Template::parse(std::string text, const Options& options,
 }
 
 Result<Rendering> Template::render(Sources* sources, const Value& data) const {
-    Run run{.steps_left = kStepsMax,
-            .processor_ns = processor_ns_,
-            .processor_ns_start = thread_cpu_now(),
-            .sources = sources,
-            .asked = {},
-            .missing = {},
-            .data = data,
-            .scratch = {},
-            .execute = {}};
+    const BudgetScope budget(processor_ns_);
+    Run run{.sources = sources, .asked = {}, .missing = {}, .data = data, .scratch = {}, .execute = {}};
     try {
         Rendering out;
         out.text = evaluate(*syntax_, data, missing_key_, run);

@@ -1,9 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "template/text.h"
 
+#include <set>
+
 #include <fmt/format.h>
 
+#include "base/substring.h"
 #include "base/unicode.h"
+#include "template/budget.h"
 #include "template/limits.h"
 
 namespace drover::templates {
@@ -16,6 +20,7 @@ void check_size(size_t bytes) {
 
 template <class Drop>
 std::string trimmed(std::string_view text, Ends ends, Drop drop) {
+    require_text(text.size());
     size_t from = text.size(), to = 0;
     for (size_t i = 0; i < text.size();) {
         const auto point = next_code_point(text, i);
@@ -40,20 +45,20 @@ std::string trim_space(std::string_view text) {
 }
 
 std::string trim_any(std::string_view text, std::string_view characters, Ends ends) {
-    std::vector<uint32_t> set;
+    std::set<uint32_t> set;
     for (size_t i = 0; i < characters.size();) {
         const auto point = next_code_point(characters, i);
-        set.push_back(point.value);
+        set.insert(point.value);
         i += point.length;
     }
-    return trimmed(text, ends, [&](uint32_t c) { return std::find(set.begin(), set.end(), c) != set.end(); });
+    return trimmed(text, ends, [&](uint32_t c) { return set.contains(c); });
 }
 
 std::string replace_text(std::string_view text, std::string_view from, std::string_view to, int64_t count) {
     std::string out;
     size_t at = 0;
     while (count != 0) {
-        const auto found = from.empty() ? at : text.find(from, at);
+        const auto found = from.empty() ? at : find_substring(text, from, at);
         if (found == text.npos) break;
         out += text.substr(at, found - at);
         out += to;
@@ -73,6 +78,7 @@ std::vector<std::string> split_text(std::string_view text, std::string_view sepa
     std::vector<std::string> out;
     size_t at = 0;
     while (count < 0 || static_cast<int64_t>(out.size()) + 1 < count) {
+        if (out.size() == out.capacity()) require_items(out.size());
         if (separator.empty()) {
             if (at >= text.size()) return out;
             const auto length = next_code_point(text, at).length;
@@ -80,21 +86,13 @@ std::vector<std::string> split_text(std::string_view text, std::string_view sepa
             at += length;
             continue;
         }
-        const auto found = text.find(separator, at);
+        const auto found = find_substring(text, separator, at);
         if (found == text.npos) break;
         out.emplace_back(text.substr(at, found - at));
         at = found + separator.size();
     }
     if (count != 0 && (!separator.empty() || at < text.size())) out.emplace_back(text.substr(at));
     return out;
-}
-
-size_t count_parts(std::string_view text, std::string_view separator) {
-    if (separator.empty()) return text.size();
-    size_t count = 1;
-    for (auto at = text.find(separator); at != text.npos; at = text.find(separator, at + separator.size()))
-        ++count;
-    return count;
 }
 
 std::string indented(std::string_view text, int64_t spaces, EmptyLines empty) {
@@ -117,7 +115,10 @@ std::string repeated(std::string_view text, int64_t count) {
         check_size(static_cast<size_t>(count) > kOutputBytesMax ? kOutputBytesMax + 1
                                                                 : text.size() * static_cast<size_t>(count));
     std::string out;
-    for (int64_t i = 0; i < count && !text.empty(); ++i) out += text;
+    const size_t size = text.size() * static_cast<size_t>(count);
+    out.reserve(size);
+    out = text.substr(0, size);
+    while (out.size() < size) out.append(out, 0, size - out.size());
     return out;
 }
 

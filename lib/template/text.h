@@ -20,8 +20,6 @@ std::string trim_any(std::string_view text, std::string_view characters, Ends en
 std::string replace_text(std::string_view text, std::string_view from, std::string_view to, int64_t count);
 // At most `count` parts, all when it is negative; an empty separator cuts between all characters.
 std::vector<std::string> split_text(std::string_view text, std::string_view separator, int64_t count = -1);
-// How many parts that would be.
-size_t count_parts(std::string_view text, std::string_view separator);
 std::string indented(std::string_view text, int64_t spaces, EmptyLines empty);
 std::string repeated(std::string_view text, int64_t count);
 

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include "base/strings.h"
+#include "template/budget.h"
 #include "template/limits.h"
 #include "template/print.h"
 
@@ -11,6 +12,7 @@ namespace drover::templates {
 namespace {
 
 std::string toml_text(std::string_view text) {
+    require_text(text.size());
     std::string out = "\"";
     for (const char c : text) {
         constexpr std::string_view kEscaped = "\b\t\n\f\r\"\\", kLetters = "btnfr\"\\";
@@ -51,8 +53,8 @@ class TomlWriter {
                std::all_of(value.items().begin(), value.items().end(), is_table);
     }
 
-    static std::vector<std::pair<std::string, Value>> entries_of(const Value& value) {
-        std::vector<std::pair<std::string, Value>> out;
+    static std::vector<std::pair<std::string_view, Value>> entries_of(const Value& value) {
+        std::vector<std::pair<std::string_view, Value>> out;
         if (value.kind() == Kind::Struct) {
             for (size_t i = 0; i < value.fields().size(); ++i)
                 out.emplace_back(value.type().fields[i], value.items()[i]);
@@ -65,15 +67,16 @@ class TomlWriter {
         return out;
     }
 
-    void indent(const std::vector<std::string>& path) {
+    void indent(const std::vector<std::string_view>& path) {
         for (size_t i = 1; i < path.size(); ++i) out_ += "  ";
     }
 
     // What stands in the table itself first, then the tables in it.
-    void table(const std::vector<std::string>& path, const Value& value) {
+    void table(const std::vector<std::string_view>& path, const Value& value) {
         if (path.size() > kValueDepthMax) throw Failure{"toml: nested too deeply"};
-        if (out_.size() > kOutputBytesMax) throw Failure{"toml: too long"};
+        check_output_size(out_.size(), "toml: too long");
         const auto entries = entries_of(value);
+        spend(entries.size());
         for (const auto& [key, item] : entries) {
             if (is_table(item) || is_table_list(item) || item.is_nil()) continue;
             for (size_t i = 0; i < path.size(); ++i) out_ += "  ";
@@ -82,6 +85,7 @@ class TomlWriter {
             out_ += '\n';
         }
         for (const auto& [key, item] : entries) {
+            if (!is_table(item) && !is_table_list(item)) continue;
             auto inner = path;
             inner.push_back(key);
             std::vector<std::string> names;
@@ -101,6 +105,7 @@ class TomlWriter {
 
     void inline_value(const Value& value, int depth) {
         if (depth > kValueDepthMax) throw Failure{"toml: nested too deeply"};
+        check_output_size(out_.size(), "toml: too long");
         if (value.is_nil()) throw Failure{"toml: cannot encode array with nil element"};
         if (value.kind() == Kind::Text) {
             out_ += toml_text(value.text());

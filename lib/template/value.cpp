@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "template/budget.h"
 #include "template/limits.h"
 
 namespace drover::templates {
@@ -38,6 +39,11 @@ int compare_keys(const Value& a, const Value& b) {
     }
 }
 
+int compare_to_name(const Value& key, std::string_view name) {
+    if (key.kind() != Kind::Text) return order(key_rank(key.kind()), key_rank(Kind::Text));
+    return key.is_nil() ? -1 : key.text().compare(name);
+}
+
 // Lists and maps that nobody holds any more. A template can link a million of them into one chain: each that
 // ends would end the next from within, and the stack would run over. So those wait here that end while
 // another does.
@@ -63,6 +69,7 @@ void end(const T* container) {
 }
 
 std::shared_ptr<const List> shared(List items) {
+    spend(items.size() * kStepsPerItem);
     return {new List(std::move(items)), end<List>};
 }
 
@@ -72,12 +79,29 @@ bool KeyOrder::operator()(const Value& a, const Value& b) const {
     return compare_keys(a, b) < 0;
 }
 
+bool KeyOrder::operator()(const Value& a, std::string_view b) const {
+    return compare_to_name(a, b) < 0;
+}
+
+bool KeyOrder::operator()(std::string_view a, const Value& b) const {
+    return compare_to_name(b, a) > 0;
+}
+
+Value::Value(std::string text, const Type& type) : type_(&type) {
+    spend_bytes(text.size());
+    text.shrink_to_fit();
+    data_ = std::make_shared<const std::string>(std::move(text));
+}
+
 Value::Value(List items, const Type& type) : type_(&type), data_(shared(std::move(items))) {}
 
-Value::Value(Map entries, const Type& type)
-    : type_(&type), data_(std::shared_ptr<Map>(new Map(std::move(entries)), end<Map>)) {}
+Value::Value(Map entries, const Type& type) : type_(&type) {
+    spend(entries.size() * kStepsPerEntry);
+    data_ = std::shared_ptr<Map>(new Map(std::move(entries)), end<Map>);
+}
 
 Value::Value(const std::vector<std::string>& texts) : type_(&kTextList) {
+    require_items(texts.size());
     List items;
     items.reserve(texts.size());
     for (const auto& text : texts) items.emplace_back(text);
@@ -110,7 +134,7 @@ const Value* Value::find(std::string_view name) const {
         const auto at = std::find(fields.begin(), fields.end(), name);
         return at == fields.end() || is_nil() ? nullptr : &items()[static_cast<size_t>(at - fields.begin())];
     }
-    const auto found = entries().find(Value(name));
+    const auto found = entries().find(name);
     return found == entries().end() ? nullptr : &found->second;
 }
 
@@ -168,6 +192,7 @@ double as_real(const Value& value) {
 
 bool deep_equal(const Value& a, const Value& b, int depth) {
     if (depth > kValueDepthMax) throw Failure{"the values are nested too deeply to be compared"};
+    tick();
     if (a.exists() != b.exists() || a.type().name != b.type().name || a.is_nil() != b.is_nil()) return false;
     if (a.is_nil() || (a.identity() && a.identity() == b.identity())) return true;
     if (a.kind() == Kind::Map) {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What templates work with: values that know their Go type, since what a template prints, compares and may
 // pass to a function depends on it. Cheap to copy. Maps are shared and can be changed (`scratch`,
-// `sprig_set`); all else is fixed.
+// `sprig_set`); all else is fixed. Constructors charge the current rendering (budget.h).
 #pragma once
 #include <concepts>
 #include <cstdint>
@@ -54,7 +54,10 @@ inline constexpr Type kKeyedMap{Kind::Map, "map[interface {}]interface {}", &kAn
 
 // The order in which Go prints the keys of a map.
 struct KeyOrder {
+    using is_transparent = void;
     bool operator()(const Value& a, const Value& b) const;
+    bool operator()(const Value& a, std::string_view b) const;
+    bool operator()(std::string_view a, const Value& b) const;
 };
 
 using List = std::vector<Value>;
@@ -68,8 +71,7 @@ class Value {
     Value(int64_t number, const Type& type = kInt64) : type_(&type), data_(number) {}
     Value(uint64_t number, const Type& type = kUint64) : type_(&type), data_(number) {}
     Value(double number) : type_(&kFloat), data_(number) {}
-    Value(std::string text, const Type& type = kText)
-        : type_(&type), data_(std::make_shared<const std::string>(std::move(text))) {}
+    Value(std::string text, const Type& type = kText);
     Value(std::string_view text) : Value(std::string(text)) {}
     Value(const char* text) : Value(std::string(text)) {}
     Value(List items, const Type& type = kAnyList);

@@ -7,6 +7,7 @@
 
 #include "base/strings.h"
 #include "base/unicode.h"
+#include "template/budget.h"
 #include "template/limits.h"
 #include "template/print.h"
 #include "template/yaml.h"
@@ -82,8 +83,10 @@ class Emitter {
     template <class Initialize>
     void emit(Initialize initialize) {
         yaml_event_t event;
-        if (!initialize(&event) || !yaml_emitter_emit(&emitter_, &event))
+        if (!initialize(&event) || !yaml_emitter_emit(&emitter_, &event)) {
+            check_output_size(out_.size(), "yaml: too long");
             throw Failure{fmt::format("yaml: {}", emitter_.problem ? emitter_.problem : "cannot be written")};
+        }
     }
 
     void scalar(const std::string& text, yaml_scalar_style_t style, const char* tag = nullptr) {
@@ -106,6 +109,7 @@ class Emitter {
 
     void node(const Value& value, int depth) {
         if (depth > kValueDepthMax) throw Failure{"yaml: nested too deeply"};
+        tick();
         const bool collection = value.kind() == Kind::List || value.kind() == Kind::Map;
         if (value.is_nil() && !collection) return scalar("null", YAML_PLAIN_SCALAR_STYLE);
         switch (value.kind()) {

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include "base/strings.h"
+#include "template/budget.h"
 #include "template/limits.h"
 #include "template/literal.h"
 #include "template/yaml.h"
@@ -57,6 +58,7 @@ class YamlParser {
     // The node that the event begins.
     Value node(int depth) {
         if (depth > kValueDepthMax) fail("nested too deeply");
+        require_items(++nodes_);
         switch (event_.type) {
             case YAML_ALIAS_EVENT: {
                 const auto name = text_of(event_.data.alias.anchor);
@@ -122,6 +124,7 @@ class YamlParser {
                 fail("invalid map key: only texts, numbers and truth values can be keys");
             next();
             auto value = node(depth + 1);
+            if (merge && value.kind() == Kind::List) spend(value.items().size() * kStepsPerItem);
             if (!merge)
                 entries.insert_or_assign(std::move(key), std::move(value));
             else if (value.kind() == Kind::List)
@@ -142,12 +145,16 @@ class YamlParser {
     yaml_parser_t parser_ = {};
     yaml_event_t event_ = {};
     std::map<std::string, Value> anchors_;
-    size_t merged_ = 0;
+    size_t nodes_ = 0, merged_ = 0;
 };
 
 }  // namespace
 
 Value parse_yaml(std::string_view text) {
+    // libyaml compares each directive with all earlier ones before it returns an event.
+    size_t directives = 0;
+    for (size_t at = text.find("%TAG"); at != text.npos; at = text.find("%TAG", at + 1))
+        spend_bytes(++directives);
     return YamlParser(text).document();
 }
 

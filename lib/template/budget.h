@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+// The memory and work budget of one rendering. It is bound to the rendering thread, so that Value can
+// charge every string, list and map that any function creates.
+//
+// Before each call, the evaluator requires room for the function to copy or escape its arguments. Code that
+// can produce more than that calls require_*() before it allocates, and code that can take more than linear
+// time calls tick().
+//
+// All functions throw Failure when the budget is exhausted, and keep doing so if that is caught. Outside a
+// rendering they do nothing.
+#pragma once
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+namespace drover::templates {
+
+// Starts a budget on this thread. A nested rendering shares the outer one.
+class BudgetScope {
+ public:
+    explicit BudgetScope(int64_t processor_ns);
+    ~BudgetScope();
+    BudgetScope(const BudgetScope&) = delete;
+    BudgetScope& operator=(const BudgetScope&) = delete;
+
+ private:
+    const bool outermost_;
+};
+
+void spend(uint64_t steps);
+void spend_bytes(size_t bytes);
+
+// These check that the budget has room, and leave the charge to Value.
+void require_items(uint64_t count);
+void require_text(size_t bytes);  // with room to escape it
+
+// `out += text`, after require_text().
+void append_text(std::string& out, std::string_view text);
+
+// Enforces kOutputBytesMax on an encoder's buffer, also outside a rendering. `problem` begins the message.
+void check_output_size(size_t bytes, const char* problem);
+
+void check_time();
+void tick();  // check_time() for inner loops: reads the clock only now and then
+
+}  // namespace drover::templates
