@@ -88,7 +88,7 @@ ExpressionPtr literal(Value value, Range range) {
 Value evaluate_as(const Expression& expression, const EvalContext& context, const Type& wanted,
                   const std::string& attribute_name, Diagnostics& diagnostics) {
     size_t before = diagnostics.error_count();
-    Value value = expression.evaluate(context, diagnostics);
+    Value value = evaluate_for_copy(expression, context, diagnostics);
     if (diagnostics.error_count() != before) return Value::unknown(wanted);
     Result<Value> converted = convert(value, wanted);
     if (converted) return std::move(*converted);

@@ -56,7 +56,7 @@ Value ObjectCons::evaluate(const EvalContext& context, Diagnostics& diagnostics)
     bool known = true;
     for (const auto& [key, value] : items) {
         size_t before = diagnostics.error_count();
-        Value name = key->evaluate(context, diagnostics);
+        Value name = evaluate_for_copy(*key, context, diagnostics);
         Value element = value->evaluate(context, diagnostics);
         if (diagnostics.error_count() == before) name = as_key(name, key->range(), diagnostics);
         if (name.has_value() && name.kind() == Kind::String)
@@ -90,6 +90,13 @@ std::optional<std::vector<std::pair<Value, Value>>> walk(const For& loop, const 
         return std::nullopt;
     }
     if (!collection.is_known()) return std::nullopt;
+    // All iterations are paid for first, since iterate() copies every element and key.
+    uint64_t cost = 0;
+    if (collection.type().is_mapping())
+        for (const auto& [name, unused] : collection.as_mapping()) cost += kStepCost + name.size();
+    else
+        cost = collection.as_sequence().size() * kStepCost;
+    if (!charge(context, cost, loop.range(), diagnostics)) return std::nullopt;
     return iterate(collection);
 }
 
@@ -126,7 +133,6 @@ Value For::evaluate(const EvalContext& context, Diagnostics& diagnostics) const 
     std::map<std::string, Value::Sequence> groups;
     EvalContext scope(&context);
     for (auto& [item_key, item_value] : *items) {
-        if (!charge_step(context, *this, diagnostics)) return Value::unknown();
         if (!key_name.empty()) scope.variables[key_name] = item_key;
         scope.variables[value_name] = item_value;
         std::optional<bool> wanted = passes(*this, scope, diagnostics);
@@ -139,7 +145,7 @@ Value For::evaluate(const EvalContext& context, Diagnostics& diagnostics) const 
             tuple.push_back(std::move(made));
             continue;
         }
-        Value name = key->evaluate(scope, diagnostics);
+        Value name = evaluate_for_copy(*key, scope, diagnostics);
         if (diagnostics.error_count() != before) return Value::unknown();
         name = as_key(name, key->range(), diagnostics);
         if (!name.has_value()) return Value::unknown();
@@ -216,12 +222,13 @@ Value Template::evaluate(const EvalContext& context, Diagnostics& diagnostics) c
         } else if (!text->is_known()) {
             known = false;
         } else if (known) {
+            if (!charge(context, text->as_string().size(), range(), diagnostics))
+                return Value::unknown(Type::string());
             out += text->as_string();
         }
     }
     if (!known) return Value::unknown(Type::string());
-    Value made(std::move(out));
-    return charge_value(context, made, range(), diagnostics) ? made : Value::unknown(Type::string());
+    return Value(std::move(out));
 }
 
 std::optional<std::string> Template::literal_text() const {

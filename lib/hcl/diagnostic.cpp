@@ -89,6 +89,8 @@ void Diagnostics::add(Diagnostic diagnostic) {
         return;
     }
     if (diagnostic.severity == Severity::Error) ++errors_;
+    if (diagnostic.detail.size() > kDiagnosticBytesMax)
+        diagnostic.detail = fmt::format("The details are longer than {} KiB.", kDiagnosticBytesMax >> 10);
     all_.push_back(std::move(diagnostic));
 }
 

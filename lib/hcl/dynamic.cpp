@@ -69,6 +69,7 @@ class ExpandedBody : public Body {
           taken_(std::move(taken)) {}
 
     BodyContent content(const BodySchema& schema, Diagnostics& diagnostics) const override {
+        if (over_budget(diagnostics)) return {};
         return expand(inner_->content(with_dynamic(schema), diagnostics), schema, Others::Refuse,
                       diagnostics);
     }
@@ -90,12 +91,14 @@ class ExpandedBody : public Body {
     }
 
     std::map<std::string, Attribute> just_attributes(Diagnostics& diagnostics) const override {
+        if (over_budget(diagnostics)) return {};
         std::map<std::string, Attribute> out = inner_->just_attributes(diagnostics);
         for (auto& [name, attribute] : out) scope(attribute);
         return out;
     }
 
     Everything everything(Diagnostics& diagnostics) const override {
+        if (over_budget(diagnostics)) return {};
         Everything out = inner_->everything(diagnostics);
         for (Attribute& attribute : out.attributes) scope(attribute);
         std::vector<Block> blocks;
@@ -104,6 +107,7 @@ class ExpandedBody : public Body {
                 if (taken_.count(block.labels[0])) continue;
                 generate(block, nullptr, blocks, diagnostics);
             } else {
+                if (iteration_ && !charge_block(block, diagnostics)) break;
                 block.body = wrap(block.body, iteration_);
                 blocks.push_back(std::move(block));
             }
@@ -122,9 +126,20 @@ class ExpandedBody : public Body {
     BodyPtr wrap(BodyPtr body, IterationPtr iteration) const {
         return std::make_shared<const ExpandedBody>(std::move(body), context_, std::move(iteration));
     }
+    // A dynamic block repeats all that it contains, so each repetition is paid for.
+    bool charge_block(const Block& block, Diagnostics& diagnostics) const {
+        uint64_t cost = 2 * kStepCost + block.type.size();
+        for (const std::string& label : block.labels) cost += label.size() + 1;
+        return charge(context_, cost, block.def_range, diagnostics);
+    }
+    // Whether a repeated body is to be treated as empty, with an error.
+    bool over_budget(Diagnostics& diagnostics) const {
+        return iteration_ && !charge(context_, 0, missing_item_range(), diagnostics);
+    }
     void scope(Attribute& attribute) const {
-        if (iteration_)
-            attribute.expression = std::make_shared<const ScopedExpression>(attribute.expression, iteration_);
+        if (!iteration_) return;
+        context_.budget().spend(attribute.name.size());
+        attribute.expression = std::make_shared<const ScopedExpression>(attribute.expression, iteration_);
     }
 
     enum class Others { Refuse, Leave };
@@ -134,6 +149,7 @@ class ExpandedBody : public Body {
         std::vector<Block> blocks;
         for (Block& block : found.blocks) {
             if (block.type != "dynamic") {
+                if (iteration_ && !charge_block(block, diagnostics)) break;
                 block.body = wrap(block.body, iteration_);
                 blocks.push_back(std::move(block));
                 continue;
@@ -186,9 +202,13 @@ class ExpandedBody : public Body {
                               for_each.expression->range());
             return false;
         }
-        spec.items = iterate(items);
-        if (spec.items.size() > kDynamicBlocksMax)
+        if ((items.type().is_mapping() ? items.as_mapping().size() : items.as_sequence().size()) >
+            kDynamicBlocksMax)
             return refuse("There are too many elements to make a block for each.");
+        if (items.type().is_mapping())
+            for (const auto& [name, unused] : items.as_mapping())
+                if (!charge(context_, name.size(), for_each.range, diagnostics)) return false;
+        spec.items = iterate(items);
         return true;
     }
 
@@ -250,7 +270,7 @@ class ExpandedBody : public Body {
                 std::make_shared<const Iteration>(Iteration{spec.iterator, key, value, iteration_});
             EvalContext scoped(&context_);
             iteration->bind(scoped);
-            if (!context_.budget().spend(kStepCost)) return report_exhausted(block.def_range, diagnostics);
+            if (!charge_block(block, diagnostics)) return;
             Block made;
             made.type = block.labels[0];
             made.type_range = block.label_ranges[0];

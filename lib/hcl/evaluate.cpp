@@ -110,7 +110,7 @@ Value Index::evaluate(const EvalContext& context, Diagnostics& diagnostics) cons
     if (!charge_step(context, *this, diagnostics)) return Value::unknown();
     size_t before = diagnostics.error_count();
     Value value = source->evaluate(context, diagnostics);
-    Value at = key->evaluate(context, diagnostics);
+    Value at = evaluate_for_copy(*key, context, diagnostics);
     if (diagnostics.error_count() != before) return Value::unknown();
     return get_index(value, at, key->range(), diagnostics);
 }
@@ -207,6 +207,7 @@ Value operand(Operator op, const ExpressionPtr& expression, std::string_view whi
             expression->range());
         return Value::unknown();
     }
+    if (!charge(context, value.weight() / 4, expression->range(), diagnostics)) return Value::unknown();
     Result<Value> converted = convert(value, operand_type(op));
     if (converted) return std::move(*converted);
     diagnostics.error("Invalid operand",
@@ -416,20 +417,17 @@ Value Call::evaluate(const EvalContext& context, Diagnostics& diagnostics) const
     if (!given) return Value::unknown(function->result);
     if (!unknown && !right_count(*this, *function, given->size(), diagnostics))
         return Value::unknown(function->result);
-    uint64_t weight = 0;
     for (size_t i = 0; i < given->size(); ++i) {
         bool fixed = i < function->parameters.size();
         if (!fixed && !function->variadic) break;
         const Parameter& parameter = fixed ? function->parameters[i] : *function->variadic;
-        weight += (*given)[i].value.weight();
+        // An argument is looked at, which is less than making it.
+        if (!charge(context, (*given)[i].value.weight() / 4, range(), diagnostics))
+            return Value::unknown(function->result);
         if (!fit_argument((*given)[i], parameter, *this, unknown, diagnostics))
             return Value::unknown(function->result);
     }
     if (unknown) return Value::unknown(function->result);
-    if (!context.budget().spend(weight / 4)) {  // they are looked at, which is less than making them
-        report_exhausted(range(), diagnostics);
-        return Value::unknown(function->result);
-    }
     std::vector<Value> values;
     for (const Argument& argument : *given) values.push_back(argument.value);
     const int64_t began = thread_cpu_now();

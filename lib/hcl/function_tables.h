@@ -63,8 +63,13 @@ void add_crypto_functions(Functions& table, std::shared_ptr<const FunctionEnviro
 void add_file_functions(Functions& table, std::shared_ptr<const FunctionEnvironment> environment);
 void add_attempt_functions(Functions& table);  // try, can, convert
 
+// The errors for kFunctionBytesMax and kElementsMax.
+tl::unexpected<CallError> result_too_large();
+tl::unexpected<CallError> too_many_elements();
+
 // Characters as a user sees them.
-std::vector<std::string> characters(std::string_view text);
+size_t count_characters(std::string_view text);
+std::string_view first_characters(std::string_view text, size_t count);
 CallResult reverse_text(const Arguments& a);
 std::string to_upper_text(std::string_view text);
 std::string to_lower_text(std::string_view text);

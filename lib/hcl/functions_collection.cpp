@@ -216,7 +216,7 @@ CallResult length(const Arguments& a) {
     else if (a[0].type().is_mapping())
         count = a[0].as_mapping().size();
     else if (a[0].kind() == Kind::String)
-        count = characters(a[0].as_string()).size();
+        count = count_characters(a[0].as_string());
     else
         return argument_error(0, "a string, list, set, tuple, map or object is required");
     return Value::number(static_cast<int64_t>(count));

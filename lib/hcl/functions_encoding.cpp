@@ -101,6 +101,7 @@ struct CsvReader {
     size_t at = 0;
     size_t line = 1;
     std::string error;
+    size_t fields_read = 0;
 
     // One record; nullopt at the end or after an error.
     std::optional<std::vector<std::string>> next() {
@@ -112,6 +113,10 @@ struct CsvReader {
         if (at >= text.size()) return std::nullopt;
         std::vector<std::string> fields;
         while (true) {
+            if (++fields_read > kElementsMax) {
+                error = too_many_elements().value().message;
+                return std::nullopt;
+            }
             std::optional<std::string> field = text[at] == '"' ? quoted() : plain();
             if (!field) return std::nullopt;
             fields.push_back(std::move(*field));
@@ -174,7 +179,9 @@ CallResult csv_decode(const Arguments& a) {
             return argument_error(0, fmt::format("two columns are named {}", quote(name)));
     }
     Value::Sequence rows;
+    const size_t header_bytes = reader.at;  // each row repeats the names
     while (auto record = reader.next()) {
+        if (rows.size() * header_bytes > kFunctionBytesMax) return result_too_large();
         if (record->size() != header->size()) {
             return argument_error(0, fmt::format("line {}: found {} fields for {} columns", reader.line - 1,
                                                  record->size(), header->size()));

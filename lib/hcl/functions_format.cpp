@@ -77,7 +77,7 @@ tl::expected<Verb, std::string> read_verb(const std::string& format, size_t& at,
 }
 
 std::string padded(const Verb& verb, const std::string& text, char with) {
-    size_t count = characters(text).size();
+    size_t count = count_characters(text);
     if (count >= verb.width.value_or(0)) return text;
     std::string fill(*verb.width - count, with);
     return verb.minus ? text + fill : fill + text;
@@ -164,12 +164,7 @@ Text format_text(const Verb& verb, const Value& value) {
     Result<Value> text = convert(value, Type::string());
     if (!text) return tl::unexpected(text.error().message());
     std::string out = text->as_string();
-    if (verb.precision) {
-        std::string cut;
-        std::vector<std::string> all = characters(out);
-        for (size_t i = 0; i < std::min(all.size(), *verb.precision); ++i) cut += all[i];
-        out = cut;
-    }
+    if (verb.precision) out.resize(first_characters(out, *verb.precision).size());
     return padded_text(verb, verb.letter == 'q' ? json_encode(Value(out)) : out);
 }
 
@@ -238,7 +233,7 @@ tl::expected<std::string, CallError> format_values(const std::string& format,
                                                                   quote(verb->text), start, text.error()));
         }
         out += *text;
-        if (out.size() > kFunctionBytesMax) return call_error("the result is too large");
+        if (out.size() > kFunctionBytesMax) return result_too_large();
     }
     if (used < values.size()) {
         return call_error(used == 0
@@ -279,7 +274,7 @@ CallResult format_list(const Arguments& a) {
         auto text = format_values(a[0].as_string(), values);
         if (!text) return call_error(fmt::format("element {} of the lists: {}", row, text.error().message));
         bytes += text->size();
-        if (bytes > kFunctionBytesMax) return call_error("the result is too large");
+        if (bytes > kFunctionBytesMax) return result_too_large();
         out.push_back(Value(std::move(*text)));
     }
     return Value::list(Type::string(), std::move(out));

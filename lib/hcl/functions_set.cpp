@@ -65,6 +65,7 @@ CallResult set_product(const Arguments& a) {
         if (total * a.size() > 1u << 20) return call_error("the product has too many elements");
     }
     Value::Sequence rows;
+    uint64_t weight = 0;
     for (uint64_t row = 0; row < total; ++row) {
         Value::Sequence cells(a.size());
         uint64_t rest = row;
@@ -74,6 +75,8 @@ CallResult set_product(const Arguments& a) {
             rest /= elements.size();
         }
         rows.push_back(Value::tuple(std::move(cells)));
+        weight += rows.back().weight();
+        if (weight > kFunctionBytesMax) return result_too_large();
     }
     if (tuples || rows.empty()) return Value::tuple(std::move(rows));
     Type type = rows[0].type();

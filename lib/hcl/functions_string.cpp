@@ -6,23 +6,36 @@
 
 #include "base/regex.h"
 #include "base/strings.h"
+#include "base/substring.h"
 #include "hcl/function_tables.h"
 #include "hcl/limits.h"
 #include "hcl/scanner.h"
 
 namespace drover::hcl {
 
-std::vector<std::string> characters(std::string_view text) {
-    std::vector<std::string> out;
+tl::unexpected<CallError> result_too_large() {
+    return call_error(fmt::format("the result is too large: the limit is {} MiB", kFunctionBytesMax >> 20));
+}
+
+tl::unexpected<CallError> too_many_elements() {
+    return call_error(fmt::format("the result has more than {} elements", kElementsMax));
+}
+
+std::string_view first_characters(std::string_view text, size_t count) {
     uint32_t previous = 0;
     for (size_t i = 0; i < text.size();) {
         const CodePoint point = next_code_point(text, i);
-        if (out.empty() || !joins_previous(previous, point.value)) out.emplace_back();
-        out.back() += text.substr(i, point.length);
+        if ((i == 0 || !joins_previous(previous, point.value)) && count-- == 0) return text.substr(0, i);
         previous = point.value;
         i += point.length;
     }
-    return out;
+    return text;
+}
+
+size_t count_characters(std::string_view text) {
+    size_t count = 0;
+    for (; !text.empty(); ++count) text.remove_prefix(first_characters(text, 1).size());
+    return count;
 }
 
 namespace {
@@ -48,16 +61,15 @@ CallResult title(const Arguments& a) {
 }
 
 CallResult substring(const Arguments& a) {
-    std::vector<std::string> all = characters(a[0].as_string());
+    std::string_view text = a[0].as_string();
     std::optional<int64_t> offset = a[1].as_number().to_int64(), length = a[2].as_number().to_int64();
     if (!offset) return argument_error(1, "must be a whole number");
     if (!length) return argument_error(2, "must be a whole number");
-    auto count = static_cast<int64_t>(all.size());
+    auto count = static_cast<int64_t>(count_characters(text));
     int64_t start = *offset < 0 ? std::max<int64_t>(count + *offset, 0) : std::min(*offset, count);
     int64_t end = *length < 0 ? count : *length > count - start ? count : start + *length;
-    std::string out;
-    for (int64_t i = start; i < end; ++i) out += all[static_cast<size_t>(i)];
-    return Value(std::move(out));
+    text.remove_prefix(first_characters(text, static_cast<size_t>(start)).size());
+    return Value(std::string(first_characters(text, static_cast<size_t>(end - start))));
 }
 
 // Strips code points of `cutset` from both ends; not characters as users see them, or a line feed would stay behind a
@@ -88,8 +100,7 @@ CallResult indent(const Arguments& a) {
         return argument_error(0, "must be a whole number from 0 to 10000");
     const std::string& text = a[1].as_string();
     auto lines = static_cast<size_t>(std::count(text.begin(), text.end(), '\n'));
-    if (text.size() + lines * static_cast<size_t>(*spaces) > kFunctionBytesMax)
-        return call_error("the result is too large");
+    if (text.size() + lines * static_cast<size_t>(*spaces) > kFunctionBytesMax) return result_too_large();
     return Value(replace_all(text, "\n", "\n" + std::string(static_cast<size_t>(*spaces), ' ')));
 }
 
@@ -107,7 +118,7 @@ CallResult join_texts(const Arguments& a) {
         }
     }
     if (a.size() < 2) return call_error("at least one list is required");
-    if (bytes > kFunctionBytesMax) return call_error("the result is too large");
+    if (bytes > kFunctionBytesMax) return result_too_large();
     std::string out;
     for (size_t i = 0; i < parts.size(); ++i) {
         if (i > 0) out += a[0].as_string();
@@ -122,14 +133,17 @@ CallResult split_text(const Arguments& a) {
     if (separator.empty()) {
         for (size_t i = 0; i < text.size();) {
             size_t length = std::max<size_t>(decode_utf8(text, i).length, 1);
+            if (out.size() == kElementsMax) return too_many_elements();
             out.push_back(Value(text.substr(i, length)));
             i += length;
         }
         return Value::list(Type::string(), std::move(out));
     }
     size_t start = 0;
-    for (size_t at; (at = text.find(separator, start)) != std::string::npos; start = at + separator.size()) {
+    for (size_t at; (at = find_substring(text, separator, start)) != std::string::npos;
+         start = at + separator.size()) {
         out.push_back(Value(text.substr(start, at - start)));
+        if (out.size() == kElementsMax) return too_many_elements();
     }
     out.push_back(Value(text.substr(start)));
     return Value::list(Type::string(), std::move(out));
@@ -149,13 +163,13 @@ CallResult replace_text(const Arguments& a) {
         }
         start = text.size();
     } else {
-        for (size_t at; (at = text.find(from, start)) != std::string::npos && !too_large();
+        for (size_t at; (at = find_substring(text, from, start)) != std::string::npos && !too_large();
              start = at + from.size()) {
             out += text.substr(start, at - start);
             out += to;
         }
     }
-    if (too_large()) return call_error("the result is too large");
+    if (too_large()) return result_too_large();
     return Value(out + text.substr(start));
 }
 
@@ -181,9 +195,13 @@ CallResult sorted(const Arguments& a) {
 }  // namespace
 
 CallResult reverse_text(const Arguments& a) {
-    std::vector<std::string> all = characters(a[0].as_string());
-    std::string out;
-    for (auto it = all.rbegin(); it != all.rend(); ++it) out += *it;
+    std::string_view text = a[0].as_string();
+    std::string out(text);
+    while (!text.empty()) {
+        const std::string_view character = first_characters(text, 1);
+        text.remove_prefix(character.size());
+        out.replace(text.size(), character.size(), character);
+    }
     return Value(std::move(out));
 }
 
@@ -208,7 +226,7 @@ void add_string_functions(Functions& table) {
     });
     table["title"] = function({text("str")}, s, title);
     table["strlen"] = function({text("str")}, Type::number(), [](const Arguments& a) -> CallResult {
-        return Value::number(static_cast<int64_t>(characters(a[0].as_string()).size()));
+        return Value::number(static_cast<int64_t>(count_characters(a[0].as_string())));
     });
     table["substr"] = function({text("str"), number("offset"), number("length")}, s, substring);
     table["strrev"] = function({text("str")}, s, reverse_text);

@@ -113,6 +113,31 @@ TEST(HclHostile, FunctionsDoNotBlowUp) {
         "");
 }
 
+TEST(HclHostile, ShortElementsAreCounted) {
+    EXPECT_EQ(first_error("<<A\n" + repeat("\n", kTokensMax / 4) + "A\n"), "Source too large");
+    const Functions functions = job_functions(closed_environment());
+    const Value text("[" + repeat("null,", kElementsMax) + "null]");
+    for (const char* name : {"jsondecode", "yamldecode", "csvdecode"}) {
+        const CallResult result = functions.at(name).call({text});
+        ASSERT_FALSE(result) << name;
+        EXPECT_NE(result.error().message.find(" 500000 "), std::string::npos) << result.error().message;
+    }
+}
+
+TEST(HclHostile, StaticBlocksInADynamicBlockArePaidFor) {
+    Diagnostics diagnostics;
+    const File file = parse_native("dynamic \"a\" {\nfor_each = [" + repeat("1,", 100) + "]\ncontent {\n" +
+                                       repeat("b {}\n", 100) + "}\n}\n",
+                                   "t", diagnostics);
+    EvalContext context;
+    context.set_budget(100'000);
+    const auto all = expand_dynamic(file.body, context)->everything(diagnostics);
+    ASSERT_EQ(all.blocks.size(), 100u);
+    for (const Block& block : all.blocks) block.body->everything(diagnostics);
+    ASSERT_TRUE(diagnostics.has_errors());
+    EXPECT_EQ(diagnostics[0].summary, "Expression too expensive");
+}
+
 TEST(HclHostile, ManyErrorsEndEarly) {
     Diagnostics diagnostics;
     parse_native(repeat("a = \"${\n", 200000), "t", diagnostics);

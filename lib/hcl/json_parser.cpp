@@ -62,6 +62,9 @@ class JsonReader {
     }
 
     JsonPtr read_value() {
+        if (++elements_ > kElementsMax)
+            return fail("Source too large", fmt::format("JSON may have at most {} values.", kElementsMax),
+                        here());
         if (nesting_ >= kNestingMax) {
             return fail("Nesting too deep",
                         fmt::format("Arrays and objects may be nested at most {} levels deep.", kNestingMax),
@@ -299,6 +302,7 @@ class JsonReader {
     Diagnostics& diagnostics_;
     JsonStrings strings_;
     uint32_t nesting_ = 0;
+    size_t elements_ = 0;
 };
 
 }  // namespace

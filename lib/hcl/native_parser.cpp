@@ -18,6 +18,7 @@ NativeParser::NativeParser(std::string_view text, const std::string& filename, D
 
 const Token& NativeParser::peek() {
     if (!ahead_) {
+        count_tokens(1);
         before_ahead_ = scanner_.pos();
         ahead_ = scanner_.next();
         while (ahead_->kind == Tok::Newline && !newlines_seen_.back()) ahead_ = scanner_.next();
@@ -56,6 +57,14 @@ void NativeParser::error(std::string summary, std::string detail, Range subject)
 std::nullptr_t NativeParser::fail(std::string summary, std::string detail, Range subject) {
     error(std::move(summary), std::move(detail), std::move(subject));
     return nullptr;
+}
+
+void NativeParser::count_tokens(size_t count) {
+    tokens_ += count;
+    if (tokens_ <= kTokensMax || gave_up_) return;
+    error("Source too large", fmt::format("A file may have at most {} tokens.", kTokensMax),
+          range(scanner_.pos(), scanner_.pos()));
+    give_up();
 }
 
 void NativeParser::give_up() {

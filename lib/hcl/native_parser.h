@@ -61,6 +61,7 @@ class NativeParser {
         return fail(std::move(summary), std::move(detail), range(peek()));
     }
     void give_up();
+    void count_tokens(size_t count);  // gives up above kTokensMax
     void recover_after_item(int open_before);
     void skip_quoted();  // the scanner stands behind the opening quote
     void skip_heredoc(const Token& introducer);
@@ -150,6 +151,7 @@ class NativeParser {
     Pos previous_end_;
     std::vector<bool> newlines_seen_{true};
     uint32_t nesting_ = 0;
+    size_t tokens_ = 0;
     int open_ = 0;  // brackets and braces of expressions that are open here
     bool gave_up_ = false;
     bool hcl1_ = false;

@@ -284,6 +284,7 @@ bool NativeParser::parse_pieces(TemplateForm form, std::string_view marker, std:
             text += scanner_.rest().substr(0, length);
             scanner_.advance(length);
             if (c == '\n') {
+                count_tokens(4);  // a line takes as much memory
                 flush();  // ~ trims within one line, and <<- looks at where lines begin
                 line_start = form == TemplateForm::Heredoc;
             }

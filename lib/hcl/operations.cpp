@@ -158,11 +158,11 @@ void report_exhausted(const Range& range, Diagnostics& diagnostics) {
     for (const Diagnostic& said : diagnostics) {
         if (said.summary == kSummary) return;
     }
-    diagnostics.error(kSummary, "Evaluating this takes more steps, or makes larger values, than is allowed.",
+    diagnostics.error(kSummary,
+                      fmt::format("Evaluating this exceeds the limit of {} steps or {} MiB of values.",
+                                  kEvaluationCostMax / kStepCost, kEvaluationCostMax >> 20),
                       range);
 }
-
-namespace {
 
 bool charge(const EvalContext& context, uint64_t cost, const Range& range, Diagnostics& diagnostics) {
     if (context.budget().spend(cost)) return true;
@@ -170,7 +170,10 @@ bool charge(const EvalContext& context, uint64_t cost, const Range& range, Diagn
     return false;
 }
 
-}  // namespace
+Value evaluate_for_copy(const Expression& expression, const EvalContext& context, Diagnostics& diagnostics) {
+    Value value = expression.evaluate(context, diagnostics);
+    return charge(context, value.weight() / 2, expression.range(), diagnostics) ? value : Value::unknown();
+}
 
 bool charge_step(const EvalContext& context, const Expression& expression, Diagnostics& diagnostics) {
     return charge(context, kStepCost, expression.range(), diagnostics);

@@ -29,6 +29,11 @@ std::vector<std::pair<Value, Value>> iterate(const Value& value);
 bool charge_step(const EvalContext& context, const Expression& expression, Diagnostics& diagnostics);
 bool charge_value(const EvalContext& context, const Value& value, const Range& range,
                   Diagnostics& diagnostics);
+bool charge(const EvalContext& context, uint64_t cost, const Range& range, Diagnostics& diagnostics);
+
+// Evaluates for a caller that copies the whole value, and pays for that copy: a reference to a large value
+// costs almost nothing by itself.
+Value evaluate_for_copy(const Expression& expression, const EvalContext& context, Diagnostics& diagnostics);
 
 // The error of a used up budget, once in `diagnostics`.
 void report_exhausted(const Range& range, Diagnostics& diagnostics);

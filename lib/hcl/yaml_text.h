@@ -48,6 +48,8 @@ class YamlText {
     struct Deeper {
         explicit Deeper(YamlText& r) : reader(r) {
             if (++reader.depth_ > kNestingMax) reader.fail("nested too deeply");
+            if (++reader.elements_ > kElementsMax)
+                reader.fail("the document has more than " + std::to_string(kElementsMax) + " values");
         }
         ~Deeper() { --reader.depth_; }
         Deeper(const Deeper&) = delete;
@@ -55,7 +57,7 @@ class YamlText {
     };
 
     std::string_view text_;
-    size_t at_ = 0;
+    size_t at_ = 0, elements_ = 0;
     uint32_t depth_ = 0;
 };
 

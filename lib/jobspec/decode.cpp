@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "hcl/convert.h"
+#include "hcl/operations.h"
 #include "model/limits.h"
 #include "model/written_empty.h"
 #include "proto/model/options.pb.h"
@@ -296,7 +297,7 @@ void BodyDecoder::list(const hcl::Value& value, const hcl::Expression& expressio
 }
 
 void BodyDecoder::attribute(const hcl::Attribute& attribute, const FieldDescriptor* field, Message& message) {
-    auto value = attribute.expression->evaluate(context_, diagnostics_);
+    auto value = hcl::evaluate_for_copy(*attribute.expression, context_, diagnostics_);
     if (field->is_repeated())
         list(value, *attribute.expression, field, message);
     else
@@ -364,7 +365,7 @@ void BodyDecoder::map_entry(const std::string& key, const hcl::Value& value, con
 
 void BodyDecoder::map_attribute(const hcl::Expression& expression, const FieldDescriptor* field,
                                 Message& message) {
-    auto value = expression.evaluate(context_, diagnostics_);
+    auto value = hcl::evaluate_for_copy(expression, context_, diagnostics_);
     if (!value.is_known()) return unsuitable("value must be known", expression.range());
     if (value.is_null()) return;
     // A repeated block is a list of objects in JSON.
@@ -395,8 +396,8 @@ void BodyDecoder::map(const hcl::BodyContent& content, const FieldDescriptor* fi
     if (found.empty() || (!options_.merge_repeated_blocks && !only_one(found))) return;
     for (const auto* one : found) {
         for (const auto& [key, item] : one->body->just_attributes(diagnostics_))
-            map_entry(key, item.expression->evaluate(context_, diagnostics_), item.expression->range(), field,
-                      message);
+            map_entry(key, hcl::evaluate_for_copy(*item.expression, context_, diagnostics_),
+                      item.expression->range(), field, message);
     }
     model::note_if_empty(message, field);
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Free-form bodies (a task's config) as values; see decode.h.
 #include "hcl/convert.h"
+#include "hcl/operations.h"
 #include "jobspec/decode.h"
 #include "jobspec/values.h"
 #include "proto/model/value.pb.h"
@@ -38,7 +39,7 @@ void free_form(const hcl::Body& body, const hcl::EvalContext& context, model::Ma
                hcl::Diagnostics& diagnostics) {
     auto all = body.everything(diagnostics);
     for (const auto& attribute : all.attributes) {
-        auto value = attribute.expression->evaluate(context, diagnostics);
+        auto value = hcl::evaluate_for_copy(*attribute.expression, context, diagnostics);
         if (!value.is_wholly_known()) {
             diagnostics.error("Unsuitable value type", std::string(kUnknownValue), attribute.expression->range());
             continue;
