@@ -76,12 +76,13 @@ using Body = Result<std::string>;  // JSON; an error is 400
 template <class Message>
 Result<std::vector<Message>> filtered(const Query& query, std::vector<Message> items) {
     static const Filter::View kViews[] = {{Message::descriptor(), ""}};
-    DROVER_TRY(const auto filter, Filter::parse(query.request.param_or("filter", ""), kViews));
+    DROVER_TRY(auto filter, Filter::parse(query.request.param_or("filter", ""), kViews));
     std::erase_if(items, [&](const Message& item) {
         // The item lives on; nobody deletes it here.
         return !filter.matches(
             [&](size_t) { return std::shared_ptr<const Message>(std::shared_ptr<void>(), &item); });
     });
+    DROVER_CHECK(filter.status());
     return items;
 }
 
@@ -330,8 +331,12 @@ void Api::handle(const ExchangePtr& exchange) {
     wait.cancel = exchange->cancel;
     wait.done = [this, exchange, route, of](const CataloguePtr& catalogue) {
         // Writing a long list is the work of the threads of this server, not of who brings the news.
-        exchange->post(
-            [this, exchange, route, of, catalogue] { answer(exchange, *route, of, self_, catalogue); });
+        const auto respond = [this, exchange, route, of, catalogue] {
+            answer(exchange, *route, of, self_, catalogue);
+        };
+        if (exchange->request.param_or("filter", "").empty()) return exchange->post(respond);
+        // A filter can take seconds, which would stall other connections.
+        exchange->post([exchange, respond] { exchange->run_blocking(respond); });
     };
     follower_.wait(std::move(wait));
 }

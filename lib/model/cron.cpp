@@ -180,6 +180,7 @@ std::optional<int> Cron::first_in_day(int hour, int minute, int second) const {
 std::optional<absl::CivilSecond> Cron::first_from(absl::CivilSecond from) const {
     absl::CivilDay day(from);
     auto time = first_in_day(from.hour(), from.minute(), from.second());
+    const auto earliest = first_in_day(0, 0, 0);
     while (day.year() <= known()[Year].max) {
         if (day.year() < known()[Year].min || !has(Year, day.year()))
             day = absl::CivilDay(absl::CivilYear(day) + 1);
@@ -189,7 +190,7 @@ std::optional<absl::CivilSecond> Cron::first_from(absl::CivilSecond from) const 
             return absl::CivilSecond(day) + *time;
         else
             ++day;
-        time = first_in_day(0, 0, 0);
+        time = earliest;
     }
     return std::nullopt;
 }

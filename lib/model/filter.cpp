@@ -2,9 +2,11 @@
 #include "model/filter.h"
 
 #include <google/protobuf/message.h>
-#include <re2/re2.h>
 
+#include "base/clock.h"
+#include "base/regex.h"
 #include "base/strings.h"
+#include "base/substring.h"
 #include "model/field_path.h"
 
 namespace drover::model {
@@ -14,7 +16,7 @@ struct Filter::Term {
     size_t view = 0;
     FieldPath field;
     std::string value;
-    std::shared_ptr<re2::RE2> pattern;
+    std::optional<Regex> pattern;
     std::vector<std::shared_ptr<const Term>> parts;
 };
 
@@ -25,6 +27,10 @@ using TermPtr = std::shared_ptr<const Term>;
 
 constexpr size_t kDepthMax = 64;
 constexpr size_t kBytesMax = 64 << 10;
+constexpr size_t kPatternsMax = 100;  // each can cache a megabyte of states while it searches
+// Steps, as in Regex::search_steps, only decide when to read the clock.
+constexpr uint64_t kStepsPerValue = 100;
+constexpr uint64_t kStepsPerClockRead = 20'000;
 
 struct Token {
     enum Kind { Word, Text, Symbol, End } kind = End;
@@ -97,27 +103,28 @@ class Parser {
 
     Result<TermPtr> either(size_t depth) {
         if (depth > kDepthMax) return bad("nested too deeply", now().at);
-        DROVER_TRY(auto first, both(depth));
-        while (word("or")) {
-            DROVER_TRY(auto second, both(depth));
-            first = join_terms(Term::Or, std::move(first), std::move(second));
-        }
-        return first;
+        std::vector<TermPtr> parts;
+        do {
+            DROVER_TRY(auto part, both(depth));
+            parts.push_back(std::move(part));
+        } while (word("or"));
+        return join_terms(Term::Or, std::move(parts));
     }
 
     Result<TermPtr> both(size_t depth) {
-        DROVER_TRY(auto first, one(depth));
-        while (word("and")) {
-            DROVER_TRY(auto second, one(depth));
-            first = join_terms(Term::And, std::move(first), std::move(second));
-        }
-        return first;
+        std::vector<TermPtr> parts;
+        do {
+            DROVER_TRY(auto part, one(depth));
+            parts.push_back(std::move(part));
+        } while (word("and"));
+        return join_terms(Term::And, std::move(parts));
     }
 
-    static TermPtr join_terms(Term::Kind kind, TermPtr a, TermPtr b) {
+    static TermPtr join_terms(Term::Kind kind, std::vector<TermPtr> parts) {
+        if (parts.size() == 1) return parts[0];
         Term term;
         term.kind = kind;
-        term.parts = {std::move(a), std::move(b)};
+        term.parts = std::move(parts);
         return std::make_shared<const Term>(std::move(term));
     }
 
@@ -178,11 +185,13 @@ class Parser {
         if (now().kind != Token::Text && now().kind != Token::Word) return unexpected("a value");
         term.value = tokens_[next_++].text;
         if (term.kind == Term::Matches || term.kind == Term::NotMatches) {
-            re2::RE2::Options options;
-            options.set_log_errors(false);
-            term.pattern = std::make_shared<re2::RE2>(term.value, options);
-            if (!term.pattern->ok())
-                return bad(fmt::format("\"{}\" is no regular expression", term.value), now().at);
+            if (++patterns_ > kPatternsMax)
+                return bad(fmt::format("more than {} regular expressions", kPatternsMax), selected.at);
+            auto pattern = regex_budget_.compile(term.value);
+            if (!pattern && pattern.error().code() == Code::ResourceExhausted)
+                return bad(pattern.error().message(), selected.at);
+            if (!pattern) return bad(fmt::format("\"{}\" is no regular expression", term.value), now().at);
+            term.pattern = std::move(*pattern);
         }
         return finished(std::move(term), selected);
     }
@@ -269,14 +278,47 @@ class Parser {
     std::span<const Filter::View> views_;
     std::vector<Token> tokens_;
     size_t next_ = 0;
+    RegexBudget regex_budget_;
+    size_t patterns_ = 0;
 };
 
-bool evaluate(const Term& term, const Filter::Messages& item) {
-    if (term.kind == Term::And) return evaluate(*term.parts[0], item) && evaluate(*term.parts[1], item);
-    if (term.kind == Term::Or) return evaluate(*term.parts[0], item) || evaluate(*term.parts[1], item);
-    if (term.kind == Term::Not) return !evaluate(*term.parts[0], item);
-    const auto message = item(term.view);
-    const auto found = term.field.read(*message);
+}  // namespace
+
+bool Filter::spend(uint64_t steps) {
+    steps_since_clock_ += steps;
+    if (status_ && steps_since_clock_ >= kStepsPerClockRead) {
+        steps_since_clock_ = 0;
+        if (thread_cpu_now() - started_ns_ >= cpu_ns_max_)
+            status_ = make_error(Code::InvalidArgument,
+                                 "the filter exceeds the limit of {} of CPU time: simplify it, or narrow the "
+                                 "list with a prefix or a page size",
+                                 format_duration(cpu_ns_max_));
+    }
+    return status_.has_value();
+}
+
+bool Filter::search(const Term& term, const std::string& text) {
+    if (!spend(term.pattern->search_steps(text.size()))) return false;
+    const auto found = term.pattern->matches(text);
+    if (!found) status_ = make_error(Code::InvalidArgument, "filter: {}", found.error().message());
+    return found.value_or(false);
+}
+
+bool Filter::evaluate(const Term& term, const Messages& item) {
+    if (!spend(kStepsPerValue)) return false;
+    const auto holds = [&](const TermPtr& part) { return evaluate(*part, item); };
+    if (term.kind == Term::And) return std::all_of(term.parts.begin(), term.parts.end(), holds);
+    if (term.kind == Term::Or) return std::any_of(term.parts.begin(), term.parts.end(), holds);
+    if (term.kind == Term::Not) return !holds(term.parts[0]);
+    auto& message = messages_[term.view];
+    if (!message) message = item(term.view);
+    return compare(term, *message);
+}
+
+bool Filter::compare(const Term& term, const google::protobuf::Message& message) {
+    const auto found = term.field.read(message);
+    for (const auto& text : found.texts)
+        if (!spend(kStepsPerValue + text.size())) return false;
     auto any = [&](auto&& test) { return std::any_of(found.texts.begin(), found.texts.end(), test); };
     switch (term.kind) {
         case Term::Equal:
@@ -286,14 +328,13 @@ bool evaluate(const Term& term, const Filter::Messages& item) {
         case Term::In:
         case Term::NotIn: {
             const bool in = any([&](const std::string& t) {
-                return found.list ? t == term.value : t.find(term.value) != std::string::npos;
+                return found.list ? t == term.value : find_substring(t, term.value) != std::string::npos;
             });
             return in == (term.kind == Term::In);
         }
         case Term::Matches:
         case Term::NotMatches: {
-            const bool matches =
-                any([&](const std::string& t) { return re2::RE2::PartialMatch(t, *term.pattern); });
+            const bool matches = any([&](const std::string& t) { return search(term, t); });
             return matches == (term.kind == Term::Matches);
         }
         default: {
@@ -304,20 +345,24 @@ bool evaluate(const Term& term, const Filter::Messages& item) {
     }
 }
 
-}  // namespace
-
-Result<Filter> Filter::parse(std::string_view text, std::span<const View> views) {
+Result<Filter> Filter::parse(std::string_view text, std::span<const View> views, int64_t cpu_ns_max) {
     Filter filter;
     if (trim(text).empty()) return filter;
     if (text.size() > kBytesMax)
         return make_error(Code::InvalidArgument, "failed to read filter expression: longer than {} bytes",
                           kBytesMax);
+    filter.cpu_ns_max_ = cpu_ns_max;
+    filter.started_ns_ = thread_cpu_now();
+    filter.messages_.resize(views.size());
     DROVER_TRY(filter.root_, Parser(text, views).run());
     return filter;
 }
 
-bool Filter::matches(const Messages& item) const {
-    return !root_ || evaluate(*root_, item);
+bool Filter::matches(const Messages& item) {
+    if (!root_) return true;
+    const bool holds = evaluate(*root_, item);
+    for (auto& message : messages_) message.reset();
+    return holds && status_.has_value();
 }
 
 }  // namespace drover::model

@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include "base/strings.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::model {
@@ -47,7 +48,7 @@ model::JobListStub stub() {
 Result<bool> matches(std::string_view text) {
     static const Filter::View kViews[] = {{model::Job::descriptor(), ""},
                                           {model::JobListStub::descriptor(), ""}};
-    DROVER_TRY(const auto filter, Filter::parse(text, kViews));
+    DROVER_TRY(auto filter, Filter::parse(text, kViews));
     return filter.matches([](size_t view) -> std::shared_ptr<const google::protobuf::Message> {
         if (view == 0) return std::make_shared<model::Job>(job());
         return std::make_shared<model::JobListStub>(stub());
@@ -113,6 +114,44 @@ TEST(Filter, AFieldThatDoesNotExistIsAnError) {
     }
     static const Filter::View kNode[] = {{model::Node::descriptor(), ""}};
     EXPECT_FALSE(Filter::parse("SecretID matches \"^a\"", kNode));
+}
+
+std::string any_of_many(const std::string& term, int count) {
+    return join(std::vector<std::string>(count, term), " or ");
+}
+
+TEST(Filter, AllPatternsShareOneBudget) {
+    EXPECT_TRUE(matches(any_of_many("ID matches `^web-[0-9]{1,5}$`", 100)).value());
+    EXPECT_FALSE(matches(R"(ID matches `\pL{30}`)").value());
+    for (const auto& [text, limit] :
+         {std::pair(any_of_many(R"(ID matches `\pL{30}`)", 30), "limit of 500000 instructions"),
+          std::pair(any_of_many(R"(ID matches `\pL{300}`)", 1), "limit of 2 MiB"),
+          std::pair(any_of_many("ID matches a", 101), "more than 100 regular expressions")}) {
+        const auto result = matches(text);
+        ASSERT_FALSE(result.has_value()) << limit;
+        EXPECT_NE(result.error().message().find(limit), std::string::npos) << result.error().message();
+    }
+}
+
+TEST(Filter, AllItemsShareOneBudget) {
+    const Filter::View views[] = {{model::Job::descriptor(), ""}};
+    auto filter = Filter::parse("not (ID == x)", views, 0).value();
+    const auto item = [stored = std::make_shared<model::Job>(job())](size_t) { return stored; };
+    EXPECT_TRUE(filter.matches(item));
+    for (int i = 0; i < 1000; ++i) filter.matches(item);
+    EXPECT_FALSE(filter.matches(item));
+    ASSERT_FALSE(filter.status());
+    EXPECT_TRUE(
+        filter.status().error().message().starts_with("the filter exceeds the limit of 0s of CPU time"));
+}
+
+TEST(Filter, BuildsAViewOncePerItem) {
+    const Filter::View views[] = {{model::Job::descriptor(), ""}};
+    auto filter = Filter::parse(any_of_many("ID==x", 7000), views, INT64_MAX).value();
+    int built = 0;
+    for (int i = 0; i < 2; ++i)
+        EXPECT_FALSE(filter.matches([&](size_t) { return ++built, std::make_shared<model::Job>(); }));
+    EXPECT_EQ(built, 2);
 }
 
 }  // namespace

@@ -8,6 +8,7 @@
 #include "base/strings.h"
 #include "model/canonicalize.h"
 #include "model/cron.h"
+#include "model/expression_budget.h"
 #include "model/limits.h"
 #include "model/status.h"
 #include "model/validate_parts.h"
@@ -217,7 +218,7 @@ std::vector<std::string> validation_errors(const Job& job, const ValidateOptions
 Status check_size(const Job& job) {
     int tasks = 0;
     for (const auto& group : job.task_groups()) tasks += group.tasks_size();
-    if (job.task_groups_size() <= kGroupsMax && tasks <= kTasksMax) return {};
+    if (job.task_groups_size() <= kGroupsMax && tasks <= kTasksMax) return check_expression_budget(job);
     return make_error(
         Code::InvalidArgument,
         "the job has {} task groups and {} tasks, at most {} and {} are allowed: write groups that are "

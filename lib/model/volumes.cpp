@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <charconv>
 
+#include "model/expression_budget.h"
 #include "model/status.h"
 #include "proto/model/host_volume.pb.h"
 #include "template/digest.h"
@@ -67,6 +68,7 @@ Status validate_volume(const HostVolume& volume) {
         return make_error(Code::InvalidArgument,
                           "the volume's description has {} bytes, at most {} are allowed",
                           volume.ByteSizeLong(), kVolumeBytesMax);
+    DROVER_CHECK(check_expression_budget(volume));
     const auto& name = volume.name();
     if (name.empty() || name.size() > kVolumeNameMax ||
         std::any_of(name.begin(), name.end(), [](unsigned char c) { return c <= ' ' || c == 0x7f; }))

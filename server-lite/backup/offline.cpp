@@ -61,9 +61,10 @@ Status write_json(const State& state, const std::string& filter, const std::stri
     text("{\n");
     std::optional<Error> misfit;
     bool any = false;
+    Status complete;
     each_table([&]<class T>(T) {
         const model::Filter::View view{type_of<T>(), ""};
-        const auto fits = model::Filter::parse(filter, {&view, 1});
+        auto fits = model::Filter::parse(filter, {&view, 1}, INT64_MAX);
         if (!fits) return void(misfit = fits.error());
         any = true;
         text(fmt::format("  \"{}\": [", name_of(T::kId)));
@@ -74,10 +75,11 @@ Status write_json(const State& state, const std::string& filter, const std::stri
             text(before + model::json::encode(*message));
             before = ",\n    ";
         });
+        if (complete) complete = fits->status();
         text(before[0] == ',' ? "\n  ],\n" : "],\n");
     });
     text(fmt::format("  \"Meta\": {}\n}}\n", meta));
-    return any ? Status() : Status(std::move(*misfit));
+    return any ? complete : Status(std::move(*misfit));
 }
 
 Result<std::unique_ptr<raft::RaftStore>> open_store(const std::string& data_dir, std::string& dir) {

@@ -139,7 +139,7 @@ Result<model::ACLToken> token_of_login(const State& state, const model::ACLAuthM
     model::ACLToken token;
     token.set_type("client");
     for (const auto& rule : state.binding_rules.in(BindingRules::ByMethod, method.name())) {
-        const auto filter = read_selector(rule->selector());
+        auto filter = read_selector(rule->selector());
         if (!filter || !filter->matches([&](size_t) { return item; })) continue;
         const auto name =
             filled(rule->bind_name(), [&](const std::string& blank) -> std::optional<std::string> {

@@ -32,8 +32,9 @@ Status alloc_list(const cluster::AllocListRequest& r, const State& s, const Sigh
         if (r.without_task_states()) stub.clear_task_states();
         return true;
     };
-    return each_by_age(
+    const Status walked = each_by_age(
         s.allocs, r.query(), [](const AllocPtr& a) { return a->brief.create_index; }, add);
+    return walked ? page.status() : walked;
 }
 
 void alloc_stop(Core& core, const cluster::AllocStopRequest& r,

@@ -56,7 +56,7 @@ Status list_csi_volumes(const CSIQuery& r, const State& s, const Sight& sight,
                         *out.add_volumes() = std::move(*volume);
                     return !page.full();
                 });
-    return {};
+    return page.status();
 }
 
 Status list_csi_plugins(const CSIQuery& r, const State& s, const Sight&, cluster::CSIPluginsResponse& out) {

@@ -172,7 +172,7 @@ void Endpoints::call(const google::protobuf::MethodDescriptor& method, std::shar
 
 // Answered sooner than another thread wakes.
 bool Endpoints::is_small(const Reader& reader, const cluster::QueryOptions& query) const {
-    if (query.min_index() != 0) return false;
+    if (query.min_index() != 0 || !query.filter().empty()) return false;
     if (reader.one_row || reader.tables.empty()) return reader.one_row;
     const auto state = core_.store.snapshot();
     return std::all_of(reader.tables.begin(), reader.tables.end(),

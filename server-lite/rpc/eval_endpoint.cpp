@@ -50,13 +50,14 @@ Status list_whole(const Table<std::shared_ptr<const T>>& table, const cluster::Q
                   const Sight& sight, cluster::QueryMeta& meta, Wanted&& wanted, Add&& add) {
     static const Filter::View kViews[] = {{T::descriptor(), ""}};
     DROVER_TRY(auto page, Page::of(query, kViews, meta));
-    return each_by_age(
+    const Status walked = each_by_age(
         table, query, [](const auto& item) { return item->create_index(); },
         [&](const Age& age, const std::shared_ptr<const T>& item) {
             if (!sight.sees(item->namespace_()) || !wanted(*item)) return true;
             if (page.takes([&](size_t) { return item; }, [&] { return age.token(); })) add(*item);
             return !page.full();
         });
+    return walked ? page.status() : walked;
 }
 
 Status eval_list(const cluster::EvalListRequest& r, const State& s, const Sight& sight,
@@ -101,11 +102,12 @@ Result<std::vector<std::string>> evals_to_delete(const cluster::EvalDeleteReques
     }
     if (r.filter().empty()) return ids;
     static const Filter::View kViews[] = {{model::Evaluation::descriptor(), ""}};
-    DROVER_TRY(const auto filter, Filter::parse(r.filter(), kViews));
+    DROVER_TRY(auto filter, Filter::parse(r.filter(), kViews));
     s.evals.each([&](std::string_view id, const EvalPtr& eval) {
         if (filter.matches([&](size_t) { return eval; }) && s.eval_allocs(eval->id()).empty())
             ids.emplace_back(id);
     });
+    DROVER_CHECK(filter.status());
     return ids;
 }
 

@@ -4,6 +4,7 @@
 #include "base/strings.h"
 #include "base/uuid.h"
 #include "model/diff.h"
+#include "model/expression_budget.h"
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
@@ -240,7 +241,7 @@ Status job_list(const cluster::ListRequest& request, const State& state, const S
     };
     each_by_key(state.jobs, sight.everywhere() ? "" : job_key(sight.asked(), query.prefix()), next,
                 query.reverse(), add);
-    return {};
+    return page.status();
 }
 
 Status job_list_with_health(const cluster::ListRequest& request, const State& state, const Sight& sight,
@@ -308,7 +309,13 @@ void register_job_endpoints(Endpoints& e) {
     using namespace cluster;
     auto& core = e.core();
     e.write_at_once<JobRegisterRequest, JobRegisterResponse>(
-        "Job.Register", [&core](auto r, auto done) { job_register(core, *r, done); },
+        "Job.Register",
+        [&core](auto r, auto done) {
+            // The calling thread may be one that serves connections.
+            if (!model::has_expressions(r->job())) return job_register(core, *r, done);
+            if (!core.pool.post([&core, r, done] { job_register(core, *r, done); }))
+                done(Error(Code::Cancelled, "the server is shutting down"));
+        },
         [](const JobRegisterRequest& r, const State& s, uint64_t index) {
             const auto& id = r.job().id();
             const auto ns = r.job().namespace_().empty() ? namespace_of(r.write()) : r.job().namespace_();

@@ -110,7 +110,7 @@ Status list_job_statuses(const cluster::JobStatusesRequest& r, const State& stat
         if (page.takes([&](size_t) { return job; }, its_token)) show_in_row(state, *job, *out.add_jobs());
         if (page.full()) break;
     }
-    return {};
+    return page.status();
 }
 
 }  // namespace

@@ -357,7 +357,7 @@ Status node_list(const cluster::NodeListRequest& r, const State& s, const Sight&
         return !page.full();
     };
     each_by_key(s.nodes, r.query().prefix(), r.query().next_token(), r.query().reverse(), add);
-    return {};
+    return page.status();
 }
 
 }  // namespace

@@ -25,7 +25,9 @@ class Page {
 
     // Whether the next item of the list is on the page.
     bool takes(const Filter::Messages& item, const std::function<std::string()>& token);
-    bool full() const { return full_; }
+    bool full() const { return full_ || !status(); }
+    // To be returned after the last item: if the filter ran out of budget, the list is incomplete.
+    const Status& status() const { return filter_.status(); }
 
  private:
     Page(Filter filter, size_t left, cluster::QueryMeta& meta)

@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "base/strings.h"
+#include "server-lite/server_fixture.h"
 
 namespace drover::server {
 namespace {
@@ -76,6 +77,31 @@ TEST(Page, EndsWithTheTokenOfTheNext) {
     EXPECT_EQ(taken, (Keys{"a", "b"}));
     EXPECT_TRUE(page->full());
     EXPECT_EQ(meta.next_token(), "c");
+}
+
+// The calling thread serves other connections too.
+TEST(Page, ExpressionsAreNotCompiledOnTheCallingThread) {
+    const auto server = testing::start();
+    const auto responds_inline = [&]<class Request>(std::string_view method, const Request& request) {
+        bool responded = false;
+        server->port().call(
+            ports::cluster_method(method), std::make_shared<Request>(request),
+            [&](const auto&) { responded = true; }, nullptr);
+        const bool at_once = responded;
+        testing::run_until_idle();
+        EXPECT_TRUE(responded);
+        return at_once;
+    };
+    cluster::ListRequest list;
+    EXPECT_TRUE(responds_inline("Job.List", list));
+    list.mutable_query()->set_filter("ID matches a");
+    EXPECT_FALSE(responds_inline("Job.List", list));
+
+    cluster::JobRegisterRequest invalid;  // refused without waiting for the log
+    invalid.mutable_job()->set_id("a");
+    EXPECT_TRUE(responds_inline("Job.Register", invalid));
+    invalid.mutable_job()->add_constraints()->set_operand("regexp");
+    EXPECT_FALSE(responds_inline("Job.Register", invalid));
 }
 
 }  // namespace

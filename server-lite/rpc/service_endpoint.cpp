@@ -195,6 +195,7 @@ Result<uint64_t> instances(const cluster::ServiceInstancesRequest& r, const Stat
                     in_order.rend(), take);
     else
         std::all_of(in_order.lower_bound(next), in_order.end(), take);
+    DROVER_CHECK(page.status());
     if (!r.choose().empty()) DROVER_CHECK(choose(r.choose(), found));
     for (const auto& service : found) *out.add_services() = *service;
     return s.table(TableId::Services);

@@ -208,7 +208,7 @@ Status list(const cluster::ListRequest& r, const State& s, const Sight& sight,
                         *out.add_variables() = meta;
                     return !page.full();
                 });
-    return {};
+    return page.status();
 }
 
 std::vector<std::string> own_keys(const AllocRecord& record, const std::string& task) {

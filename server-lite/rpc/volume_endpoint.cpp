@@ -152,7 +152,7 @@ Status list_volumes(const VolumeQuery& r, const State& s, const Sight& sight,
                         *out.add_volumes() = *volume;
                     return !page.full();
                 });
-    return {};
+    return page.status();
 }
 
 Status list_claims(const VolumeQuery& r, const State& s, const Sight& sight,
