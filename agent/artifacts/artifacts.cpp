@@ -8,7 +8,7 @@
 
 #include "agent/artifacts/task_fetch.h"
 #include "agent/strand.h"
-#include "base/files.h"
+#include "base/directory.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "proto/agent/config.pb.h"
@@ -45,9 +45,12 @@ Artifacts::Artifacts(const agentconfig::Client& client, UserPool& users, std::st
           std::make_unique<boost::asio::thread_pool>(std::max(2u, std::thread::hardware_concurrency()))),
       downloads_(std::make_unique<Downloads>(client.state_dir() + "/artifacts", boot_id, *pool_)) {
     // Of an agent that was killed.
-    for (const auto& name : list_dir(staging_root_).value_or(std::vector<std::string>()))
-        run_on(*pool_, [path = join_path(staging_root_, name)] {
-            if (auto removed = remove_tree(path); !removed)
+    auto opened = Directory::open(staging_root_);
+    if (!opened) return;
+    const auto root = std::make_shared<Directory>(std::move(*opened));
+    for (const auto& name : root->list().value_or(std::vector<std::string>()))
+        run_on(*pool_, [root, name] {
+            if (auto removed = root->remove_all(name); !removed)
                 log::warn("client.artifacts", removed.error().message());
         });
 }

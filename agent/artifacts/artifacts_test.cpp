@@ -46,7 +46,10 @@ for ending in ("gz", "bz2", "xz"):
     tar("good.tar." + ending, *good, mode="w:" + ending)
 tar("up.tar", ("../up", file, b"x"))
 tar("through.tar", ("out", link, "/tmp"), ("out/x", file, b"x"))
-tar("link.tar", ("a", file, b"x"), ("out", link, "../../../../etc"))
+tar("link.tar", ("a", file, b"x"), ("out", link, sys.argv[1]), ("file", link, sys.argv[1] + "/plain"))
+tar("deep.tar", ("d/" * 201 + "f", file, b""))
+tar("wide.tar", *[(f"{i}/" * 150 + "f", file, b"") for i in range(3)])
+tar("sum.tar.gz", *[(name, file, bytes(1100000)) for name in "ab"], mode="w:gz")
 tar("device.tar", ("null", device, ""))
 tar("one.tar", ("a", file, b"one"))
 tar("large.tar.gz", ("zeros", file, bytes(3000000)), mode="w:gz")
@@ -163,7 +166,10 @@ TEST_F(ArtifactsTest, WhatMeansNoGoodIsRefusedByName) {
     const std::pair<const char*, const char*> cases[] = {
         {"up.tar", "entry \"../up\" leads out of the archive"},
         {"through.tar", "entry \"out/x\": Cannot extract through symlink out/x"},
-        {"link.tar", "\"out\" is a link that leads out of the artifact"},
+        {"link.tar//out", "\"out\" is no file"},
+        {"link.tar//file", "\"file\" is no file"},
+        {"link.tar//out/plain", "there is no \"out/plain\" in it"},
+        {"sum.tar.gz", "entry \"b\": unpacked, it has more than 2000000 bytes"},
         {"device.tar",
          "entry \"null\" is a device, pipe or socket: only files, directories and links are unpacked"},
         {"large.tar.gz", "entry \"zeros\": unpacked, it has more than 2000000 bytes"},
@@ -172,6 +178,8 @@ TEST_F(ArtifactsTest, WhatMeansNoGoodIsRefusedByName) {
     };
     for (const auto& [file, why] : cases)
         EXPECT_EQ(fetch(fmt::format("http://SERVER/{}", file)), fmt::format("artifact: {}", why));
+    EXPECT_TRUE(fetch("http://SERVER/deep.tar").ends_with("it is more than 200 directories deep"));
+    EXPECT_TRUE(fetch("http://SERVER/wide.tar").ends_with("the archive has more than 320 directories"));
     EXPECT_NE(fetch("http://SERVER/broken.tar.gz"), "ok");
     EXPECT_EQ(fetch("file:///etc/passwd"),
               "artifact: file:// cannot be fetched: expected an address that begins with http://, https://, "
@@ -202,6 +210,12 @@ TEST_F(ArtifactsTest, HeadersAndTrustAreAsTheJobSays) {
     wanted.insecure = true;
     EXPECT_EQ(fetch({wanted}), "ok");
     EXPECT_EQ(there("private"), "token");
+
+    // With a checksum, a cached file is used without a request. An unverified one must not be.
+    wanted.options["checksum"] = "md5:94a08da1fecbb6e8b46990538c7b50b2";
+    EXPECT_EQ(fetch({wanted}), "ok");
+    wanted.insecure = false;
+    EXPECT_NE(fetch({wanted}), "ok");
 }
 
 TEST_F(ArtifactsTest, WhatIsInPlaceIsNotFetchedAgain) {

@@ -30,6 +30,11 @@ std::string version_path(const std::string& path) {
     return path + ".version";
 }
 
+void evict(const Directory& cache, const std::string& key) {
+    static_cast<void>(cache.remove(version_path(key)));
+    static_cast<void>(cache.remove(key));
+}
+
 }  // namespace
 
 struct Downloads::Flight {
@@ -41,13 +46,14 @@ struct Downloads::Flight {
 };
 
 struct Downloads::Version {
+    const Directory& cache;
     std::string path, boot_id;
     std::string text;  // ETag or Last-Modified
     bool complete = false;
 
-    static Version load(const std::string& file, const std::string& boot_id) {
-        Version out{.path = version_path(file), .boot_id = boot_id};
-        const auto lines = split(read_file(out.path, 64 << 10).value_or(""), '\n');
+    static Version load(const Directory& cache, const std::string& file, const std::string& boot_id) {
+        Version out{.cache = cache, .path = version_path(file), .boot_id = boot_id};
+        const auto lines = split(cache.read(out.path, 64 << 10).value_or(""), '\n');
         // After a power-off nobody knows what of the file had reached the disk.
         if (lines.size() < 3 || lines[0] != boot_id) return out;
         out.complete = lines[1] == "complete";
@@ -56,12 +62,12 @@ struct Downloads::Version {
     }
     // Who has waited for longer is as well served as by asking at once.
     bool came_after(int64_t unix_ns) const {
-        struct stat st {};
-        return ::stat(path.c_str(), &st) == 0 && st.st_mtim.tv_sec * kSecond + st.st_mtim.tv_nsec >= unix_ns;
+        const auto entry = cache.find(path);
+        return entry && entry->modified_ns >= unix_ns;
     }
     void save() const {
-        const auto saved =
-            write_file(path, fmt::format("{}\n{}\n{}\n", boot_id, complete ? "complete" : "partial", text));
+        const auto lines = fmt::format("{}\n{}\n{}\n", boot_id, complete ? "complete" : "partial", text);
+        const auto saved = cache.write(path, lines, {});
         if (!saved) log::warn("client.artifacts", saved.error().message());
     }
 };
@@ -83,7 +89,9 @@ void Downloads::stop() {
 
 uint64_t Downloads::get(Download wanted, Progress progress, Done done) {
     const std::string sum = wanted.checksum ? wanted.checksum->text() : std::string();
-    const std::string key = templates::digest("sha256", wanted.what + '\0' + sum);
+    // Both have a prefix: a file that an earlier version cached without one may be unverified.
+    const std::string trust = wanted.insecure ? "insecure\n" : "verified\n";
+    const std::string key = templates::digest("sha256", trust + wanted.what + '\0' + sum);
     std::lock_guard lock(mutex_);
     const uint64_t number = ++last_number_;
     auto& flight = flights_[key];
@@ -134,12 +142,11 @@ void Downloads::run(const std::shared_ptr<Flight>& flight) {
 }
 
 Result<Downloads::File> Downloads::fetch(Flight& flight) {
-    const std::string path = join_path(dir_, flight.key);
-    DROVER_CHECK(make_dirs(dir_, 0700));
-    Version version = Version::load(path, boot_id_);
-    const auto open_file = [&] { return UniqueFd(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600)); };
-    UniqueFd file = open_file();
-    if (!file) return Error::from_errno(path);
+    DROVER_CHECK(make_dirs(dir_, 0700));  // trusted path: in the agent's state directory
+    DROVER_TRY(const auto cache, Directory::open(dir_ + "/"));
+    Version version = Version::load(cache, flight.key, boot_id_);
+    DROVER_TRY(UniqueFd file,
+               cache.exists(flight.key) ? cache.open_file(flight.key, O_RDWR) : cache.create(flight.key, {}));
     const auto& checksum = flight.wanted.checksum;
     const bool has_bytes = ::lseek(file.get(), 0, SEEK_END) > 0;
     const bool good =
@@ -148,9 +155,8 @@ Result<Downloads::File> Downloads::fetch(Flight& flight) {
             : checksum && has_bytes && check_file(file.get(), *checksum).has_value();
     if (!good) {
         if (version.complete) {  // others may still read it
-            ::unlink(path.c_str());
-            file = open_file();
-            if (!file) return Error::from_errno(path);
+            DROVER_CHECK(cache.remove(flight.key));
+            DROVER_TRY(file, cache.create(flight.key, {}));
             version.complete = false;
             version.text.clear();
         }
@@ -162,15 +168,14 @@ Result<Downloads::File> Downloads::fetch(Flight& flight) {
 Result<Downloads::File> Downloads::finish(Flight& flight, UniqueFd file, Version& version) {
     if (!version.complete && flight.wanted.checksum) {
         if (auto right = check_file(file.get(), *flight.wanted.checksum); !right) {
-            ::unlink(join_path(dir_, flight.key).c_str());
-            ::unlink(version.path.c_str());
+            evict(version.cache, flight.key);
             return std::move(right).error();
         }
     }
     if (!version.complete) {
         version.complete = true;
         version.save();
-        make_room();
+        make_room(version.cache);
     }
     ::futimens(file.get(), nullptr);  // used now
     return std::make_shared<const UniqueFd>(std::move(file));
@@ -222,7 +227,7 @@ void Downloads::tell(Flight& flight, uint64_t here, uint64_t total) {
 }
 
 // Files that were not used for the longest time go first.
-void Downloads::make_room() {
+void Downloads::make_room(const Directory& cache) {
     struct Kept {
         int64_t used_ns;
         uint64_t bytes;
@@ -231,22 +236,23 @@ void Downloads::make_room() {
     std::vector<Kept> all;
     uint64_t bytes = 0;
     std::lock_guard lock(mutex_);
-    for (const auto& name : list_dir(dir_).value_or(std::vector<std::string>())) {
+    for (const auto& name : cache.list().value_or(std::vector<std::string>())) {
         struct stat st {};
-        if (ends_with(name, ".version") || ::stat(join_path(dir_, name).c_str(), &st) != 0) continue;
+        if (name.find(".version") != name.npos) continue;
+        const auto entry = cache.find(name);
+        if (!entry || ::fstat(entry->fd.get(), &st) != 0) continue;
         all.push_back({st.st_mtim.tv_sec * kSecond + st.st_mtim.tv_nsec,
                        static_cast<uint64_t>(st.st_blocks) * 512, name});
         bytes += all.back().bytes;
     }
     struct statvfs disk {};
-    if (::statvfs(dir_.c_str(), &disk) != 0) return;
+    if (::fstatvfs(cache.self().fd.get(), &disk) != 0) return;
     const uint64_t limit = (disk.f_bavail * disk.f_frsize + bytes) / kShareOfDisk;
     std::ranges::sort(all, {}, &Kept::used_ns);
     for (const Kept& file : all) {
         if (bytes <= limit) return;
         if (flights_.contains(file.name)) continue;
-        ::unlink(version_path(join_path(dir_, file.name)).c_str());
-        ::unlink(join_path(dir_, file.name).c_str());
+        evict(cache, file.name);
         bytes -= file.bytes;
     }
 }

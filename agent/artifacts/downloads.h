@@ -21,6 +21,7 @@
 #include <boost/asio/thread_pool.hpp>
 
 #include "agent/artifacts/checksum.h"
+#include "base/directory.h"
 #include "base/fd.h"
 #include "http/client.h"
 
@@ -67,7 +68,7 @@ class Downloads {
     Status go_on(Flight& flight, const UniqueFd& file, Version& version);
     bool is_unchanged(Flight& flight, const Version& version);
     void tell(Flight& flight, uint64_t here, uint64_t total);
-    void make_room();
+    void make_room(const Directory& cache);
 
     const std::string dir_, boot_id_;
     boost::asio::thread_pool& pool_;

@@ -17,6 +17,7 @@ std::string quoted(const std::string& word) {
 Result<std::string> ssh_command(const Source& source, const Staging& staging) {
     const char* const home = ::getenv("HOME");
     const std::string known =
+        // trusted path: the agent's home
         read_file(join_path(home ? home : "/root", ".ssh/known_hosts"), kKnownHostsMax).value_or("");
     DROVER_TRY(const std::string hosts, staging.write("home/known_hosts", known));
     std::string command =
@@ -39,8 +40,8 @@ std::string without_password(const std::string& text, const std::string& url) {
 
 }  // namespace
 
-Result<std::string> clone_repository(const Source& source, const Staging& staging, Confined where,
-                                     bool insecure) {
+Result<Directory> clone_repository(const Source& source, const Staging& staging, Confined where,
+                                   bool insecure) {
     const std::string ref = source.parameter("ref"), depth = source.parameter("depth");
     if (starts_with(ref, "-"))
         return make_error(Code::InvalidArgument, "ref \"{}\" is no name of a branch, tag or commit", ref);
@@ -77,10 +78,11 @@ Result<std::string> clone_repository(const Source& source, const Staging& stagin
     }
     clone.insert(clone.end(), {"--", source.url, repository});
     DROVER_CHECK(git(std::move(clone)));
-    if (ref.empty() || !depth.empty()) return repository;
-    DROVER_CHECK(git({"-C", repository, "checkout", "--quiet", ref, "--"}));
-    DROVER_CHECK(git({"-C", repository, "submodule", "--quiet", "update", "--init", "--recursive"}));
-    return repository;
+    if (!ref.empty() && depth.empty()) {
+        DROVER_CHECK(git({"-C", repository, "checkout", "--quiet", ref, "--"}));
+        DROVER_CHECK(git({"-C", repository, "submodule", "--quiet", "update", "--init", "--recursive"}));
+    }
+    return staging.directory().subdir("repository");
 }
 
 }  // namespace drover::agent

@@ -10,8 +10,8 @@
 
 namespace drover::agent {
 
-// Clones into the staging directory; the path of what it made. `where` is how to run programs there. Blocks.
-Result<std::string> clone_repository(const Source& source, const Staging& staging, Confined where,
-                                     bool insecure);
+// Clones into the staging directory and returns the work tree. `where` is how to run programs there. Blocks.
+Result<Directory> clone_repository(const Source& source, const Staging& staging, Confined where,
+                                   bool insecure);
 
 }  // namespace drover::agent

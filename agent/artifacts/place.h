@@ -8,6 +8,7 @@
 
 #include "agent/allocdir/alloc_dir.h"
 #include "agent/allocdir/beneath.h"
+#include "base/directory.h"
 #include "base/result.h"
 
 namespace drover::agent {
@@ -19,10 +20,11 @@ struct Placement {
         owner;  // of all that is made there, and of the last directory; none: the agent's user
 };
 
-// Moves files, directories and links of the directory `from` to the place; files that are there already are
-// replaced, others stay. An error names what cannot be taken: a device, or a link that leads out of `from`.
-Status place_directory(const std::string& from, const Placement& to);
-// The place is to be the file itself.
-Status place_file(const std::string& from, const Placement& to);
+// Moves the files, directories and links of `from` to the place. Existing files of the same name are
+// replaced, others stay. A link may point anywhere, and is not followed. Nothing is moved if `from` holds
+// another type of file, is nested too deeply, or would reach a task's private/ directory.
+Status place_directory(const Directory& from, const Placement& to);
+// The place is to be the regular file at `path` itself.
+Status place_file(const Directory& from, const std::string& path, const Placement& to);
 
 }  // namespace drover::agent

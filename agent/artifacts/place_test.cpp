@@ -6,6 +6,7 @@
 #include <sys/syscall.h>
 
 #include <filesystem>
+#include <map>
 #include <thread>
 
 #include "base/files.h"
@@ -40,8 +41,9 @@ class PlaceTest : public ::testing::Test {
         ASSERT_TRUE(write_file(from_ + "/bin/run", "new", 0750));
     }
     void TearDown() override { EXPECT_TRUE(remove_tree(dir_)); }
+    Directory source() const { return Directory::open(from_).value(); }
     std::string place() {
-        const Status done = place_directory(from_, to_);
+        const Status done = place_directory(source(), to_);
         return done ? "ok" : done.error().message();
     }
     std::string there(const std::string& path) {
@@ -67,6 +69,7 @@ TEST_F(PlaceTest, NewFilesJoinThoseThatAreThere) {
 TEST_F(PlaceTest, BelongsToTheTaskWhenThatIsWanted) {
     if (::geteuid() != 0) GTEST_SKIP() << "needs root";
     to_.owner = Owner{1234, 1235};
+    fs::create_hard_link(from_ + "/bin/run", from_ + "/same");
     EXPECT_EQ(place(), "ok");
     for (const char* path : {"app", "app/bin", "app/bin/run"}) {
         struct stat st {};
@@ -74,6 +77,9 @@ TEST_F(PlaceTest, BelongsToTheTaskWhenThatIsWanted) {
         EXPECT_EQ(st.st_uid, 1234u) << path;
         EXPECT_EQ(st.st_gid, 1235u) << path;
     }
+    to_.path = "web";
+    EXPECT_EQ(place(), "ok");
+    EXPECT_EQ(Directory::open(dir_ + "/alloc/web").value().self().owner.uid, 0u);
 }
 
 // secrets/ is: no rename leads there from a disk.
@@ -96,20 +102,56 @@ TEST_F(PlaceTest, IsCopiedToAnotherFileSystem) {
     EXPECT_TRUE(remove_tree(memory));
 }
 
-TEST_F(PlaceTest, LinksAndDevicesThatLeadOutAreRefused) {
-    for (const char* target : {"/etc", "../../x", "back/../../x"}) {
-        fs::remove(from_ + "/link");
-        fs::create_symlink(target, from_ + "/link");
-        EXPECT_EQ(place(), "\"link\" is a link that leads out of the artifact") << target;
-    }
-    // Each of them is harmless as it is written.
-    fs::remove(from_ + "/link");
-    fs::create_symlink(".", from_ + "/bin/here");
-    fs::create_symlink("bin/here/../../..", from_ + "/link");
-    EXPECT_EQ(place(), "\"link\" is a link that leads out of the artifact");
-    fs::remove(from_ + "/link");
+TEST_F(PlaceTest, LinksMayPointAnywhereAndAreNotFollowed) {
+    const std::string outside = dir_ + "/alloc/other";
+    const std::map<std::string, std::string> links{
+        {"a", "z/.."}, {"z", "."}, {"u", "."}, {"x", "u/.."}, {"out", outside}};
+    for (const auto& [name, target] : links) fs::create_symlink(target, from_ + "/" + name);
+    to_.owner = Owner{1234, 1235};
+    const auto before = Directory::open(outside).value();
+    ASSERT_EQ(place(), "ok");
+    for (const auto& [name, target] : links)
+        EXPECT_EQ(fs::read_symlink(dir_ + "/alloc/web/local/app/" + name), target);
+
+    // A later artifact has a directory, then a file, where the link is.
+    ASSERT_TRUE(make_dirs(from_ + "/out/deeper", 0755));
+    EXPECT_TRUE(place().ends_with("/app/out\" is a symbolic link"));
+    ASSERT_TRUE(remove_tree(from_ + "/out"));
+    ASSERT_TRUE(write_file(from_ + "/out", "file"));
+    EXPECT_EQ(place(), "ok");
+    EXPECT_EQ(there("app/out"), "file");
+
+    EXPECT_TRUE(fs::is_empty(outside));
+    const auto after = Directory::open(outside).value();
+    EXPECT_EQ(after.self().owner, before.self().owner);
+    EXPECT_EQ(after.self().mode, before.self().mode);
+}
+
+TEST_F(PlaceTest, NothingIsMovedIfAnEntryIsRefused) {
     ASSERT_EQ(::mkfifo((from_ + "/pipe").c_str(), 0600), 0);
     EXPECT_EQ(place(), "\"pipe\" is neither file, directory nor link");
+    EXPECT_TRUE(fs::is_empty(dir_ + "/alloc/web/local"));
+}
+
+TEST_F(PlaceTest, NothingLandsInAPrivateDirectory) {
+    ASSERT_TRUE(make_dirs(dir_ + "/alloc/web/private", 0700));
+    ASSERT_TRUE(make_dirs(from_ + "/private/inner", 0755));
+    fs::create_symlink("../private", dir_ + "/alloc/web/local/in");
+    fs::create_symlink("..", dir_ + "/alloc/web/local/up");
+    for (const char* path : {"web", "other", "web/private", "other/private/a", "web/local/in",
+                             "web/local/in/a", "web/local/up"}) {
+        to_.path = path;
+        EXPECT_NE(place().find("/private\" is reserved"), std::string::npos) << path;
+        to_.path += "/private";
+        EXPECT_FALSE(place_file(source(), "bin/run", to_)) << path;
+    }
+    EXPECT_TRUE(fs::is_empty(dir_ + "/alloc/web/private"));
+    EXPECT_TRUE(fs::is_empty(dir_ + "/alloc/other"));
+    ASSERT_TRUE(make_dirs(dir_ + "/alloc/alloc", 0755));
+    for (const char* path : {"web/local", "alloc"}) {
+        to_.path = path;
+        EXPECT_EQ(place(), "ok") << path;
+    }
 }
 
 TEST_F(PlaceTest, TheDestinationMayHaveLinksButNoneThatLeadsElsewhere) {
@@ -125,11 +167,11 @@ TEST_F(PlaceTest, TheDestinationMayHaveLinksButNoneThatLeadsElsewhere) {
 
 TEST_F(PlaceTest, AFileTakesThePlaceOfAnother) {
     to_.path = "web/local/conf/app.ini";
-    ASSERT_TRUE(place_file(from_ + "/bin/run", to_));
+    ASSERT_TRUE(place_file(source(), "bin/run", to_));
     EXPECT_EQ(there("conf/app.ini"), "new");
     ASSERT_TRUE(write_file(from_ + "/bin/run", "newer"));
     to_.path = "web/local/conf";
-    EXPECT_EQ(place_file(from_ + "/bin/run", to_).error().message(),
+    EXPECT_EQ(place_file(source(), "bin/run", to_).error().message(),
               "\"conf\" is a directory in the destination, not a file");
 }
 
@@ -139,7 +181,8 @@ TEST_F(PlaceTest, WorksWhereAProfileRefusesOpenat2) {
     std::thread([this] {
         EXPECT_TRUE(refuse_calls({{SYS_openat2, EPERM}}));
         EXPECT_EQ(place(), "ok");
-        fs::create_symlink("/etc", from_ + "/link");
+        fs::create_symlink(dir_ + "/alloc/other", dir_ + "/alloc/web/local/link");
+        to_.path = "web/local/link";
         EXPECT_NE(place(), "ok");
     }).join();
     EXPECT_EQ(there("app/start"), "new");

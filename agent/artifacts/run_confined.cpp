@@ -8,6 +8,7 @@
 #include <sys/wait.h>
 
 #include "base/clock.h"
+#include "base/directory.h"
 #include "base/escape.h"
 #include "base/launch.h"
 #include "base/strings.h"
@@ -61,8 +62,7 @@ std::string reason(const std::string& said, int status) {
 }  // namespace
 
 Status run_confined(const Confined& where, std::vector<std::string> arguments, int input) {
-    const UniqueFd dir(::open(where.dir.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-    if (!dir) return Error::from_errno(where.dir);
+    DROVER_TRY(const auto dir, Directory::open(where.dir));
     int ends[2];
     if (::pipe2(ends, O_CLOEXEC) != 0) return Error::from_errno("pipe");
     UniqueFd output(ends[0]), said_into(ends[1]), other_end;
@@ -70,7 +70,7 @@ Status run_confined(const Confined& where, std::vector<std::string> arguments, i
 
     Launch program{.argv = {where.program}, .environment = &where.environment};
     program.argv.insert(program.argv.end(), arguments.begin(), arguments.end());
-    program.descriptors = {input, said_into.get(), said_into.get(), dir.get()};
+    program.descriptors = {input, said_into.get(), said_into.get(), dir.self().fd.get()};
     if (where.user != 0) program.user = LaunchUser{where.user, where.user, {}};
     DROVER_TRY(const Launched child, launch(program));
     said_into.reset();

@@ -20,84 +20,75 @@
 namespace drover::agent {
 
 Result<Staging> Staging::make(const std::string& root, UserPool& users) {
-    Staging out;
+    std::optional<UserPool::Lease> user;
+    Permissions permissions{.mode = 0700};
     if (::geteuid() == 0) {
-        DROVER_TRY(auto user, users.take(std::random_device{}()));
-        out.user_.emplace(std::move(user));
+        DROVER_TRY(auto taken, users.take(std::random_device{}()));
+        permissions.owner = Owner{taken.id(), taken.id()};
+        user.emplace(std::move(taken));
     }
-    DROVER_CHECK(make_dirs(root, 0711));
-    const std::string dir = join_path(root, new_uuid());
-    if (::mkdir(dir.c_str(), 0700) != 0) return Error::from_errno(dir);
-    out.dir_ = dir;
-    DROVER_CHECK(out.give(dir));
-    return out;
+    const size_t last = root.rfind('/') + 1;
+    DROVER_TRY(const auto parent, Directory::open(root.substr(0, last)));
+    DROVER_TRY(auto all, parent.ensure_dir(root.substr(last), {.mode = 0711}));
+    DROVER_CHECK(all.self().set_mode(0711));  // another thread may be halfway through creating it
+    std::string name = new_uuid();
+    DROVER_TRY(auto dir, all.ensure_dir(name, permissions));
+    return Staging(std::move(all), std::move(name), std::move(dir), std::move(user));
 }
 
 Staging::~Staging() {
-    if (dir_.empty()) return;
-    if (auto removed = remove_tree(dir_); !removed) log::warn("client.artifacts", removed.error().message());
-}
-
-Status Staging::give(const std::string& path) const {
-    if (!user_ || ::lchown(path.c_str(), user(), user()) == 0) return {};
-    return Error::from_errno(fmt::format("chown {}", path));
+    if (!root_.self().fd) return;  // moved from
+    if (auto removed = root_.remove_all(name_); !removed)
+        log::warn("client.artifacts", removed.error().message());
 }
 
 Result<std::string> Staging::make_dir(const std::string& name) const {
-    const std::string path = join_path(dir_, name);
-    DROVER_CHECK(make_dirs(path, 0700));
-    DROVER_CHECK(give(path));
-    return path;
+    DROVER_TRY(const auto made, dir_.ensure_dir(name, {0700, dir_.self().owner}));
+    return made.path();
 }
 
 Result<std::string> Staging::write(const std::string& name, std::string_view bytes) const {
-    const std::string path = join_path(dir_, name);
-    DROVER_CHECK(write_file(path, bytes, 0600));
-    DROVER_CHECK(give(path));
-    return path;
+    DROVER_CHECK(dir_.write(name, bytes, {0600, dir_.self().owner}));
+    return join_path(dir(), name);
 }
 
-Result<std::string> pick(const std::string& dir, const std::string& pattern) {
-    std::string at = dir;
+Result<std::string> pick(const Directory& dir, const std::string& pattern) {
+    std::string at;
     for (const std::string& part : split(pattern, '/')) {
         if (part.empty() || part == ".") continue;
-        struct stat st {};
         std::vector<std::string> fitting;
-        if (::lstat(at.c_str(), &st) == 0 && S_ISDIR(st.st_mode))  // no link is followed
-            for (const auto& name : list_dir(at).value_or(std::vector<std::string>()))
+        if (const auto inside = dir.subdir(at))
+            for (const auto& name : inside->list().value_or(std::vector<std::string>()))
                 if (::fnmatch(part.c_str(), name.c_str(), 0) == 0) fitting.push_back(name);
         if (fitting.empty()) return make_error(Code::NotFound, "there is no \"{}\" in it", pattern);
         if (fitting.size() > 1)
             return make_error(Code::InvalidArgument, "\"{}\" could be \"{}\" or \"{}\"", pattern,
                               visible(fitting[0]), visible(fitting[1]));
-        at = join_path(at, fitting[0]);
+        at += (at.empty() ? "" : "/") + fitting[0];
     }
     return at;
 }
 
-Result<std::string> only_file(const std::string& dir) {
-    DROVER_TRY(const auto names, list_dir(dir));
-    struct stat st {};
-    if (names.size() == 1 && ::lstat(join_path(dir, names[0]).c_str(), &st) == 0 && S_ISREG(st.st_mode))
-        return join_path(dir, names[0]);
+Result<std::string> only_file(const Directory& dir) {
+    DROVER_TRY(const auto names, dir.list());
+    if (names.size() == 1) {
+        DROVER_TRY(const auto entry, dir.find(names[0]));
+        if (S_ISREG(entry.mode)) return names[0];
+    }
     return make_error(Code::FailedPrecondition,
                       "mode \"file\" needs an archive that holds one file, found {}",
                       names.size() == 1 ? "a directory" : fmt::format("{} entries", names.size()));
 }
 
-Status copy_file(int from, const std::string& path, mode_t mode) {
-    const UniqueFd to(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
-    if (!to) return Error::from_errno(path);
-    const auto error = [&] { return Error::from_errno(fmt::format("copy to {}", path)); };
-    if (::ioctl(to.get(), FICLONE, from) != 0) {
-        for (off_t at = 0;;) {
-            const ssize_t sent = ::sendfile(to.get(), from, &at, 1u << 30);
-            if (sent < 0) return error();
-            if (sent == 0) break;
-        }
+Status copy_to_new_file(int from, const Directory& dir, const std::string& path,
+                        const Permissions& permissions) {
+    DROVER_TRY(const auto to, dir.create(path, permissions));
+    if (::ioctl(to.get(), FICLONE, from) == 0) return {};
+    for (off_t at = 0;;) {
+        const ssize_t sent = ::sendfile(to.get(), from, &at, 1u << 30);
+        if (sent < 0) return Error::from_errno(fmt::format("copy to {}", visible(path)));
+        if (sent == 0) return {};
     }
-    if (::fchmod(to.get(), mode) != 0) return error();
-    return {};
 }
 
 }  // namespace drover::agent

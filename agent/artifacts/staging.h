@@ -6,6 +6,7 @@
 #include <string>
 
 #include "agent/task/user_pool.h"
+#include "base/directory.h"
 #include "base/result.h"
 
 namespace drover::agent {
@@ -18,25 +19,31 @@ class Staging {
     Staging& operator=(Staging&&) = delete;
     ~Staging();  // removes all of it
 
-    const std::string& dir() const { return dir_; }
+    const Directory& directory() const { return dir_; }
+    const std::string& dir() const { return dir_.path(); }     // for the confined program
     uint32_t user() const { return user_ ? user_->id() : 0; }  // 0: this process's own
     // Another directory or file in it, which belongs to that user, too. Before anything else works in there.
     Result<std::string> make_dir(const std::string& name) const;
     Result<std::string> write(const std::string& name, std::string_view bytes) const;
 
  private:
-    Staging() = default;
-    Status give(const std::string& path) const;
-    std::string dir_;
+    Staging(Directory root, std::string name, Directory dir, std::optional<UserPool::Lease> user)
+        : root_(std::move(root)), name_(std::move(name)), dir_(std::move(dir)), user_(std::move(user)) {}
+
+    Directory root_;
+    std::string name_;
+    Directory dir_;
     std::optional<UserPool::Lease> user_;
 };
 
-// The one thing below `dir` that the pattern means ("a/b", "app-*/bin"); `dir` itself when that is empty.
-Result<std::string> pick(const std::string& dir, const std::string& pattern);
-// The only thing in the directory, which must be a file.
-Result<std::string> only_file(const std::string& dir);
+// The path of the one entry below `dir` that matches the pattern ("a/b", "app-*/bin"); empty if the pattern
+// is. Follows no link.
+Result<std::string> pick(const Directory& dir, const std::string& pattern);
+// The name of the directory's only entry, which must be a file.
+Result<std::string> only_file(const Directory& dir);
 
-// All of `from` as a new file. Shares the bytes where the file system can.
-Status copy_file(int from, const std::string& path, mode_t mode);
+// Shares the bytes where the file system can.
+Status copy_to_new_file(int from, const Directory& dir, const std::string& path,
+                        const Permissions& permissions);
 
 }  // namespace drover::agent

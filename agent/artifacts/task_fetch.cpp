@@ -220,9 +220,10 @@ Status TaskFetch::take_file(const Artifact& artifact, const Source& source, cons
                           "the address names no file: write one into options, as filename");
     const std::string name = source.name.empty() ? "file" : source.name;
     if (source.format.empty()) {
-        DROVER_CHECK(copy_file(file.get(), join_path(staging.dir(), name), 0644));
-        return put(artifact, staging.dir());
+        DROVER_CHECK(copy_to_new_file(file.get(), staging.directory(), name, {.mode = 0644}));
+        return put(artifact, staging.directory(), "");
     }
+    // trusted path: reopens a descriptor, for a file offset of its own
     const UniqueFd archive(::open(fmt::format("/proc/self/fd/{}", file.get()).c_str(), O_RDONLY | O_CLOEXEC));
     if (!archive) return Error::from_errno("open what was downloaded");
     const auto& config = agent_.client_.artifact();
@@ -233,8 +234,7 @@ Status TaskFetch::take_file(const Artifact& artifact, const Source& source, cons
          fmt::format("{}", config.decompression_file_count_limit())},
         archive.get());
     if (!unpacked) return unpacked;
-    DROVER_TRY(const std::string wanted, pick(staging.dir(), source.folder));
-    return put(artifact, wanted);
+    return put(artifact, staging.directory(), source.folder);
 }
 
 Status TaskFetch::take_objects(const Artifact& artifact, const Source& source, const S3Place& place) {
@@ -263,10 +263,8 @@ Status TaskFetch::take_objects(const Artifact& artifact, const Source& source, c
                 inside.find('\0') != std::string::npos)
                 return make_error(Code::PermissionDenied, "object \"{}\" leads out of the folder",
                                   visible(key));
-            const std::string path = staging.dir() + inside;
-            DROVER_CHECK(make_dirs(path.substr(0, path.rfind('/')), 0755));
-            const UniqueFd file(::open(path.c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
-            if (!file || ::fchmod(file.get(), 0644) != 0) return Error::from_errno(path);
+            DROVER_CHECK(staging.directory().ensure_dir(inside.substr(0, inside.rfind('/')), {.mode = 0755}));
+            DROVER_TRY(const auto file, staging.directory().create(inside, {.mode = 0644}));
             http::Request get = s3_get(place, key, unix_now());
             get.canceller = &canceller_;
             std::string version;
@@ -278,8 +276,7 @@ Status TaskFetch::take_objects(const Artifact& artifact, const Source& source, c
     } while (!token.empty());
     if (count == 0)
         return make_error(Code::NotFound, "there is no object \"{}\", and none below it", place.key);
-    DROVER_TRY(const std::string wanted, pick(staging.dir(), source.folder));
-    return put(artifact, wanted);
+    return put(artifact, staging.directory(), source.folder);
 }
 
 Status TaskFetch::take_repository(const Artifact& artifact, const Source& source) {
@@ -294,25 +291,24 @@ Status TaskFetch::take_repository(const Artifact& artifact, const Source& source
         repository.folder = source.name;
         repository.url = source.url.substr(0, slash);
     }
-    DROVER_TRY(const std::string cloned,
+    DROVER_TRY(const Directory cloned,
                clone_repository(repository, staging, confined(staging, timeout), artifact.insecure));
-    DROVER_TRY(const std::string wanted, pick(cloned, repository.folder));
-    return put(artifact, wanted);
+    return put(artifact, cloned, repository.folder);
 }
 
-Status TaskFetch::put(const Artifact& artifact, const std::string& what) const {
+Status TaskFetch::put(const Artifact& artifact, const Directory& staged, const std::string& pattern) const {
     Placement to{.alloc_dir = wanted_.alloc_dir, .path = artifact.path};
     if (artifact.chown) to.owner = wanted_.owner;
-    struct stat st {};
-    const bool is_file = ::lstat(what.c_str(), &st) == 0 && S_ISREG(st.st_mode);
-    if (artifact.mode != "file") {
-        if (!is_file) return place_directory(what, to);
-        to.path += what.substr(what.rfind('/'));
-        return place_file(what, to);
+    DROVER_TRY(const std::string path, pick(staged, pattern));
+    DROVER_TRY(auto entry, staged.find(path));
+    if (!S_ISDIR(entry.mode)) {
+        if (artifact.mode != "file") to.path += "/" + path.substr(path.rfind('/') + 1);
+        return place_file(staged, path, to);
     }
-    if (is_file) return place_file(what, to);
-    DROVER_TRY(const std::string file, only_file(what));
-    return place_file(file, to);
+    DROVER_TRY(const auto dir, Directory::from(std::move(entry)));
+    if (artifact.mode != "file") return place_directory(dir, to);
+    DROVER_TRY(const std::string name, only_file(dir));
+    return place_file(dir, name, to);
 }
 
 }  // namespace drover::agent

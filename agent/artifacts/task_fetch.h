@@ -33,7 +33,8 @@ class TaskFetch final : public ArtifactFetch, public std::enable_shared_from_thi
     Status take_repository(const Artifact& artifact, const Source& source);
     void end(size_t number, Status status);
 
-    Status put(const Artifact& artifact, const std::string& what) const;
+    // Places the part of `staged` that the pattern selects.
+    Status put(const Artifact& artifact, const Directory& staged, const std::string& pattern) const;
     Result<std::optional<Checksum>> checksum_of(const Artifact& artifact, const Source& source);
     Result<Staging> make_staging() const;
     Confined confined(const Staging& staging, int64_t timeout_ns);

@@ -5,8 +5,11 @@
 #include <archive_entry.h>
 #include <sys/stat.h>
 
+#include <climits>
 #include <memory>
+#include <set>
 
+#include "agent/artifacts/limits.h"
 #include "base/escape.h"
 #include "base/strings.h"
 
@@ -18,6 +21,8 @@ constexpr size_t kBlockBytes = 128u << 10;
 // archive.
 constexpr uint64_t kAnyRatioBytes = 1u << 30;
 constexpr uint64_t kRatioMax = 10'000;
+// An entry's path creates the directories that the archive does not list.
+constexpr uint64_t kDirectoriesPerFile = 16;
 
 using Reader = std::unique_ptr<archive, decltype(&archive_read_free)>;
 using Writer = std::unique_ptr<archive, decltype(&archive_write_free)>;
@@ -45,12 +50,27 @@ Status open_archive(archive* in, int fd, const std::string& format) {
     return {};
 }
 
+// Short enough that the reason after it survives in a task event.
+std::string entry_name(std::string_view path) {
+    constexpr size_t kShownBytes = 200;
+    return fmt::format("entry \"{}{}\"", visible(path.substr(0, kShownBytes)),
+                       path.size() > kShownBytes ? "..." : "");
+}
+
 // As it is to be written; what begins with a '/' goes below the directory, as tar(1) has it.
 Result<std::string> inside(const char* path) {
     if (path == nullptr) return make_error(Code::DataLoss, "an entry has a name that cannot be read");
     std::string_view rest = path;
     while (starts_with(rest, "/")) rest.remove_prefix(1);
-    for (const auto& part : split(rest, '/'))
+    if (rest.size() >= PATH_MAX)
+        return make_error(Code::ResourceExhausted, "{}: its path is longer than {} bytes", entry_name(path),
+                          PATH_MAX - 1);
+    auto parts = split(rest, '/');
+    std::erase_if(parts, [](const std::string& part) { return part.empty() || part == "."; });
+    if (parts.size() > agent::kArtifactDepthMax + 1)
+        return make_error(Code::ResourceExhausted, "{}: it is more than {} directories deep",
+                          entry_name(path), agent::kArtifactDepthMax);
+    for (const auto& part : parts)
         if (part == "..")
             return make_error(Code::PermissionDenied, "entry \"{}\" leads out of the archive", visible(path));
     return std::string(rest.empty() ? "." : rest);
@@ -91,20 +111,44 @@ class Amount {
         if (what_.files_max == 0 || ++files_ <= what_.files_max) return {};
         return make_error(Code::ResourceExhausted, "the archive has more than {} files", what_.files_max);
     }
-    Status add_bytes(uint64_t count) {
-        bytes_ += count;
-        if (what_.bytes_max != 0 && bytes_ > what_.bytes_max)
-            return make_error(Code::ResourceExhausted, "unpacked, it has more than {} bytes",
-                              what_.bytes_max);
-        if (bytes_ > kAnyRatioBytes && bytes_ / packed_ > kRatioMax)
+    Status add_header(archive_entry* entry) {
+        DROVER_CHECK(add_parents(archive_entry_pathname(entry)));
+        earlier_lengths_ += std::exchange(length_, 0);
+        return extend_to(static_cast<uint64_t>(archive_entry_size(entry)));
+    }
+    // A header may state no size, or a wrong one.
+    Status add_block(uint64_t offset, uint64_t size) {
+        written_ += size;
+        if (written_ > kAnyRatioBytes && written_ / packed_ > kRatioMax)
             return make_error(Code::ResourceExhausted, "unpacked, it is more than {} times as large",
                               kRatioMax);
-        return {};
+        return extend_to(offset + size);
     }
 
  private:
+    // The holes of a sparse file count: whatever copies the file may fill them.
+    Status extend_to(uint64_t length) {
+        length_ = std::max(length_, length);
+        if (what_.bytes_max == 0) return {};
+        if (length_ <= what_.bytes_max - earlier_lengths_ && written_ <= what_.bytes_max) return {};
+        return make_error(Code::ResourceExhausted, "unpacked, it has more than {} bytes", what_.bytes_max);
+    }
+    Status add_parents(std::string_view path) {
+        if (what_.files_max == 0) return {};
+        for (size_t slash = path.rfind('/'); slash != path.npos; slash = path.rfind('/')) {
+            path = path.substr(0, slash);
+            if (!directories_.emplace(path).second) break;
+        }
+        if ((directories_.size() + kDirectoriesPerFile - 1) / kDirectoriesPerFile <= what_.files_max)
+            return {};
+        return make_error(Code::ResourceExhausted, "the archive has more than {} directories",
+                          what_.files_max * kDirectoriesPerFile);
+    }
+
     const Unpack& what_;
-    uint64_t packed_ = 1, bytes_ = 0, files_ = 0;
+    uint64_t packed_ = 1, written_ = 0, files_ = 0;
+    uint64_t length_ = 0, earlier_lengths_ = 0;  // of the current entry, and of all before it
+    std::set<std::string> directories_;
 };
 
 Status copy_content(archive* in, archive* out, Amount& amount) {
@@ -115,7 +159,7 @@ Status copy_content(archive* in, archive* out, Amount& amount) {
         const int got = archive_read_data_block(in, &block, &size, &offset);
         if (got == ARCHIVE_EOF) return {};
         if (got < ARCHIVE_WARN) return said_by(in, "the archive ends early or is damaged");
-        DROVER_CHECK(amount.add_bytes(size));
+        DROVER_CHECK(amount.add_block(static_cast<uint64_t>(offset), size));
         if (archive_write_data_block(out, block, size, offset) < ARCHIVE_WARN) return said_by(out, "write");
     }
 }
@@ -124,8 +168,10 @@ Status copy_content(archive* in, archive* out, Amount& amount) {
 
 Status unpack(int archive_fd, const Unpack& what) {
     const Reader in(archive_read_new(), archive_read_free);
+    // trusted path: this process is confined to the staging directory
     const Writer out(archive_write_disk_new(), archive_write_free);
     DROVER_CHECK(open_archive(in.get(), archive_fd, what.format));
+    // trusted path: as above
     archive_write_disk_set_options(
         out.get(), ARCHIVE_EXTRACT_PERM | ARCHIVE_EXTRACT_TIME | ARCHIVE_EXTRACT_SECURE_SYMLINKS |
                        ARCHIVE_EXTRACT_SECURE_NODOTDOT | ARCHIVE_EXTRACT_SECURE_NOABSOLUTEPATHS);
@@ -137,7 +183,8 @@ Status unpack(int archive_fd, const Unpack& what) {
             return said_by(in.get(), "not a " + what.format + " archive, or a damaged one");
         DROVER_CHECK(amount.add_file());
         DROVER_CHECK(prepare(entry, what));
-        const std::string doing = fmt::format("entry \"{}\"", visible(archive_entry_pathname(entry)));
+        const std::string doing = entry_name(archive_entry_pathname(entry));
+        DROVER_CHECK(amount.add_header(entry).context(doing));
         if (archive_write_header(out.get(), entry) < ARCHIVE_WARN) return said_by(out.get(), doing);
         DROVER_CHECK(copy_content(in.get(), out.get(), amount).context(doing));
         if (archive_write_finish_entry(out.get()) < ARCHIVE_WARN) return said_by(out.get(), doing);

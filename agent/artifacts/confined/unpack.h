@@ -15,8 +15,8 @@ struct Unpack {
     uint64_t files_max = 0;
 };
 
-// From the descriptor into the current directory. Only files, directories and links that stay in there. An
-// error names the entry.
+// From the descriptor into the current directory. Only files, directories and links; nothing is written
+// through a link. An entry that exceeds a limit is refused at its header. An error names the entry.
 Status unpack(int archive, const Unpack& what);
 
 }  // namespace drover::confined
