@@ -16,6 +16,7 @@ drover_python_test(NAME template_recovery LABEL e2e SCRIPT template_recovery_tes
 drover_python_test(NAME credentials LABEL e2e SCRIPT credentials_test.py TIMEOUT 600)
 drover_python_test(NAME walk LABEL e2e SCRIPT walk_test.py TIMEOUT 600)
 drover_python_test(NAME drover_up LABEL e2e SCRIPT drover_up_test.py TIMEOUT 600)
+drover_python_test(NAME budgets LABEL e2e SCRIPT ../isolation/budgets_limits_test.py TIMEOUT 600)
 drover_python_test(NAME artifacts LABEL e2e SCRIPT artifact_test.py TIMEOUT 600)
 drover_python_test(NAME bad_input LABEL e2e SCRIPT bad_input_test.py TIMEOUT 600)
 drover_python_test(NAME events LABEL e2e SCRIPT events_test.py TIMEOUT 600)
