@@ -5,5 +5,5 @@ drover_room(NAME base
   LIBS fmt::fmt)
 drover_room(NAME base_regex ROOM base SRCS regex.cpp DEPS base LIBS re2)
 drover_test(NAME base DEPS base
-  SRCS clock_test.cpp files_test.cpp glob_test.cpp host_port_test.cpp interfaces_test.cpp launch_test.cpp log_test.cpp process_end_test.cpp
+  SRCS clock_test.cpp directory_test.cpp files_test.cpp glob_test.cpp host_port_test.cpp interfaces_test.cpp launch_test.cpp log_test.cpp process_end_test.cpp
        strings_test.cpp subprocess_test.cpp)

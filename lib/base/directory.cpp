@@ -60,8 +60,8 @@ Result<DirEntry> pin_entry(int dir, const std::string& name, std::string path) {
 class PathResolver {
  public:
     // With `create`, missing components become directories.
-    PathResolver(const DirEntry& root, Links links, const Permissions* create = nullptr)
-        : root_(root), links_(links), create_(create) {}
+    PathResolver(const Directory& start, Links links, const Permissions* create = nullptr)
+        : start_(start), root_(start.self()), links_(links), create_(create) {}
 
     Result<DirEntry> resolve(std::string_view path) {
         if (path.find('\0') != path.npos) return make_error(Code::InvalidArgument, "path has a NUL byte");
@@ -95,15 +95,16 @@ class PathResolver {
                               kResolveDepthMax);
         }
         DROVER_TRY(auto entry, child(visited_.empty() ? root_ : visited_.back(), name));
-        if (S_ISLNK(entry.mode) && links_ == Links::Inside) return follow(entry);
+        if (S_ISLNK(entry.mode) && links_ != Links::Refuse) return follow(entry);
         if (S_ISLNK(entry.mode) && !pending_.empty()) return link_refused(entry);
-        entry.crossed_mount = entry.is_mount || (!visited_.empty() && visited_.back().crossed_mount);
+        if (entry.is_mount && links_ == Links::SameMount) return escapes();
         visited_.push_back(std::move(entry));
         return {};
     }
 
     Result<DirEntry> child(const DirEntry& dir, const std::string& name) const {
         const auto path = join_path(dir.path, name);
+        DROVER_CHECK(start_.check_allowed(path));
         auto found = pin_entry(dir.fd.get(), name, path);
         if (found || create_ == nullptr || found.error().code() != Code::NotFound) return found;
         const bool created = ::mkdirat(dir.fd.get(), name.c_str(), 0700) == 0;
@@ -134,6 +135,7 @@ class PathResolver {
         return make_error(Code::PermissionDenied, "{:?} leads out of its directory", requested_);
     }
 
+    const Directory& start_;
     const DirEntry& root_;
     const Links links_;
     const Permissions* const create_;
@@ -161,6 +163,7 @@ Result<NameInParent> resolve_parent(const Directory& root, std::string_view path
     if (name.empty() || name == "." || name == ".." || name.find('\0') != name.npos)
         return make_error(Code::InvalidArgument, "{:?} names no file", path);
     DROVER_TRY(auto parent, root.subdir(path.substr(0, begin)));
+    DROVER_CHECK(root.check_allowed(join_path(parent.path(), name)));
     return NameInParent{std::move(parent), std::string(name)};
 }
 
@@ -220,19 +223,34 @@ Result<Directory> Directory::from(Entry entry) {
     return Directory(std::move(entry));
 }
 
+Result<Directory> Directory::descend(Entry entry) const {
+    DROVER_TRY(auto dir, from(std::move(entry)));
+    dir.excluded_ = excluded_;
+    return dir;
+}
+
+void Directory::exclude(std::string_view path) {
+    excluded_ = join_path(self_.path, path);
+}
+
+Status Directory::check_allowed(const std::string& full_path) const {
+    if (full_path != excluded_) return {};
+    return make_error(Code::PermissionDenied, "{:?} is reserved; choose another path", full_path);
+}
+
 Result<DirEntry> Directory::find(std::string_view path, Links links) const {
-    return PathResolver(self_, links).resolve(path);
+    return PathResolver(*this, links).resolve(path);
 }
 
 Result<Directory> Directory::subdir(std::string_view path, Links links) const {
     DROVER_TRY(auto entry, find(path, links));
-    return from(std::move(entry));
+    return descend(std::move(entry));
 }
 
 Result<Directory> Directory::ensure_dir(std::string_view path, const Permissions& permissions,
                                         Links links) const {
-    DROVER_TRY(auto entry, PathResolver(self_, links, &permissions).resolve(path));
-    return from(std::move(entry));
+    DROVER_TRY(auto entry, PathResolver(*this, links, &permissions).resolve(path));
+    return descend(std::move(entry));
 }
 
 Result<std::vector<std::string>> Directory::list() const {
@@ -306,6 +324,13 @@ Status Directory::remove(std::string_view path) const {
     if (!at) return unless_missing(at.error());
     if (::unlinkat(at->fd(), at->name.c_str(), 0) != 0) return unless_missing(at->error("remove"));
     return {};
+}
+
+Status Directory::remove_empty(std::string_view path) const {
+    const auto at = resolve_parent(*this, path);
+    if (!at) return unless_missing(at.error());
+    if (::unlinkat(at->fd(), at->name.c_str(), AT_REMOVEDIR) == 0) return {};
+    return errno == ENOTDIR ? remove(path) : unless_missing(at->error("remove"));
 }
 
 Status Directory::remove_all(std::string_view path) const {

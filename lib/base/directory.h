@@ -30,8 +30,9 @@ struct Permissions {
 };
 
 enum class Links {
-    Refuse,  // PermissionDenied
-    Inside,  // followed while they stay beneath the directory; otherwise PermissionDenied
+    Refuse,     // PermissionDenied
+    Inside,     // followed while they stay beneath the directory; otherwise PermissionDenied
+    SameMount,  // like Inside, and no mount is entered, with or without a link
 };
 
 // Paths are relative to the directory: a leading '/' is ignored, and "" is the directory itself. Methods
@@ -47,8 +48,7 @@ class Directory {
         Owner owner;
         uint64_t size = 0, device = 0, inode = 0, link_count = 0;
         int64_t modified_ns = 0;
-        bool is_mount = false;       // the root of a mount
-        bool crossed_mount = false;  // it, or a directory between it and the start of the lookup, is one
+        bool is_mount = false;  // the root of a mount
 
         // Names this very file, for calls that take no descriptor (mount, connect, inotify).
         std::string proc_path() const;
@@ -64,6 +64,11 @@ class Directory {
     // The parents in `path` must be trusted. Its last component must not be a link, unless '/' follows it.
     static Result<Directory> open(const std::string& path);
     static Result<Directory> from(Entry entry);
+
+    // Makes every access to `path` and below PermissionDenied, whether or not it exists. Directories returned
+    // by subdir() and ensure_dir() inherit this. Replaces an earlier exclusion.
+    void exclude(std::string_view path);
+    Status check_allowed(const std::string& full_path) const;
 
     const Entry& self() const { return self_; }
     const std::string& path() const { return self_.path; }
@@ -92,9 +97,10 @@ class Directory {
     Status hard_link(std::string_view path, const Directory& to, std::string_view new_path) const;
     Status rename(std::string_view path, const Directory& to, std::string_view new_path) const;
 
-    // A missing path is success for both.
-    Status remove(std::string_view path) const;      // anything but a directory
-    Status remove_all(std::string_view path) const;  // recursive; fails at a mount instead of entering it
+    // A missing path is success.
+    Status remove(std::string_view path) const;        // anything but a directory
+    Status remove_empty(std::string_view path) const;  // also an empty directory
+    Status remove_all(std::string_view path) const;    // recursive; fails at a mount instead of entering it
 
     // Flushes the whole file system to disk.
     Status sync_file_system() const;
@@ -102,7 +108,10 @@ class Directory {
  private:
     explicit Directory(Entry self) : self_(std::move(self)) {}
 
+    Result<Directory> descend(Entry entry) const;
+
     Entry self_;
+    std::string excluded_;
 };
 
 }  // namespace drover
