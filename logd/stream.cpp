@@ -106,8 +106,8 @@ int open_regular(int dir, const char* name) {
     if (::fstat(place, &st) == 0 && S_ISREG(st.st_mode)) {
         sys::Text<48> path;
         path.add("/proc/self/fd/").add(static_cast<int64_t>(place));
-        fd = ::open(path.c_str(), O_RDWR | O_CLOEXEC);
-        error = errno;
+        fd = ::open(path.c_str(), O_RDWR | O_NONBLOCK | O_CLOEXEC);
+        if (errno != EWOULDBLOCK) error = errno;  // a task's lease on the file would stall all streams
     }
     ::close(place);
     errno = error;

@@ -132,6 +132,17 @@ TEST_F(LogdTest, GoesOnWhenSomebodyRemovesOrEmptiesTheFile) {
     EXPECT_EQ(file("web.stdout"), "three\n");
 }
 
+TEST_F(LogdTest, SkipsAFileThatATaskHoldsALeaseOn) {
+    const UniqueFd leased(::open((logs_ + "/web.stdout.0").c_str(), O_RDONLY | O_CREAT | O_CLOEXEC, 0644));
+    ASSERT_EQ(::fcntl(leased.get(), F_SETSIG, SIGURG), 0);  // ignored by default
+    ASSERT_EQ(::fcntl(leased.get(), F_SETLEASE, F_RDLCK), 0);
+    LogStream out = stream();
+    add(out);
+    ASSERT_TRUE(write_all(writer(out).get(), "one\n"));
+    ASSERT_TRUE(client_->flush(out.id, 60 * kSecond));
+    EXPECT_EQ(file("web.stdout.1"), "one\n");
+}
+
 // `rm -rf $NOMAD_ALLOC_DIR/*`
 TEST_F(LogdTest, MakesTheDirectoryAgainThatATaskRemoved) {
     std::atomic<int> events = 0;
