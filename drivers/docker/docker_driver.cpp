@@ -142,6 +142,7 @@ sdk::Fingerprint DockerDriver::fingerprint() {
         {"driver.docker.runtimes", {join(info->runtimes, ","), ""}}};
     if (plugin.volumes_enabled()) attributes["driver.docker.volumes.enabled"] = {true, ""};
     if (plugin.allow_privileged) attributes["driver.docker.privileged.enabled"] = {true, ""};
+    if (info->maps_users) attributes["driver.docker.userns"] = {true, ""};
     if (!info->bridge_ip.empty()) attributes["driver.docker.bridge_ip"] = {info->bridge_ip, ""};
     return {.attributes = std::move(attributes),
             .health = sdk::Health::Healthy,

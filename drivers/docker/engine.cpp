@@ -149,6 +149,9 @@ Result<DaemonInfo> Engine::info() {
     info.cpus = int_at(answer, "NCPU");
     if (const json* runtimes = find(answer, "Runtimes"); runtimes && runtimes->is_object())
         for (const auto& [name, unused] : runtimes->items()) info.runtimes.push_back(name);
+    if (const json* options = find(answer, "SecurityOptions"))
+        for (const json& option : *options)
+            info.maps_users |= option == "name=userns" || option == "name=rootless";
     // Not every daemon has the default bridge.
     if (auto bridge = call({.url = "/networks/bridge"}, kCallNs)) {
         json network = json::parse(*bridge, nullptr, false);

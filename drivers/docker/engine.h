@@ -29,6 +29,7 @@ struct DaemonInfo {
     std::string default_runtime;
     std::vector<std::string> runtimes;
     int64_t cpus = 0;
+    bool maps_users = false;  // userns-remap, or rootless
 };
 
 struct ContainerInfo {

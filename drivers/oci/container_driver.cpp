@@ -242,7 +242,9 @@ sdk::Fingerprint ContainerDriver::fingerprint() {
              {key + ".runtime.version", {std::string(trim(line.substr(line.rfind(' ') + 1))), ""}}});
         tried_ = identity;
     }
-    return {.attributes = attributes_, .health = sdk::Health::Healthy, .description = "Healthy", .error = ""};
+    auto attributes = attributes_;
+    if (!config().userns_host_ids.empty()) attributes[key + ".userns"] = {true, ""};
+    return {.attributes = attributes, .health = sdk::Health::Healthy, .description = "Healthy", .error = ""};
 }
 
 Result<std::vector<std::string>> ContainerDriver::trial_command(const std::vector<ViewEntry>& view) const {
