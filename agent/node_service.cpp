@@ -112,9 +112,10 @@ Result<ports::NodePort::Pieces> NodeService::pack_disk(const std::string& alloc_
         return Error(Code::PermissionDenied, "Permission denied");
     DROVER_TRY(const auto found, runner(alloc_id));
     if (!found->over()) return make_error(Code::Unavailable, "allocation {:?} has not ended", alloc_id);
-    DROVER_TRY(auto names, list_dir(found->dir().path()));
+    DROVER_TRY(auto dir, Directory::open(found->dir().path()));
+    DROVER_TRY(auto names, dir.list());
     std::erase(names, "alloc");
-    return agent::pack_disk(found->dir().path(), disk_parts(names), hard_links);
+    return agent::pack_disk(std::move(dir), disk_parts(names), hard_links);
 }
 
 Result<std::unique_ptr<ports::FrameStream>> NodeService::stream_logs(const ports::LogRequest& request) {

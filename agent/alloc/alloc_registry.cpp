@@ -132,6 +132,7 @@ void AllocRegistry::apply(const std::map<std::string, uint64_t>& list,
         }
     }
     // Of allocations that ended before the state was lost: their files may still be worth a look by a person.
+    // trusted path: configured
     for (const auto& name : list_dir(context_.alloc_root).value_or(std::vector<std::string>()))
         if (is_uuid(name) && !entries_.contains(name) && !orphans_.contains(name))
             log::warn("client", "files of an unknown allocation are kept; remove them when nobody needs them",

@@ -359,7 +359,7 @@ void AllocRunner::perform(const alloc_action::Remove&) {
                if (status && logd != nullptr) status = logd->remove(streams);
                for (const auto& name : names)
                    if (status) remove_fifos(fifos, name);
-               if (status) status = remove_tree(fifos);
+               if (status) status = remove_tree(fifos);  // trusted path: client state
                if (status) status = dir.destroy();
                removed(std::move(status));
            });

@@ -1,9 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/alloc/disk_transfer.h"
 
-#include <fcntl.h>
-#include <unistd.h>
-
 #include "agent/failpoint.h"
 #include "agent/task/runner_context.h"
 #include "base/clock.h"
@@ -16,6 +13,8 @@ namespace {
 
 constexpr int64_t kDiskSilenceNs = 30 * kSecond;  // of the other node, before its disk is given up
 constexpr auto kDiskAskAgain = std::chrono::milliseconds(500);
+constexpr const char* kIncomingDisk = "alloc/tmp/.incoming";  // a download in progress
+constexpr const char* kReceivedDisk = "alloc/tmp/.received";  // a complete one
 
 }  // namespace
 
@@ -23,8 +22,6 @@ DiskTransfer::DiskTransfer(const RunnerContext& agent, const std::string& alloc_
     : peers_(agent.peers),
       alloc_root_(agent.alloc_root),
       dir_(join_path(agent.alloc_root, alloc_id)),
-      incoming_(dir_ + "/alloc/tmp/.incoming"),
-      received_(dir_ + "/alloc/tmp/.received"),
       parts_(std::move(parts)) {}
 
 std::string DiskTransfer::run(const model::Handover& handover) {
@@ -48,44 +45,45 @@ void DiskTransfer::cancel() {
 // Returns false if the predecessor has nothing to add, so that an earlier one is tried.
 Result<bool> DiskTransfer::take(const Predecessor& from) {
     if (!is_uuid(from.alloc_id())) return make_error(Code::InvalidArgument, "its ID is not a UUID");
-    if (path_exists(received_)) DROVER_CHECK(install_received());
-    const auto local = join_path(alloc_root_, from.alloc_id());
-    if (!from.has_disk() && from.disk_error().empty() && disk_has_data(local, parts_)) {
-        DROVER_CHECK(move_disk(local, dir_, parts_));
+    DROVER_TRY(const auto dir, Directory::open(dir_));
+    if (dir.exists(kReceivedDisk)) DROVER_CHECK(install_received(dir));
+    const auto local = Directory::open(join_path(alloc_root_, from.alloc_id()));
+    if (!from.has_disk() && from.disk_error().empty() && local && disk_has_data(*local, parts_)) {
+        DROVER_CHECK(move_disk(*local, dir, parts_));
         return true;
     }
-    if (disk_has_data(dir_, parts_)) return false;  // resumed: at most the rest of a local move is missing
+    if (disk_has_data(dir, parts_)) return false;  // resumed: at most the rest of a local move is missing
     if (!from.disk_error().empty()) return Error(Code::Unavailable, from.disk_error());
     if (from.has_disk()) {
-        DROVER_CHECK(fetch(from));
-        return disk_has_data(dir_, parts_);
+        DROVER_CHECK(fetch(from, dir));
+        return disk_has_data(dir, parts_);
     }
-    if (!path_exists(local)) return make_error(Code::NotFound, "it is not on this node, or was collected");
+    if (!local) return make_error(Code::NotFound, "it is not on this node, or was collected");
     return false;
 }
 
 // Nothing gets into the tasks' directories before all of it is on the disk.
-Status DiskTransfer::fetch(const Predecessor& from) {
+Status DiskTransfer::fetch(const Predecessor& from, const Directory& dir) {
     DROVER_TRY(const auto response, request_archive(from));
-    DROVER_CHECK(remove_tree(incoming_));
-    DROVER_CHECK(make_dirs(incoming_, 0700));
+    DROVER_CHECK(dir.remove_all(kIncomingDisk));
+    DROVER_TRY(const auto incoming, dir.ensure_dir(kIncomingDisk, {0700}));
     const auto unpacked =
-        unpack_disk([&] { return response->read(mono_now() + kDiskSilenceNs); }, incoming_, parts_);
+        unpack_disk([&] { return response->read(mono_now() + kDiskSilenceNs); }, incoming, parts_);
     if (!unpacked) {
-        DROVER_CHECK(remove_tree(incoming_));
+        DROVER_CHECK(dir.remove_all(kIncomingDisk));
         return unpacked.error();
     }
-    if (!disk_has_data(incoming_, parts_)) return remove_tree(incoming_);
-    const UniqueFd dir(::open(incoming_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-    if (!dir || ::syncfs(dir.get()) != 0 || ::rename(incoming_.c_str(), received_.c_str()) != 0)
-        return Error::from_errno("store " + incoming_);
+    if (!disk_has_data(incoming, parts_)) return dir.remove_all(kIncomingDisk);
+    DROVER_CHECK(incoming.sync_file_system());
+    DROVER_CHECK(dir.rename(kIncomingDisk, dir, kReceivedDisk));
     failpoint("disk_received");
-    return install_received();
+    return install_received(dir);
 }
 
-Status DiskTransfer::install_received() {
-    DROVER_CHECK(move_disk(received_, dir_, parts_));
-    return remove_tree(received_);
+Status DiskTransfer::install_received(const Directory& dir) {
+    DROVER_TRY(const auto received, dir.subdir(kReceivedDisk));
+    DROVER_CHECK(move_disk(received, dir, parts_));
+    return dir.remove_all(kReceivedDisk);
 }
 
 // Waits for as long as the other node says that the tasks there are still ending.

@@ -29,13 +29,12 @@ class DiskTransfer {
     using Predecessor = model::Handover::Predecessor;
 
     Result<bool> take(const Predecessor& from);
-    Status fetch(const Predecessor& from);
-    Status install_received();
+    Status fetch(const Predecessor& from, const Directory& dir);
+    Status install_received(const Directory& dir);
     Result<std::unique_ptr<http::Exchange>> request_archive(const Predecessor& from);
 
     const std::shared_ptr<const http::Client> peers_;
     const std::string alloc_root_, dir_;
-    const std::string incoming_, received_;  // a download in progress, and a complete one
     const DiskParts parts_;
     http::Canceller canceller_;
     bool cancelled_ = false;

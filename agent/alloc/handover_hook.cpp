@@ -63,9 +63,9 @@ class HandoverHook final : public LifeHook, public std::enable_shared_from_this<
 
     // A task's tmp/ is made when it is about to start, which covers a state file that is behind or lost.
     bool has_begun() const {
-        const auto dir = join_path(control_.agent().alloc_root, control_.alloc()->id());
+        const auto dir = Directory::open(join_path(control_.agent().alloc_root, control_.alloc()->id()));
         return control_.has_run() || std::ranges::any_of(task_names(), [&](const std::string& task) {
-                   return path_exists(fmt::format("{}/{}/tmp", dir, task));
+                   return dir && dir->exists(task + "/tmp");
                });
     }
 

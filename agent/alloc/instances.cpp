@@ -18,11 +18,12 @@ Instances find_instances(const std::string& task_root) {
         if (first == last || !is_uuid(task_id->substr(0, first))) return;
         found[task_id->substr(0, first)][task_id->substr(first + 1, last - first - 1)] = *task_id;
     };
-    const auto names = list_dir(task_root);
+    const auto names = list_dir(task_root);  // trusted path: client state
     if (!names) return found;
     for (const auto& name : *names) {
         if (!name.starts_with('.')) {
             add(name);
+            // trusted path: client state
         } else if (const auto inner = list_dir(fmt::format("{}/{}/tasks", task_root, name))) {
             for (const auto& one : *inner) add(one);
         }

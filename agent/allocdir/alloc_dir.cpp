@@ -3,14 +3,11 @@
 
 #include <fcntl.h>
 #include <grp.h>
-#include <linux/openat2.h>
 #include <pwd.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "agent/allocdir/mounts.h"
-#include "base/clock.h"
 #include "base/files.h"
 #include "base/strings.h"
 
@@ -24,40 +21,33 @@ const Owner& own_user() {
     return self;
 }
 
-// Makes directories in another one.
-class DirMaker {
- public:
-    explicit DirMaker(const std::string& base)
-        : base_(base), fd_(::open(base.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC)), open_errno_(errno) {}
+// Creates a directory, or resets the owner and mode of an existing one.
+Result<Directory> reset_dir(const Directory& parent, const std::string& name, mode_t mode, Owner owner) {
+    DROVER_TRY(auto dir, parent.ensure_dir(name, {mode, owner}));
+    if ((dir.self().mode & 07777) != mode || dir.self().owner != owner)
+        DROVER_CHECK(dir.self().set_permissions({mode, owner}));
+    return dir;
+}
 
-    enum class Existing { Reset, Keep };  // Keep: what the task has made of one that is there
-    Status make(const std::string& name, mode_t mode, Owner owner,
-                Existing existing = Existing::Reset) const {
-        if (!fd_) return Error::from_errno(fmt::format("open {}", base_), open_errno_);
-        const bool made = ::mkdirat(fd_.get(), name.c_str(), exact_ ? mode : 0700) == 0;
-        if (!made && errno != EEXIST) return Error::from_errno(fmt::format("mkdir {}/{}", base_, name));
-        const bool ours = made && owner.uid == own_user().uid && owner.gid == own_user().gid;
-        if (ours && (exact_ || mode == 0700)) return {};
-        const UniqueFd fd(::openat(fd_.get(), name.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
-        if (!fd) return Error::from_errno(fmt::format("open {}/{}", base_, name));
-        if (!made && existing == Existing::Keep) {
-            struct stat st {};
-            if (::fstat(fd.get(), &st) != 0) return Error::from_errno(fmt::format("stat {}/{}", base_, name));
-            if ((st.st_mode & 0777) != 0700)
-                return {};  // else who made it may have died before it was opened
-        }
-        if (!ours && ::fchown(fd.get(), owner.uid, owner.gid) != 0 && errno != EPERM)
-            return Error::from_errno(fmt::format("chown {}/{}", base_, name));
-        if (::fchmod(fd.get(), mode) != 0) return Error::from_errno(fmt::format("chmod {}/{}", base_, name));
-        return {};
-    }
+// A root task may have given these to the user that it changes to, which a restart must not undo.
+Status build_for_root(const Directory& task, Owner owner) {
+    DROVER_TRY(const auto local, task.ensure_dir("local", {01777, owner}));
+    if ((local.self().mode & 0777) == 0700)  // its creation was interrupted
+        DROVER_CHECK(local.self().set_permissions({01777, owner}));
+    DROVER_TRY(const auto secrets, task.ensure_dir("secrets", {0700, owner}));
+    const bool from_earlier_version = (secrets.self().mode & 07777) == 01733;
+    return from_earlier_version ? secrets.self().set_mode(0700) : Status();
+}
 
- private:
-    const std::string& base_;
-    const UniqueFd fd_;
-    const int open_errno_;
-    const ExactModes exact_;
-};
+// The operator may have made a configured directory a link.
+Result<Directory> open_configured(const std::string& path) {
+    return Directory::open(path + "/");
+}
+
+Status unmount_and_remove(const Directory& parent, const std::string& name) {
+    DROVER_CHECK(unmount_below(join_path(parent.path(), name)));
+    return parent.remove_all(name);
+}
 
 std::string relative(const std::string& path) {
     size_t begin = 0;
@@ -73,22 +63,23 @@ bool is_secret(const std::string& folder) {
     return folder == "secrets" || folder == "private";
 }
 
-Error open_error(const std::string& path, int number) {
-    if (number == EXDEV || number == ELOOP) {
-        const auto parts = split(relative(path), '/');
-        if (parts.size() > 1 && parts[0] != "alloc" && is_secret(parts[1])) return prohibited(path);
-        return make_error(Code::PermissionDenied, "Path escapes the alloc directory: {}", path);
-    }
-    return Error::from_errno(fmt::format("open {}", path), number);
+// Names the requested path instead of the host's.
+Error open_error(const std::string& path, const Error& error) {
+    if (error.system_errno() != 0)
+        return Error::from_errno(fmt::format("open {}", path), error.system_errno());
+    if (error.code() != Code::PermissionDenied) return error;
+    const auto parts = split(relative(path), '/');
+    if (parts.size() > 1 && parts[0] != "alloc" && is_secret(parts[1])) return prohibited(path);
+    return make_error(Code::PermissionDenied, "Path escapes the alloc directory: {}", path);
 }
 
-model::AllocFileInfo file_info(const std::string& name, const struct stat& st) {
+model::AllocFileInfo file_info(const std::string& name, const Directory::Entry& entry) {
     model::AllocFileInfo info;
     info.set_name(name);
-    info.set_is_dir(S_ISDIR(st.st_mode));
-    info.set_size(st.st_size);
-    info.set_file_mode(file_mode_text(st.st_mode));
-    info.set_mod_time(st.st_mtim.tv_sec * kSecond + st.st_mtim.tv_nsec);
+    info.set_is_dir(S_ISDIR(entry.mode));
+    info.set_size(static_cast<int64_t>(entry.size));
+    info.set_file_mode(file_mode_text(entry.mode));
+    info.set_mod_time(entry.modified_ns);
     return info;
 }
 
@@ -112,16 +103,20 @@ std::string sniff(int fd) {
 }  // namespace
 
 AllocDir::AllocDir(std::string root, std::string alloc_id, std::string mounts_root)
-    : path_(std::move(root) + "/" + alloc_id), id_(std::move(alloc_id)), mounts_root_(std::move(mounts_root)) {}
+    : root_(std::move(root)),
+      path_(root_ + "/" + alloc_id),
+      id_(std::move(alloc_id)),
+      mounts_root_(std::move(mounts_root)) {}
 
 Status AllocDir::build() const {
     // One that exists may have tasks which come by path.
-    if (::mkdir(path_.c_str(), 0700) != 0 && errno != EEXIST) return Error::from_errno(fmt::format("mkdir {}", path_));
-    const DirMaker dirs(path_);
-    DROVER_CHECK(dirs.make("alloc", 0777, own_user()));
-    DROVER_CHECK(dirs.make("alloc/data", 0777, own_user()));
-    DROVER_CHECK(dirs.make("alloc/logs", 0777, own_user()));
-    return dirs.make("alloc/tmp", 01777, own_user());
+    DROVER_TRY(const auto root, open_configured(root_));
+    DROVER_TRY(const auto alloc, root.ensure_dir(id_, {0700}));
+    DROVER_TRY(const auto shared, reset_dir(alloc, "alloc", 0777, own_user()));
+    DROVER_CHECK(reset_dir(shared, "data", 0777, own_user()));
+    DROVER_CHECK(reset_dir(shared, "logs", 0777, own_user()));
+    DROVER_CHECK(reset_dir(shared, "tmp", 01777, own_user()));
+    return {};
 }
 
 Status AllocDir::build_task(const std::string& name, Owner owner, Reach reach) const {
@@ -129,126 +124,91 @@ Status AllocDir::build_task(const std::string& name, Owner owner, Reach reach) c
         name.find('/') != std::string::npos || name.find('\0') != std::string::npos) {
         return make_error(Code::InvalidArgument, "task name {:?} cannot name a directory", name);
     }
-    const DirMaker dirs(path_);
-    if (reach != Reach::ByPath) {
-        DROVER_CHECK(dirs.make(name, 0700, own_user()));
-        DROVER_CHECK(dirs.make(name + "/local", 0777, own_user()));
-        DROVER_CHECK(dirs.make(name + "/secrets", reach == Reach::OfImage ? 0777 : 0700, owner));
+    DROVER_TRY(const auto alloc, Directory::open(path_));
+    const bool by_path = reach == Reach::ByPath;
+    if (by_path) DROVER_CHECK(alloc.self().set_mode(0711));
+    DROVER_TRY(const auto dir, reset_dir(alloc, name, by_path ? 0755 : 0700, by_path ? owner : own_user()));
+    if (by_path && owner.uid == 0) {
+        DROVER_CHECK(build_for_root(dir, owner));
+    } else if (reach == Reach::OfImage) {
+        DROVER_CHECK(reset_dir(dir, "local", 0777, own_user()));
+        DROVER_CHECK(reset_dir(dir, "secrets", 0777, owner));
     } else {
-        if (::chmod(path_.c_str(), 0711) != 0) return Error::from_errno(fmt::format("chmod {}", path_));
-        DROVER_CHECK(dirs.make(name, 0755, owner));
-        const bool any_user = owner.uid == 0;
-        const auto existing = any_user ? DirMaker::Existing::Keep : DirMaker::Existing::Reset;
-        DROVER_CHECK(dirs.make(name + "/local", any_user ? 01777 : 0755, owner, existing));
-        DROVER_CHECK(dirs.make(name + "/secrets", any_user ? 01733 : 0700, owner, existing));
+        DROVER_CHECK(reset_dir(dir, "local", by_path ? 0755 : 0777, owner));
+        DROVER_CHECK(reset_dir(dir, "secrets", reach == Reach::OfImageAsUser ? 0733 : 0700, owner));
     }
-    return dirs.make(name + "/tmp", 01777, own_user());
+    DROVER_CHECK(reset_dir(dir, "tmp", 01777, own_user()));
+    return {};
 }
 
 Status AllocDir::build_private(const std::string& task) const {
-    return DirMaker(path_).make(task + "/private", 0700, own_user());
+    DROVER_TRY(const auto alloc, Directory::open(path_));
+    DROVER_CHECK(reset_dir(alloc, task + "/private", 0700, own_user()));
+    return {};
 }
 
 Status AllocDir::build_view(const std::string& task, Owner owner) const {
-    DROVER_CHECK(make_dirs(mounts_root_, 0711));
-    return DirMaker(mounts_root_).make(id_ + "-" + task, 0710, owner);
+    DROVER_CHECK(make_dirs(mounts_root_, 0711));  // trusted path: configured
+    DROVER_TRY(const auto views, open_configured(mounts_root_));
+    DROVER_CHECK(reset_dir(views, id_ + "-" + task, 0710, owner));
+    return {};
 }
 
 Status AllocDir::destroy() const {
-    if (!mounts_root_.empty() && path_exists(mounts_root_)) {
-        DROVER_TRY(const auto names, list_dir(mounts_root_));
-        for (const auto& name : names) {
-            if (!starts_with(name, id_ + "-")) continue;
-            DROVER_CHECK(unmount_below(join_path(mounts_root_, name)));
-            DROVER_CHECK(remove_tree(join_path(mounts_root_, name)));
-        }
+    if (!mounts_root_.empty() && path_exists(mounts_root_)) {  // trusted path: configured
+        DROVER_TRY(const auto views, open_configured(mounts_root_));
+        DROVER_TRY(const auto names, views.list());
+        for (const auto& name : names)
+            if (starts_with(name, id_ + "-")) DROVER_CHECK(unmount_and_remove(views, name));
     }
-    DROVER_CHECK(unmount_below(path_));
-    return remove_tree(path_);
+    const auto root = open_configured(root_);
+    if (!root) return root.error().code() == Code::NotFound ? Status() : root.error();
+    return unmount_and_remove(*root, id_);
 }
 
-namespace {
-
-Result<std::string> real_path(const UniqueFd& fd) {
-    char path[4096];
-    const ssize_t n = ::readlink(fmt::format("/proc/self/fd/{}", fd.get()).c_str(), path, sizeof path);
-    if (n < 0) return Error::from_errno("readlink of a descriptor");
-    return std::string(path, static_cast<size_t>(n));
+Result<Directory> AllocDir::open_logs() const {
+    DROVER_TRY(const auto alloc, Directory::open(path_));
+    return alloc.subdir("alloc/logs");
 }
 
-// openat2 as below, where a container's profile refuses it: the place is looked at before it is opened.
-int open_looked_at(const UniqueFd& root, const std::string& inside, int flags) {
-    const UniqueFd place(::openat(root.get(), inside.c_str(), O_PATH | O_CLOEXEC));
-    struct stat top {
-    }, there{};
-    if (!place || ::fstat(root.get(), &top) != 0 || ::fstat(place.get(), &there) != 0) return -1;
-    const auto base = real_path(root), real = real_path(place);
-    const bool beneath = base && real && (*real == *base || starts_with(*real, *base + "/"));
-    if (!beneath || top.st_dev != there.st_dev) return errno = EXDEV, -1;
-    return ::open(fmt::format("/proc/self/fd/{}", place.get()).c_str(), flags | O_CLOEXEC);
-}
-
-}  // namespace
-
-Result<UniqueFd> AllocDir::open_beneath(const std::string& path, int flags) const {
-    UniqueFd root(::open(path_.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
-    if (!root) return Error::from_errno(fmt::format("open {}", path_));
-    if (path.find('\0') != std::string::npos) return make_error(Code::InvalidArgument, "path has a NUL byte");
-    open_how how{};
-    how.flags = static_cast<uint64_t>(flags) | O_CLOEXEC;
-    how.resolve = RESOLVE_BENEATH | RESOLVE_NO_MAGICLINKS | RESOLVE_NO_XDEV;
-    const std::string inside = relative(path);
-    long fd = ::syscall(SYS_openat2, root.get(), inside.c_str(), &how, sizeof how);
-    if (fd < 0 && (errno == ENOSYS || errno == EPERM)) fd = open_looked_at(root, inside, flags);
-    if (fd < 0) return open_error(path, errno);
-    UniqueFd opened(static_cast<int>(fd));
+Result<Directory::Entry> AllocDir::find_visible(const std::string& path) const {
+    DROVER_TRY(const auto alloc, Directory::open(path_));
+    auto entry = alloc.find(path, Links::SameMount);
+    if (!entry) return open_error(path, entry.error());
     // Where it really is, whatever links were walked: <task>/secrets and <task>/private are never shown.
-    DROVER_TRY(const std::string real, real_path(opened));
-    DROVER_TRY(const std::string base, real_path(root));
-    if (real.size() > base.size()) {
-        const auto parts = split(real.substr(base.size() + 1), '/');
-        if (parts.size() > 2 && parts[0] != "alloc" && is_secret(parts[1])) return prohibited(path);
-    }
-    return opened;
+    const auto parts = split(relative(entry->path.substr(path_.size())), '/');
+    if (parts.size() > 2 && parts[0] != "alloc" && is_secret(parts[1])) return prohibited(path);
+    return entry;
 }
 
 Result<std::vector<model::AllocFileInfo>> AllocDir::list(const std::string& path) const {
-    DROVER_TRY(const UniqueFd dir, open_beneath(path, O_RDONLY | O_DIRECTORY));
-    DROVER_TRY(const auto names, list_dir(fmt::format("/proc/self/fd/{}", dir.get())));
+    DROVER_TRY(auto found, find_visible(path));
+    const auto dir = Directory::from(std::move(found));
+    if (!dir) return open_error(path, dir.error());
+    DROVER_TRY(const auto names, dir->list());
     std::vector<model::AllocFileInfo> infos;
-    for (const auto& name : names) {
-        struct stat st {};
-        if (::fstatat(dir.get(), name.c_str(), &st, AT_SYMLINK_NOFOLLOW) != 0) continue;  // gone meanwhile
-        infos.push_back(file_info(name, st));
-    }
+    for (const auto& name : names)
+        if (const auto entry = dir->find(name)) infos.push_back(file_info(name, *entry));
     return infos;
 }
 
 Result<model::AllocFileInfo> AllocDir::stat(const std::string& path) const {
-    DROVER_TRY(const UniqueFd fd, open_beneath(path, O_PATH));
-    struct stat st {};
-    if (::fstat(fd.get(), &st) != 0) return Error::from_errno(fmt::format("stat {}", path));
+    DROVER_TRY(const auto entry, find_visible(path));
     const auto clean = relative(path);
     const auto slash = clean.find_last_of('/');
-    auto info = file_info(slash == std::string::npos ? clean : clean.substr(slash + 1), st);
-    info.set_content_type("application/octet-stream");
-    if (S_ISREG(st.st_mode)) {
-        auto readable = open(path);
-        if (readable) info.set_content_type(sniff(readable->get()));
-    }
+    auto info = file_info(slash == std::string::npos ? clean : clean.substr(slash + 1), entry);
+    const auto readable = entry.open(O_RDONLY);
+    info.set_content_type(readable ? sniff(readable->get()) : "application/octet-stream");
     return info;
 }
 
 Result<UniqueFd> AllocDir::open(const std::string& path) const {
-    // Looked at before it is opened: that alone does something to a device or a FIFO.
-    DROVER_TRY(const UniqueFd place, open_beneath(path, O_PATH));
-    struct stat st {};
-    if (::fstat(place.get(), &st) != 0) return Error::from_errno(fmt::format("stat {}", path));
-    if (S_ISDIR(st.st_mode)) return make_error(Code::InvalidArgument, "file {:?} is a directory", path);
-    if (!S_ISREG(st.st_mode)) return make_error(Code::InvalidArgument, "{:?} is not a regular file", path);
-    UniqueFd fd(::open(fmt::format("/proc/self/fd/{}", place.get()).c_str(), O_RDONLY | O_CLOEXEC));
-    if (!fd) return open_error(path, errno);
-    return fd;
+    DROVER_TRY(const auto entry, find_visible(path));
+    if (S_ISDIR(entry.mode)) return make_error(Code::InvalidArgument, "file {:?} is a directory", path);
+    if (!S_ISREG(entry.mode)) return make_error(Code::InvalidArgument, "{:?} is not a regular file", path);
+    auto file = entry.open(O_RDONLY);
+    if (!file) return open_error(path, file.error());
+    return file;
 }
 
 Result<Owner> lookup_owner(const std::string& user) {

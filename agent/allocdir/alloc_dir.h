@@ -8,12 +8,12 @@
 //                                                         of tasks with secrets in their environment
 // What an account of the machine could put into a task's directories may run as that task's user, root at
 // worst. So nobody else gets there at all, or only that user writes there (Reach::ByPath). Only a task of
-// root's may change to any user by itself: there everybody may add files, as in /tmp. What keeps others away
-// is that <alloc_dir> and <alloc id> can be entered, but not listed, and that no command line or cgroup of
-// drover's tells the whole id. For drivers that want a chroot or unveiled paths some of it is mounted
+// root's may change to any user by itself: everybody may add files to its local/, as in /tmp. The mount table
+// shows allocation IDs, so secrets/ does not rely on its path being unknown.
+// For drivers that want a chroot or unveiled paths some of it is mounted
 // elsewhere (task/hooks/isolation_hook.cpp): in the task's directory, or at <mounts_dir>/<alloc id>-<task>.
-// Tasks write in here and may try anything with symlinks: all paths that come from outside are opened beneath
-// a directory descriptor. Blocking; call from the blocking pool.
+// Tasks write in here and may try anything with symlinks: all access goes through Directory.
+// Blocking; call from the blocking pool.
 #pragma once
 #include <sys/types.h>
 
@@ -34,9 +34,10 @@ namespace drover::agent {
 // How a task comes to its directories.
 enum class Reach {
     ByPath,   // as any program of the machine: <task> and local are 0755, of its user, secrets 0700; root's:
-              // 01777, 01733
-    ByMount,  // root mounts them for it: <task> is 0700 of root, local 0777, secrets 0700 of its user
+              // local 01777
+    ByMount,  // root mounts them for it: <task> is 0700 of root, local 0777 and secrets 0700 of its user
     OfImage,  // the same, and its users' numbers are those of an image or of a daemon: secrets are 0777, too
+    OfImageAsUser,  // an image whose user is known: like ByMount, but its other users can use secrets (0733)
 };
 
 class AllocDir {
@@ -66,10 +67,12 @@ class AllocDir {
     Result<model::AllocFileInfo> stat(const std::string& path) const;
     Result<UniqueFd> open(const std::string& path) const;  // a regular file, for reading
 
- private:
-    Result<UniqueFd> open_beneath(const std::string& path, int flags) const;
+    Result<Directory> open_logs() const;
 
-    std::string path_, id_, mounts_root_;
+ private:
+    Result<Directory::Entry> find_visible(const std::string& path) const;
+
+    std::string root_, path_, id_, mounts_root_;
 };
 
 // A user by name or number ("nobody", "1000", "1000:1000"); InvalidArgument when unknown.

@@ -84,11 +84,8 @@ TEST_F(AllocDirUsers, OnlyItsOwnUserWritesWhereATaskLooksForPrograms) {
 
 // A program that root has started may go on as any user.
 TEST_F(AllocDirUsers, WhoeverATaskOfRootsBecomesWritesThere) {
-    for (const char* place : {"/local", "/secrets"}) {
-        EXPECT_EQ(may(kTask, dir_->task("web") + place), 'w') << place;
-        EXPECT_NE(mode(dir_->task("web") + place) & S_ISVTX, 0u)
-            << place;  // what root has there stays root's
-    }
+    EXPECT_EQ(may(kTask, dir_->task("web") + "/local"), 'w');
+    EXPECT_NE(mode(dir_->task("web") + "/local") & S_ISVTX, 0u);  // what root has there stays root's
     // Who does not know the allocation's id does not find it.
     EXPECT_EQ(mode(dir_->path()), 0711u);
     // What the task has made of them stays, also when it is started again.
@@ -97,6 +94,17 @@ TEST_F(AllocDirUsers, WhoeverATaskOfRootsBecomesWritesThere) {
     ASSERT_TRUE(dir_->build_task("web", {0, 0}, Reach::ByPath));
     EXPECT_EQ(may(kTask, dir_->task("web") + "/local"), 'w');
     EXPECT_EQ(may(kOther, dir_->task("web") + "/local"), 'x');
+}
+
+TEST_F(AllocDirUsers, ARootTasksSecretsAreClosedUntilItGivesThemAway) {
+    const auto secrets = dir_->task("web") + "/secrets";
+    EXPECT_EQ(may(kOther, secrets), '-');
+    ASSERT_EQ(::chmod(secrets.c_str(), 01733), 0);  // as earlier versions created it
+    ASSERT_TRUE(dir_->build_task("web", {0, 0}, Reach::ByPath));
+    EXPECT_EQ(may(kOther, secrets), '-');
+    ASSERT_EQ(::chown(secrets.c_str(), kTask, kTask), 0);
+    ASSERT_TRUE(dir_->build_task("web", {0, 0}, Reach::ByPath));
+    EXPECT_EQ(may(kTask, secrets), 'w');
 }
 
 TEST_F(AllocDirUsers, NobodyComesToDirectoriesThatAreMountedForTheirTask) {

@@ -6,6 +6,8 @@
 #include <sys/mount.h>
 #include <sys/stat.h>
 
+#include <algorithm>
+
 #include "base/fd.h"
 #include "base/files.h"
 #include "base/strings.h"
@@ -17,46 +19,41 @@ constexpr uint64_t kMountInfoBytesMax = 64u << 20;
 
 Result<std::string> real_path(const std::string& path) {
     char resolved[PATH_MAX];
+    // trusted path: an allocation's or a volume's top directory
     if (::realpath(path.c_str(), resolved) == nullptr) return Error::from_errno(path);
     return std::string(resolved);
 }
 
-// One component below `dir`, made when it is missing; never through a symlink.
-Result<UniqueFd> enter(int dir, const std::string& name, bool directory, const std::string& inside) {
-    const auto open = [&] { return UniqueFd(::openat(dir, name.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC)); };
-    UniqueFd fd = open();
-    if (!fd && directory) {
-        if (::mkdirat(dir, name.c_str(), 0755) != 0 && errno != EEXIST)
-            return Error::from_errno(fmt::format("mkdir {}", inside));
-    } else if (!fd) {
-        UniqueFd file(::openat(dir, name.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0644));
-        if (!file && errno != EEXIST) return Error::from_errno(fmt::format("create {}", inside));
-    }
-    if (!fd) fd = open();
-    struct stat st {};
-    if (!fd || ::fstat(fd.get(), &st) != 0) return Error::from_errno(fmt::format("open {}", inside));
-    if (S_ISLNK(st.st_mode)) return make_error(Code::PermissionDenied, "{}: {:?} is a symlink", inside, name);
-    if (S_ISDIR(st.st_mode) != directory) {
-        return make_error(Code::FailedPrecondition, "{}: {:?} is {}a directory", inside, name,
-                          directory ? "not " : "");
-    }
-    return fd;
+Result<Directory::Entry> make_mount_point(const std::string& root, const std::string& inside,
+                                          bool directory) {
+    auto parts = split(inside, '/');
+    std::erase_if(parts, [](const std::string& part) { return part.empty() || part == "."; });
+    if (std::ranges::count(parts, "..") != 0)
+        return make_error(Code::InvalidArgument, "{:?} has \"..\" in it", inside);
+    if (parts.empty()) return make_error(Code::InvalidArgument, "{:?} names nothing below the root", inside);
+    const std::string file = directory ? "" : std::exchange(parts.back(), "");
+    DROVER_TRY(const auto top, Directory::open(root));
+    DROVER_TRY(const auto dir, top.ensure_dir(join(parts, "/"), {0755}));
+    if (!directory && !dir.exists(file)) DROVER_CHECK(dir.create(file, {0644}));
+    DROVER_TRY(auto point, dir.find(file));
+    if (S_ISLNK(point.mode)) return make_error(Code::PermissionDenied, "{:?} is a symbolic link", inside);
+    if (S_ISDIR(point.mode) != directory)
+        return make_error(Code::FailedPrecondition, "{:?} is a directory", inside);
+    return point;
 }
 
-Result<UniqueFd> make_mount_point(const std::string& root, const std::string& inside, bool directory) {
-    UniqueFd at(::open(root.c_str(), O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
-    if (!at) return Error::from_errno(fmt::format("open {}", root));
-    std::vector<std::string> parts;
-    for (auto& part : split(inside, '/')) {
-        if (part.empty() || part == ".") continue;
-        if (part == "..") return make_error(Code::InvalidArgument, "{:?} has \"..\" in it", inside);
-        parts.push_back(std::move(part));
-    }
-    if (parts.empty()) return make_error(Code::InvalidArgument, "{:?} names nothing below the root", inside);
-    for (size_t i = 0; i < parts.size(); ++i) {
-        DROVER_TRY(at, enter(at.get(), parts[i], directory || i + 1 < parts.size(), inside));
-    }
-    return at;
+// `point` comes from the mount table, but a task may have replaced a part of it with a link since.
+Status detach_mount(const std::string& point) {
+    const size_t slash = point.rfind('/');
+    const auto name = point.substr(slash + 1);
+    DROVER_TRY(const auto host, Directory::open("/"));
+    DROVER_TRY(const auto parent, host.subdir(point.substr(0, slash)));
+    const auto entry = parent.find(name);  // fails for a dead FUSE mount, which must go too
+    if (entry && ::mount(nullptr, entry->proc_path().c_str(), nullptr, MS_PRIVATE | MS_REC, nullptr) != 0)
+        return Error::from_errno(fmt::format("unmount {}", point));
+    if (::umount2(join_path(parent.self().proc_path(), name).c_str(), MNT_DETACH | UMOUNT_NOFOLLOW) != 0)
+        return Error::from_errno(fmt::format("unmount {}", point));
+    return {};
 }
 
 Result<bool> is_mount_point(int fd, const std::string& what) {
@@ -85,54 +82,57 @@ std::string unescape(std::string_view text) {
 }  // namespace
 
 Status bind_mount(const std::string& source, const std::string& root, const std::string& inside, Access access) {
-    UniqueFd from(::open(source.c_str(), O_PATH | O_CLOEXEC));
-    struct stat st {};
-    if (!from || ::fstat(from.get(), &st) != 0) return Error::from_errno(source);
-    if (!S_ISDIR(st.st_mode) && !S_ISREG(st.st_mode))
-        return make_error(Code::InvalidArgument, "{:?} is neither a directory nor a file", source);
-    DROVER_TRY(const UniqueFd point, make_mount_point(root, inside, S_ISDIR(st.st_mode)));
-    DROVER_TRY(const bool mounted, is_mount_point(point.get(), inside));
+    DROVER_TRY(const auto host, Directory::open("/"));
+    DROVER_TRY(const auto entry, host.find(source, Links::Inside));
+    return bind_mount(entry, root, inside, access);
+}
+
+Status bind_mount(const Directory::Entry& source, const std::string& root, const std::string& inside,
+                  Access access) {
+    if (!S_ISDIR(source.mode) && !S_ISREG(source.mode))
+        return make_error(Code::InvalidArgument, "{:?} is neither a directory nor a file", source.path);
+    DROVER_TRY(const auto point, make_mount_point(root, inside, S_ISDIR(source.mode)));
+    DROVER_TRY(const bool mounted, is_mount_point(point.fd.get(), inside));
     if (mounted) return {};
     // A copy of the mounts that nobody sees is given its options first: a shared one would pass what is unmounted
     // here on to the host.
     constexpr unsigned kFlags = OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_EMPTY_PATH | AT_RECURSIVE;
-    UniqueFd tree(::open_tree(from.get(), "", kFlags));
-    if (!tree) return Error::from_errno(fmt::format("open_tree {}", source));
+    UniqueFd tree(::open_tree(source.fd.get(), "", kFlags));
+    if (!tree) return Error::from_errno(fmt::format("open_tree {}", source.path));
     struct mount_attr attributes {};
     attributes.attr_set = MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV;
     if (access == Access::ReadOnly) attributes.attr_set |= MOUNT_ATTR_RDONLY;
     attributes.propagation = MS_PRIVATE;
     if (::mount_setattr(tree.get(), "", AT_EMPTY_PATH | AT_RECURSIVE, &attributes, sizeof attributes) != 0)
-        return Error::from_errno(fmt::format("mount_setattr {}", source));
-    if (::move_mount(tree.get(), "", point.get(), "", MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_EMPTY_PATH) != 0)
-        return Error::from_errno(fmt::format("mount {} at {}", source, inside));
+        return Error::from_errno(fmt::format("mount_setattr {}", source.path));
+    if (::move_mount(tree.get(), "", point.fd.get(), "", MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_EMPTY_PATH) !=
+        0)
+        return Error::from_errno(fmt::format("mount {} at {}", source.path, inside));
     return {};
 }
 
 Status mount_memory(const std::string& root, const std::string& inside, int64_t size_mb) {
-    DROVER_TRY(const UniqueFd point, make_mount_point(root, inside, true));
-    DROVER_TRY(const bool mounted, is_mount_point(point.get(), inside));
+    DROVER_TRY(const auto point, make_mount_point(root, inside, true));
+    DROVER_TRY(const bool mounted, is_mount_point(point.fd.get(), inside));
     if (mounted) return {};
-    const auto place = fmt::format("/proc/self/fd/{}", point.get());
-    DROVER_TRY(const auto names, list_dir(place));
-    struct stat st {};
-    if (!names.empty() || ::fstat(point.get(), &st) != 0) return {};
-    const auto options =
-        fmt::format("size={}m,mode={:o},uid={},gid={}", size_mb, st.st_mode & 07777, st.st_uid, st.st_gid);
+    DROVER_TRY(const auto names, list_dir(point.proc_path()));
+    if (!names.empty()) return {};
+    const auto options = fmt::format("size={}m,mode={:o},uid={},gid={}", size_mb, point.mode & 07777,
+                                     point.owner.uid, point.owner.gid);
     for (const char* more : {",noswap", ""}) {  // Linux 6.4 has it
         constexpr unsigned long kFlags = MS_NOSUID | MS_NODEV | MS_NOEXEC;
-        if (::mount("tmpfs", place.c_str(), "tmpfs", kFlags, (options + more).c_str()) == 0) return {};
+        if (::mount("tmpfs", point.proc_path().c_str(), "tmpfs", kFlags, (options + more).c_str()) == 0)
+            return {};
         if (errno != EINVAL) break;
     }
     return Error::from_errno(fmt::format("mount a file system in memory at {}", inside));
 }
 
 Status unmount_memory(const std::string& root, const std::string& inside) {
-    if (!path_exists(join_path(root, inside))) return {};
-    DROVER_TRY(const UniqueFd point, make_mount_point(root, inside, true));
-    DROVER_TRY(const bool mounted, is_mount_point(point.get(), inside));
-    if (!mounted || ::umount2(fmt::format("/proc/self/fd/{}", point.get()).c_str(), MNT_DETACH) == 0)
-        return {};
+    const auto top = Directory::open(root);
+    const auto point = top ? top->find(inside) : Result<Directory::Entry>(top.error());
+    if (!point) return point.error().code() == Code::NotFound ? Status() : point.error();
+    if (!point->is_mount || ::umount2(point->proc_path().c_str(), MNT_DETACH) == 0) return {};
     return Error::from_errno(fmt::format("unmount {}", inside));
 }
 
@@ -171,11 +171,11 @@ Status unmount_below(const std::string& path) {
         // what a shared mount has below it stays mounted where it came from. So of the later ones some are
         // gone already.
         for (const auto& point : points) {
-            if (::mount(nullptr, point.c_str(), nullptr, MS_PRIVATE | MS_REC, nullptr) == 0 &&
-                ::umount2(point.c_str(), MNT_DETACH | UMOUNT_NOFOLLOW) == 0)
-                continue;
-            const bool gone = errno == EINVAL || errno == ENOENT;
-            if (!gone || point == points.front()) return Error::from_errno(fmt::format("unmount {}", point));
+            auto detached = detach_mount(point);
+            if (detached) continue;
+            const int number = detached.error().system_errno();
+            const bool gone = number == EINVAL || number == ENOENT;
+            if (!gone || point == points.front()) return detached;
         }
         DROVER_TRY(auto left, mounts_below(path));
         if (left.size() >= points.size())

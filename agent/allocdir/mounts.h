@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "base/directory.h"
 #include "base/result.h"
 
 namespace drover::agent {
@@ -18,6 +19,9 @@ enum class Access { ReadOnly, ReadWrite };
 // file, are made. What is a mount point already is left as it is. It is there with its options or not at all, also
 // after a crash. NotFound when there is no source; PermissionDenied when a symlink is in the way.
 Status bind_mount(const std::string& source, const std::string& root, const std::string& inside, Access access);
+// For a source below an allocation.
+Status bind_mount(const Directory::Entry& source, const std::string& root, const std::string& inside,
+                  Access access);
 
 // Puts a file system in memory over the directory `inside` of `root`, with its mode and owner: at most
 // `size_mb` of it, never swapped where the kernel can help it, and nothing in it can be run. What is a mount

@@ -37,34 +37,20 @@ Status check_staged(const Directory& root, const Directory& dir, const std::stri
     return {};
 }
 
-// Moves checked entries into one top-level directory of an allocation: a task's, or the shared one.
+// Moves checked entries into an allocation.
 class Mover {
  public:
     explicit Mover(const Placement& to)
-        : top_(to.path.substr(0, to.path.find('/'))),
-          top_path_(join_path(to.alloc_dir, top_)),
-          owner_(to.owner.value_or(Owner{::geteuid(), ::getegid()})) {}
+        : alloc_dir_(to.alloc_dir), owner_(to.owner.value_or(Owner{::geteuid(), ::getegid()})) {}
 
-    // `path` begins with the top-level directory. Links are followed within it, so each step is checked
-    // before the next one creates anything.
     Result<Directory> open_destination(const std::string& path) const {
-        DROVER_TRY(const auto top, Directory::open(top_path_));
-        DROVER_TRY(auto at, top.subdir(""));
-        std::string walked;
-        for (const std::string& name : split(path.substr(top_.size()), '/')) {
-            if (name.empty()) continue;
-            DROVER_CHECK(check_not_private(at, name));
-            walked += "/" + name;
-            DROVER_TRY(at, at.exists(name) ? top.subdir(walked, Links::Inside)
-                                           : at.ensure_dir(name, {0755, owner_}));
-        }
-        DROVER_CHECK(check_not_private(at, "."));
-        return at;
+        DROVER_TRY(const auto at, confine(alloc_dir_, path));
+        return at.root.ensure_dir(at.path, {0755, owner_}, Links::Inside);
     }
 
     Status move_all(const Directory& from, const Directory& to) const {
         DROVER_TRY(const auto names, from.list());
-        for (const std::string& name : names) DROVER_CHECK(check_not_private(to, name));
+        for (const std::string& name : names) DROVER_CHECK(to.check_allowed(join_path(to.path(), name)));
         for (const std::string& name : names) {
             DROVER_TRY(auto entry, from.find(name));
             if (!S_ISDIR(entry.mode)) {
@@ -95,15 +81,9 @@ class Mover {
         return std::move(copied).context(fmt::format("put \"{}\" into the destination", visible(name)));
     }
 
-    bool is_task_directory(const Directory& dir) const { return top_ != "alloc" && dir.path() == top_path_; }
-
-    Status check_not_private(const Directory& dir, const std::string& name) const {
-        if (top_ == "alloc" || !(join_path(dir.path(), name) + "/").starts_with(top_path_ + "/private/"))
-            return {};
-        return make_error(
-            Code::PermissionDenied,
-            "\"{}/private\" is reserved for the agent: choose another destination, such as local/",
-            visible(top_));
+    bool is_task_directory(const Directory& dir) const {
+        const auto path = dir.path().substr(alloc_dir_.size() + 1);
+        return path != "alloc" && path.find('/') == path.npos;
     }
 
  private:
@@ -120,7 +100,7 @@ class Mover {
         return S_ISLNK(made.mode) ? made.set_owner(owner_) : Status();  // a task may have replaced it
     }
 
-    const std::string top_, top_path_;
+    const std::string alloc_dir_;
     const Owner owner_;
 };
 
@@ -146,7 +126,7 @@ Status place_file(const Directory& from, const std::string& path, const Placemen
     const Mover mover(to);
     DROVER_TRY(const auto place, mover.open_destination(to.path.substr(0, slash)));
     const std::string name = to.path.substr(slash + 1);
-    DROVER_CHECK(mover.check_not_private(place, name));
+    DROVER_CHECK(place.check_allowed(join_path(place.path(), name)));
     return mover.move_one(from, path, entry, place, name);
 }
 

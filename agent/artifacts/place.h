@@ -7,7 +7,7 @@
 #include <string>
 
 #include "agent/allocdir/alloc_dir.h"
-#include "agent/allocdir/beneath.h"
+#include "agent/allocdir/task_files.h"
 #include "base/directory.h"
 #include "base/result.h"
 

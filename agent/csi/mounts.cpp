@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/csi/mounts.h"
 
-#include <cstdio>
-
 #include "agent/failpoint.h"
+#include "base/directory.h"
 #include "base/files.h"
 #include "base/log.h"
 #include "base/uuid.h"
@@ -27,9 +26,10 @@ std::string parent_of(const std::string& path) {
 }
 
 // Never what is in it: if it is still mounted, that is the user's data.
-Status remove_mount_point(const std::string& path) {
-    if (std::remove(path.c_str()) != 0 && errno != ENOENT) return Error::from_errno("remove " + path);
-    return {};
+Status remove_mount_point(const std::string& plugin_dir, const std::string& path) {
+    const auto dir = Directory::open(plugin_dir);
+    if (!dir) return dir.error().code() == Code::NotFound ? Status() : dir.error();
+    return dir->remove_empty(path);
 }
 
 Status check_mount_names(const CSIMount& mount) {
@@ -179,18 +179,20 @@ Status CsiMounts::publish(CSIMount& mount, const CsiPlugin& plugin, const model:
     mount.set_boot_id(boot_id_);
     DROVER_CHECK(write(mount));
     const auto here = csi_plugin_dir(state_dir_, mount.plugin_id());
+    DROVER_CHECK(make_dirs(here));
+    DROVER_TRY(const auto dir, Directory::open(here));  // the plugin's task can write in it
     const auto& endpoint = plugin.endpoint;
     const auto& can = plugin.info.node_info();
     const auto stage = can.requires_node_stage_volume() ? endpoint.base_dir + stage_of(mount) : "";
     if (!stage.empty() &&
         std::ranges::none_of(others_of(mount), [this](const auto& one) { return is_mounted(one); })) {
-        DROVER_CHECK(make_dirs(here + stage_of(mount)));
+        DROVER_CHECK(dir.ensure_dir(stage_of(mount), {0700}));
         auto request = mount_request<csi::NodeStageVolumeRequest>(volume);
         request.set_staging_target_path(stage);
         DROVER_CHECK(endpoint.call("Node/NodeStageVolume", request, given_up));
         failpoint("csi_called");
     }
-    DROVER_CHECK(make_dirs(parent_of(here + target_of(mount))));
+    DROVER_CHECK(dir.ensure_dir(parent_of(target_of(mount)), {0700}));
     auto request = mount_request<csi::NodePublishVolumeRequest>(volume);
     request.set_staging_target_path(stage);
     request.set_target_path(endpoint.base_dir + target_of(mount));
@@ -245,6 +247,7 @@ Status CsiMounts::unmount(const CSIMount& wanted, const GivenUp& given_up) {
 Status CsiMounts::unpublish(const CSIMount& mount, const GivenUp& given_up) {
     const auto plugin = plugins_.find(mount.plugin_id(), CsiRole::Node);
     if (!plugin && mount.boot_id() == boot_id_) return plugin.error();  // else a reboot has unmounted it
+    const auto here = csi_plugin_dir(state_dir_, mount.plugin_id());
     const auto undo = [&](const std::string& method, const std::string& path, bool asks) -> Status {
         if (asks) {
             csi::UnmountRequest request;
@@ -255,11 +258,11 @@ Status CsiMounts::unpublish(const CSIMount& mount, const GivenUp& given_up) {
                 return std::move(done).error();
             failpoint("csi_called");
         }
-        return remove_mount_point(csi_plugin_dir(state_dir_, mount.plugin_id()) + path);
+        return remove_mount_point(here, path);
     };
     DROVER_CHECK(undo("Node/NodeUnpublishVolume", target_of(mount), plugin.has_value()));
     // With the allocation's last volume. Its hook mounts and unmounts one after the other.
-    ::rmdir(parent_of(csi_mount_point(state_dir_, mount)).c_str());
+    static_cast<void>(remove_mount_point(here, parent_of(target_of(mount))));
     if (!others_of(mount).empty()) return {};
     return undo("Node/NodeUnstageVolume", stage_of(mount),
                 plugin && plugin->info.node_info().requires_node_stage_volume());

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/logs/follow.h"
 
+#include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -94,25 +95,28 @@ class LogFiles {
     LogFiles(AllocDir dir, std::string name) : dir_(std::move(dir)), name_(std::move(name)) {}
 
     Result<std::map<uint64_t, int64_t>> list() const {  // number -> size
-        DROVER_TRY(const auto infos, dir_.list("alloc/logs"));
+        DROVER_TRY(const auto logs, dir_.open_logs());
+        DROVER_TRY(const auto names, logs.list());
         std::map<uint64_t, int64_t> files;
-        for (const auto& info : infos) {
+        for (const auto& name : names) {
+            if (!starts_with(name, name_ + ".")) continue;
+            const auto number = parse_uint(std::string_view(name).substr(name_.size() + 1));
+            const auto file = logs.find(name);
             // Regular files: a link or a FIFO of such a name is the task's doing, and may lead anywhere.
-            if (!starts_with(info.file_mode(), "-") || !starts_with(info.name(), name_ + ".")) continue;
-            const auto number = parse_uint(std::string_view(info.name()).substr(name_.size() + 1));
-            if (number) files[*number] = info.size();
+            if (number && file && S_ISREG(file->mode)) files[*number] = static_cast<int64_t>(file->size);
         }
         return files;
     }
     ino_t directory() const {  // which one it is; 0: none
-        struct stat st {};
-        return ::stat(dir_.logs().c_str(), &st) == 0 ? st.st_ino : 0;
+        const auto logs = dir_.open_logs();
+        return logs ? logs->self().inode : 0;
     }
     bool is_collected() const { return !dir_.stat("/"); }  // with its allocation
     Result<Source> open(uint64_t number, int64_t offset) const {
         Source source;
         source.path = fmt::format("alloc/logs/{}.{}", name_, number);
-        DROVER_TRY(source.fd, dir_.open(source.path));
+        DROVER_TRY(const auto logs, dir_.open_logs());
+        DROVER_TRY(source.fd, logs.open_file(fmt::format("{}.{}", name_, number), O_RDONLY));
         source.offset = offset;
         return source;
     }
@@ -243,7 +247,8 @@ Result<std::unique_ptr<ports::FrameStream>> follow_logs(const AllocDir& dir, con
     DROVER_CHECK(check_origin(origin, offset));
     std::unique_ptr<FileWatches::Watch> watch;
     if (follow != nullptr) {
-        DROVER_TRY(watch, follow->add(dir.logs()));
+        DROVER_TRY(const auto logs, dir.open_logs());
+        DROVER_TRY(watch, follow->add(logs.self().proc_path()));
     }
     auto stream = std::make_unique<RotatedStream>(LogFiles(dir, name), std::move(watch), std::move(over));
     DROVER_CHECK(stream->begin(origin, offset));

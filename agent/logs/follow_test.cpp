@@ -59,6 +59,13 @@ class FollowTest : public testing::Test {
     FileWatches watches_;
 };
 
+TEST_F(FollowTest, ALinkInPlaceOfTheLogDirectoryIsNotFollowed) {
+    ASSERT_TRUE(write_file(dir_->shared() + "/data/web.stdout.0", "needs read-fs"));
+    ASSERT_TRUE(remove_tree(dir_->logs()));
+    ASSERT_EQ(::symlink("data", dir_->logs().c_str()), 0);
+    EXPECT_FALSE(follow_logs(*dir_, "web.stdout", "start", 0, nullptr));
+}
+
 TEST_F(FollowTest, OffsetsCountOverAllFiles) {
     write(2, "aaaa");
     write(3, "bbbb");

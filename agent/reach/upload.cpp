@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/reach/upload.h"
 
-#include <fcntl.h>
 #include <sys/stat.h>
 
 #include <boost/asio/strand.hpp>
 
-#include "agent/allocdir/beneath.h"
+#include "agent/allocdir/task_files.h"
 #include "agent/reach/session_handle.h"
 #include "base/files.h"
 #include "base/strings.h"
@@ -38,39 +37,35 @@ Result<std::vector<std::string>> upload_path(const ports::UploadRequest& request
                       request.path);
 }
 
-struct UploadFolder {
-    UniqueFd fd;
-    struct statx about {};
-
-    Owner owner() const { return {about.stx_uid, about.stx_gid}; }
-};
-
-Result<UploadFolder> look_at_folder(int dir, const std::string& name) {
-    UploadFolder folder{UniqueFd(::openat(dir, name.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC))};
-    if (!folder.fd ||
-        ::statx(folder.fd.get(), "", AT_EMPTY_PATH, STATX_BASIC_STATS | STATX_MNT_ID, &folder.about) != 0)
-        return Error::from_errno(name);
-    if (S_ISDIR(folder.about.stx_mode)) return folder;
-    return make_error(Code::PermissionDenied, "expected a directory, found a {}: {:?}",
-                      S_ISLNK(folder.about.stx_mode) ? "symbolic link" : "file", name);
+// The owner of uploads into root's directories: the task's user, or in alloc/ that of the first non-root
+// task.
+std::optional<Owner> upload_user(const std::string& alloc_dir, const std::vector<std::string>& tasks,
+                                 const std::string& first_part) {
+    for (const auto& task : tasks) {
+        if (first_part != "alloc" && first_part != task) continue;
+        if (const auto owner = task_file_owner(alloc_dir, task); owner && owner->uid != 0) return owner;
+    }
+    return std::nullopt;
 }
 
-Result<UploadFolder> walk_to_folder(const std::string& alloc_dir, const std::vector<std::string>& parts) {
-    DROVER_TRY(auto at, look_at_folder(AT_FDCWD, alloc_dir));
+Owner upload_owner(const Directory& dir, std::optional<Owner> user) {
+    return user && dir.self().owner.uid == 0 ? *user : dir.self().owner;
+}
+
+Result<Directory> walk_to_folder(const std::string& alloc_dir, const std::vector<std::string>& parts,
+                                 std::optional<Owner> user) {
+    DROVER_TRY(auto at, Directory::open(alloc_dir));
     for (size_t i = 0; i < parts.size(); ++i) {
-        auto next = look_at_folder(at.fd.get(), parts[i]);
-        if (!next && next.error().code() == Code::NotFound && i >= kUploadRootParts) {
-            DROVER_CHECK(enter_folder(at.fd, parts[i], at.owner(), at.about.stx_mode & 01777u));
-            next = look_at_folder(at.fd.get(), parts[i]);
-        }
-        if (!next) return std::move(next).error();
-        const auto mount = [](const struct statx& of) {
-            return std::tuple(of.stx_mnt_id, of.stx_dev_major, of.stx_dev_minor);
-        };
-        if (mount(next->about) != mount(at.about))
+        if (i >= kUploadRootParts && !at.exists(parts[i]))
+            DROVER_CHECK(at.ensure_dir(parts[i], {at.self().mode & 01777u, upload_owner(at, user)}));
+        DROVER_TRY(auto next, at.find(parts[i]));
+        if (!S_ISDIR(next.mode))
+            return make_error(Code::PermissionDenied, "expected a directory, found a {}: {:?}",
+                              S_ISLNK(next.mode) ? "symbolic link" : "file", parts[i]);
+        if (next.is_mount || next.device != at.self().device)
             return make_error(Code::PermissionDenied,
                               "expected a directory of the allocation, found a mount: {:?}", parts[i]);
-        at = std::move(*next);
+        DROVER_TRY(at, Directory::from(std::move(next)));
     }
     return at;
 }
@@ -84,19 +79,17 @@ class Upload {
     Upload(const Upload&) = delete;
     Upload& operator=(const Upload&) = delete;
 
-    Status begin(const std::string& alloc_dir, std::vector<std::string> parts) {
+    Status begin(const std::string& alloc_dir, std::vector<std::string> parts, std::optional<Owner> user) {
         if (!request_.directory) {
             name_ = parts.back();
             parts.pop_back();
         }
-        DROVER_TRY(folder_, walk_to_folder(alloc_dir, parts));
+        DROVER_TRY(folder_, walk_to_folder(alloc_dir, parts, user));
         if (request_.directory) {
             end_.set({});
             return {};
         }
-        file_.reset(
-            ::openat(folder_.fd.get(), beside_.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
-        if (!file_) return Error::from_errno("create a file");
+        DROVER_TRY(file_, folder_->create(beside_, {request_.mode & 0777u, upload_owner(*folder_, user)}));
         return {};
     }
 
@@ -129,22 +122,20 @@ class Upload {
     }
     Status put_in_place() {
         if (received_ != request_.size) return wrong_size();
-        DROVER_CHECK(give(file_, folder_.owner(), request_.mode & 0777u, name_));
-        if (::fsync(file_.get()) != 0 ||
-            ::renameat(folder_.fd.get(), beside_.c_str(), folder_.fd.get(), name_.c_str()) != 0)
-            return Error::from_errno(fmt::format("put {:?} in place", name_));
+        if (::fsync(file_.get()) != 0) return Error::from_errno(fmt::format("sync {:?}", name_));
+        DROVER_CHECK(folder_->rename(beside_, *folder_, name_));
         file_.reset();
         return {};
     }
     void discard() {
-        if (file_) ::unlinkat(folder_.fd.get(), beside_.c_str(), 0);
+        if (file_) static_cast<void>(folder_->remove(beside_));
         file_.reset();
     }
 
     const ports::UploadRequest request_;
     const std::string beside_ = ".upload-" + new_uuid();
     std::string name_;
-    UploadFolder folder_;
+    std::optional<Directory> folder_;
     UniqueFd file_;  // open for as long as it is called beside_
     uint64_t received_ = 0;
     SessionEnd end_;
@@ -161,7 +152,8 @@ Result<std::unique_ptr<ports::ExecSession>> receive_upload(const std::string& al
         return make_error(Code::InvalidArgument, "the file has {} bytes; an upload has at most {}",
                           request.size, kUploadBytesMax);
     auto upload = std::make_shared<Upload>(pool, request);
-    DROVER_CHECK(upload->begin(alloc_dir, std::move(parts)));
+    const auto user = upload_user(alloc_dir, tasks, parts.front());
+    DROVER_CHECK(upload->begin(alloc_dir, std::move(parts), user));
     return session_of(std::move(upload));
 }
 

@@ -19,8 +19,8 @@ namespace drover::agent {
 constexpr uint64_t kUploadBytesMax = 1u << 30;
 
 // Only beneath alloc/data, alloc/tmp, and local and tmp of one of `tasks`. Directories that are missing below
-// these are made; they and the file belong to whom the directory above belongs. Blocks; the rest happens on
-// `pool`.
+// these are made; they and the file belong to the owner of the directory above, or to the task's user if
+// that is root. Blocks; the rest happens on `pool`.
 Result<std::unique_ptr<ports::ExecSession>> receive_upload(const std::string& alloc_dir,
                                                            const std::vector<std::string>& tasks,
                                                            const ports::UploadRequest& request,

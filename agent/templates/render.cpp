@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/templates/render.h"
 
-#include <sys/stat.h>
-
 #include <algorithm>
 #include <charconv>
 
-#include "agent/allocdir/beneath.h"
+#include "agent/allocdir/task_files.h"
 #include "agent/templates/env_file.h"
 #include "base/files.h"
 #include "base/strings.h"
@@ -20,27 +18,27 @@ namespace {
 
 constexpr uint64_t kFileBytesMax = templates::kSourceBytesMax;
 
-// A directory that a path may not lead out of, and the path in it.
-struct Inside {
-    std::string root;
-    std::string path;
-};
+Result<ConfinedPath> anywhere_on_host(const std::string& path) {
+    DROVER_TRY(auto root, Directory::open("/"));
+    return ConfinedPath{std::move(root), path};
+}
 
 // Where a block's destination or source lies: relative to the task's folder, also when it is absolute, unless
 // the configuration opens the machine to templates.
-Result<Inside> place(const std::string& written, const TemplateTask& task, std::string_view what) {
+Result<ConfinedPath> place(const std::string& written, const TemplateTask& task, std::string_view what) {
     const auto path = task.host_path(written);
-    if (!task.confined && starts_with(path, "/")) return Inside{"/", path};
+    if (!task.confined && starts_with(path, "/")) return anywhere_on_host(path);
     auto inside = path_in_alloc(task.name, path);
-    if (!inside) return make_error(Code::PermissionDenied, "template {} path escapes alloc directory", what);
-    const auto folder = inside->substr(0, inside->find('/'));  // of a task, or of all
-    return Inside{join_path(task.alloc_dir, folder), inside->substr(folder.size())};
+    if (!inside)
+        return std::move(inside).error().context(
+            fmt::format("template {} path escapes alloc directory", what));
+    return confine(task.alloc_dir, *inside, /*create=*/inside->find('/') != std::string::npos);
 }
 
 // What `file` may read: the task's own folder and the one that all share, by the host's path or by the
 // task's.
-Result<Inside> file_place(const std::string& name, const TemplateTask& task) {
-    if (!task.confined) return Inside{"/", name};
+Result<ConfinedPath> file_place(const std::string& name, const TemplateTask& task) {
+    if (!task.confined) return anywhere_on_host(name);
     Result<std::string> path = make_error(Code::PermissionDenied, "'{}' is outside of sandbox", name);
     const auto below = [&](const std::string& folder) {
         return !folder.empty() && starts_with(name, folder + "/");
@@ -53,7 +51,7 @@ Result<Inside> file_place(const std::string& name, const TemplateTask& task) {
     const auto folder = path ? path->substr(0, path->find('/')) : "";
     if (folder != task.name && folder != "alloc")
         return make_error(Code::PermissionDenied, "'{}' is outside of sandbox", name);
-    return Inside{join_path(task.alloc_dir, folder), path->substr(folder.size())};
+    return confine(task.alloc_dir, *path);
 }
 
 class TaskSources : public templates::Sources {
@@ -85,7 +83,7 @@ class TaskSources : public templates::Sources {
  private:
     Result<templates::Answer> file(const std::string& name) const {
         DROVER_TRY(const auto inside, file_place(name, task_));
-        auto text = read_beneath(inside.root, inside.path, kFileBytesMax);
+        auto text = inside.root.read(inside.path, kFileBytesMax, Links::Inside);
         if (text) return templates::Answer{templates::Answer::State::Here, std::move(*text)};
         if (text.error().code() == Code::NotFound) return templates::Answer{templates::Answer::State::Absent};
         return std::move(text).error();
@@ -122,15 +120,16 @@ std::string without_secrets(std::string text, const TemplateAnswers& answers) {
     return text;
 }
 
-FileLook look_of(const model::Template& block) {
-    FileLook look;
-    unsigned mode = 0;
+// Never sets setuid or setgid: the job chooses both the content and the owner.
+Permissions permissions_of(const model::Template& block, std::optional<Owner> user) {
+    mode_t mode = 0644;
     const auto& perms = block.perms();
-    if (std::from_chars(perms.data(), perms.data() + perms.size(), mode, 8).ec == std::errc())
-        look.mode = mode & 07777;
-    if (block.has_uid() && block.uid() >= 0) look.uid = static_cast<uid_t>(block.uid());
-    if (block.has_gid() && block.gid() >= 0) look.gid = static_cast<gid_t>(block.gid());
-    return look;
+    std::from_chars(perms.data(), perms.data() + perms.size(), mode, 8);
+    Owner owner = user.value_or(Owner{::geteuid(), ::getegid()});
+    if (block.has_uid() && block.uid() >= 0) owner.uid = static_cast<uid_t>(block.uid());
+    if (block.has_gid() && block.gid() >= 0) owner.gid = static_cast<gid_t>(block.gid());
+    if (user && owner.uid == user->uid && owner.uid != 0) mode |= S_IRUSR;
+    return {mode & 01777, owner};
 }
 
 Status render(const model::Template& block, const TemplateTask& task, const TemplateAnswers& answers,
@@ -139,8 +138,9 @@ Status render(const model::Template& block, const TemplateTask& task, const Temp
     auto text = block.embedded_tmpl();
     if (!block.source_path().empty()) {
         DROVER_TRY(const auto source, place(block.source_path(), task, "source"));
-        DROVER_TRY(text,
-                   read_beneath(source.root, source.path, kFileBytesMax).context("failed to read template"));
+        DROVER_TRY(
+            text,
+            source.root.read(source.path, kFileBytesMax, Links::Inside).context("failed to read template"));
     }
     templates::Options options;
     if (!block.left_delim().empty()) options.open = block.left_delim();
@@ -170,29 +170,35 @@ TemplateOutput render_template(const model::Template& block, const TemplateTask&
 
 Result<bool> write_template(const model::Template& block, const TemplateTask& task, const std::string& text) {
     DROVER_TRY(const auto at, place(block.dest_path(), task, "destination"));
-    return replace_beneath(at.root, at.path, text, look_of(block))
-        .context("error rendering " + block.dest_path());
+    const auto user = at.root.path() == "/" ? std::nullopt : task_file_owner(task.alloc_dir, task.name);
+    const auto permissions = permissions_of(block, user);
+    const auto what = "error rendering " + block.dest_path();
+    DROVER_TRY(const bool changed, update_file(at, text, permissions, user).context(what));
+    if (::geteuid() == 0) return changed;
+    if (const auto file = at.root.find(at.path, Links::Inside); file && file->owner != permissions.owner)
+        return make_error(Code::PermissionDenied, "{}: this uid and gid need an agent that runs as root",
+                          what);
+    return changed;
 }
 
 std::optional<int64_t> template_written_at(const model::Template& block, const TemplateTask& task) {
     const auto at = place(block.dest_path(), task, "destination");
-    struct stat st {};
-    if (!at || ::lstat(join_path(at->root, at->path).c_str(), &st) != 0) return std::nullopt;
-    // A task can set any time on its files.
-    return std::clamp<int64_t>(st.st_mtim.tv_sec, 0, INT64_MAX / kSecond - 1) * kSecond + st.st_mtim.tv_nsec;
+    if (!at) return std::nullopt;
+    const auto file = at->root.find(at->path, Links::Inside);
+    return file ? std::optional(file->modified_ns) : std::nullopt;
 }
 
 std::string file_version(const std::string& name, const TemplateTask& task) {
     const auto inside = file_place(name, task);
-    struct stat st {};
-    if (!inside || ::stat(join_path(inside->root, inside->path).c_str(), &st) != 0) return "";
-    return fmt::format("{} {} {}.{}", st.st_ino, st.st_size, st.st_mtim.tv_sec, st.st_mtim.tv_nsec);
+    if (!inside) return "";
+    const auto file = inside->root.find(inside->path, Links::Inside);
+    return file ? fmt::format("{} {} {}", file->inode, file->size, file->modified_ns) : "";
 }
 
 Result<std::map<std::string, std::string>> template_environment(const model::Template& block,
                                                                 const TemplateTask& task) {
     DROVER_TRY(const auto at, place(block.dest_path(), task, "destination"));
-    DROVER_TRY(const auto text, read_beneath(at.root, at.path, kFileBytesMax));
+    DROVER_TRY(const auto text, at.root.read(at.path, kFileBytesMax, Links::Inside));
     return read_env_file(text).context(fmt::format("error parsing env template \"{}\"", block.dest_path()));
 }
 

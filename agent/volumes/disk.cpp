@@ -9,6 +9,8 @@
 
 #include <map>
 
+#include "agent/allocdir/tree_walk.h"
+#include "base/clock.h"
 #include "base/fd.h"
 #include "base/files.h"
 #include "base/strings.h"
@@ -28,14 +30,18 @@ Error archive_error(archive* of, std::string_view what) {
     return make_error(Code::DataLoss, "{}: {}", what, text ? text : "failed");
 }
 
-bool is_real_directory(const std::string& path) {
-    struct stat found {};
-    return ::lstat(path.c_str(), &found) == 0 && S_ISDIR(found.st_mode);
+// Returns nothing if the part is missing, or if a task has replaced it with a link or a file.
+Result<std::optional<Directory>> open_disk_part(const Directory& root, const std::string& part) {
+    auto dir = root.subdir(part);
+    if (dir) return std::optional(std::move(*dir));
+    const int number = dir.error().system_errno();
+    if (number == 0 || number == ENOENT || number == ENOTDIR) return std::optional<Directory>();
+    return std::move(dir).error();
 }
 
 class Packer {
  public:
-    Packer(std::string root, DiskParts parts, bool hard_links)
+    Packer(Directory root, DiskParts parts, bool hard_links)
         : root_(std::move(root)), hard_links_(hard_links), left_(std::move(parts)) {}
     ~Packer() { archive_write_fail(tar_.get()); }  // else it would pad the file that it is in the middle of
 
@@ -52,35 +58,44 @@ class Packer {
     }
 
     Result<std::string> next() {
-        while (out_.size() < kDiskPieceBytes && !closed_) DROVER_CHECK(in_file_ ? add_bytes() : add_entry());
+        while (out_.size() < kDiskPieceBytes && !closed_)
+            DROVER_CHECK(unread_ > 0 ? add_bytes() : add_entry());
         return std::exchange(out_, {});
     }
 
  private:
+    using Inode = std::pair<uint64_t, uint64_t>;
+
     Status add_entry() {
-        if (!disk_) return open_part();
+        DROVER_TRY(const auto file, walk_.next());
+        return file ? add_header(*file) : open_part();
+    }
+
+    Status add_header(const Directory::Entry& file) {
+        if (!S_ISDIR(file.mode) && !S_ISREG(file.mode) && !S_ISLNK(file.mode)) return {};
+        const std::string name = part_ + file.path.substr(part_path_size_);
         const ArchiveEntry entry(archive_entry_new(), archive_entry_free);
-        const int read = archive_read_next_header2(disk_.get(), entry.get());
-        if (read == ARCHIVE_EOF) {
-            disk_.reset();
-            return {};
-        }
-        if (read < ARCHIVE_WARN) return archive_error(disk_.get(), "read the disk");
-        archive_read_disk_descend(disk_.get());
-        const auto kind = archive_entry_filetype(entry.get());
-        if (kind != AE_IFDIR && kind != AE_IFREG && kind != AE_IFLNK) return {};
-        const std::string name = std::string(archive_entry_pathname(entry.get())).substr(root_.size() + 1);
         archive_entry_copy_pathname(entry.get(), name.c_str());
-        if (hard_links_ && kind == AE_IFREG && archive_entry_nlink(entry.get()) > 1)
-            link_to_first_name(entry.get(), name);
+        archive_entry_set_mode(entry.get(), file.mode);
+        archive_entry_set_uid(entry.get(), file.owner.uid);
+        archive_entry_set_gid(entry.get(), file.owner.gid);
+        archive_entry_set_mtime(entry.get(), file.modified_ns / kSecond, 0);
+        if (S_ISLNK(file.mode)) {
+            DROVER_TRY(const auto target, file.link_target());
+            archive_entry_copy_symlink(entry.get(), target.c_str());
+        } else if (S_ISREG(file.mode)) {
+            DROVER_TRY(file_, file.open(O_RDONLY));
+            archive_entry_set_size(entry.get(), static_cast<int64_t>(file.size));
+            if (hard_links_ && file.link_count > 1)
+                link_to_first_name(entry.get(), {file.device, file.inode}, name);
+            unread_ = static_cast<size_t>(archive_entry_size(entry.get()));
+        }
         if (archive_write_header(tar_.get(), entry.get()) < ARCHIVE_WARN)
             return archive_error(tar_.get(), name);
-        in_file_ = kind == AE_IFREG && archive_entry_size(entry.get()) > 0;
         return {};
     }
 
-    void link_to_first_name(archive_entry* entry, const std::string& name) {
-        const Inode inode{archive_entry_dev(entry), archive_entry_ino64(entry)};
+    void link_to_first_name(archive_entry* entry, Inode inode, const std::string& name) {
         if (const auto first = first_names_.find(inode); first != first_names_.end()) {
             archive_entry_copy_hardlink(entry, first->second.c_str());
             archive_entry_set_size(entry, 0);
@@ -99,56 +114,48 @@ class Packer {
                        ? Status()
                        : archive_error(tar_.get(), "end the archive");
         }
-        const auto path = root_ + "/" + left_.back();
+        part_ = std::move(left_.back());
         left_.pop_back();
-        if (!is_real_directory(path)) return {};
-        disk_.reset(archive_read_disk_new());
-        archive_read_disk_set_symlink_physical(disk_.get());
-        archive_read_disk_set_behavior(disk_.get(), ARCHIVE_READDISK_NO_TRAVERSE_MOUNTS |
-                                                        ARCHIVE_READDISK_NO_XATTR | ARCHIVE_READDISK_NO_ACL |
-                                                        ARCHIVE_READDISK_NO_FFLAGS |
-                                                        ARCHIVE_READDISK_NO_SPARSE);
-        return archive_read_disk_open(disk_.get(), path.c_str()) == ARCHIVE_OK
-                   ? Status()
-                   : archive_error(disk_.get(), path);
+        DROVER_TRY(auto dir, open_disk_part(root_, part_));
+        if (!dir) return {};
+        part_path_size_ = dir->path().size();
+        DROVER_CHECK(add_header(dir->self()));
+        return walk_.enter(std::move(*dir));
     }
 
     Status add_bytes() {
-        buffer_.resize(kDiskPieceBytes);
-        const auto got = archive_read_data(disk_.get(), buffer_.data(), buffer_.size());
-        if (got < 0) return archive_error(disk_.get(), "read a file");
-        in_file_ = got > 0;
-        if (got > 0 && archive_write_data(tar_.get(), buffer_.data(), static_cast<size_t>(got)) < 0)
+        buffer_.resize(std::min(kDiskPieceBytes, unread_));
+        const auto got = ::read(file_.get(), buffer_.data(), buffer_.size());
+        if (got < 0) return Error::from_errno("read a file in " + part_);
+        if (got == 0) return make_error(Code::Aborted, "a file in {} shrank while it was being sent", part_);
+        unread_ -= static_cast<size_t>(got);
+        if (archive_write_data(tar_.get(), buffer_.data(), static_cast<size_t>(got)) < 0)
             return archive_error(tar_.get(), "pack a file");
         return {};
     }
 
-    using Inode = std::pair<dev_t, int64_t>;
-
-    const std::string root_;
+    const Directory root_;
     const bool hard_links_;
     DiskParts left_;
     std::map<Inode, std::string> first_names_;
     size_t name_bytes_ = 0;
     std::string out_, buffer_;
     const Archive tar_{archive_write_new(), archive_write_free};
-    Archive disk_{nullptr, archive_read_free};
-    bool in_file_ = false, closed_ = false;
+    std::string part_;
+    size_t part_path_size_ = 0;
+    TreeWalk walk_;
+    UniqueFd file_;
+    size_t unread_ = 0;  // of file_
+    bool closed_ = false;
 };
 
 // The directory that holds the last of the names; missing ones are made.
-Result<UniqueFd> enter_parent(const std::string& root, const std::vector<std::string>& names) {
+Result<Directory> enter_parent(const Directory& root, std::vector<std::string> names) {
     if (names.empty() ||
         std::ranges::any_of(names, [](const auto& name) { return name.empty() || name == ".."; }))
         return make_error(Code::InvalidArgument, "{:?} is no path inside the disk", join(names, "/"));
-    UniqueFd dir(::open(root.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-    for (size_t i = 0; dir && i + 1 < names.size(); ++i) {
-        ::mkdirat(dir.get(), names[i].c_str(), 0700);  // opening it tells what came of that
-        dir =
-            UniqueFd(::openat(dir.get(), names[i].c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
-    }
-    if (!dir) return Error::from_errno("enter the directory of " + join(names, "/"));
-    return dir;
+    names.pop_back();
+    return root.ensure_dir(join(names, "/"), {0700});
 }
 
 // Writes the current entry's data, and seeks over blocks of zeros.
@@ -169,42 +176,33 @@ Status unpack_sparse(archive* tar, int file, const std::string& path) {
     }
 }
 
-Status unpack_entry(archive* tar, archive_entry* entry, const std::string& root, const std::string& path) {
+Status unpack_entry(archive* tar, archive_entry* entry, const Directory& root, const std::string& path) {
     const auto names = split(path, '/');
-    DROVER_TRY(const UniqueFd dir, enter_parent(root, names));
-    const char* name = names.back().c_str();
-    if (const char* first = archive_entry_hardlink(entry)) {
-        const auto first_names = split(first, '/');
-        DROVER_TRY(const UniqueFd first_dir, enter_parent(root, first_names));
-        if (::linkat(first_dir.get(), first_names.back().c_str(), dir.get(), name, 0) != 0)
-            return Error::from_errno("make the hard link " + path);
-        return {};
-    }
+    DROVER_TRY(const auto dir, enter_parent(root, names));
+    const auto& name = names.back();
+    if (const char* first = archive_entry_hardlink(entry)) return root.hard_link(first, dir, name);
     const auto kind = archive_entry_filetype(entry);
-    UniqueFd made;
     if (kind == AE_IFLNK) {
         const char* target = archive_entry_symlink(entry);
-        if (::symlinkat(target ? target : "", dir.get(), name) != 0)
-            return Error::from_errno("make the link " + path);
-    } else if (kind == AE_IFDIR || kind == AE_IFREG) {
-        if (kind == AE_IFDIR) ::mkdirat(dir.get(), name, 0700);
-        const int how = kind == AE_IFDIR ? O_RDONLY | O_DIRECTORY : O_WRONLY | O_CREAT | O_EXCL;
-        made = UniqueFd(::openat(dir.get(), name, how | O_NOFOLLOW | O_CLOEXEC, 0600));
-        if (!made) return Error::from_errno("make " + path);
-        if (kind == AE_IFREG) DROVER_CHECK(unpack_sparse(tar, made.get(), path));
+        DROVER_CHECK(dir.symlink(target ? target : "", name));
+    } else if (kind == AE_IFDIR) {
+        DROVER_CHECK(dir.ensure_dir(name, {0700}));
+    } else if (kind == AE_IFREG) {
+        DROVER_TRY(const auto file, dir.create(name, {0600}));
+        DROVER_CHECK(unpack_sparse(tar, file.get(), path));
     } else {
         return {};
     }
-    if (::fchownat(dir.get(), name, static_cast<uid_t>(archive_entry_uid(entry)),
-                   static_cast<gid_t>(archive_entry_gid(entry)), AT_SYMLINK_NOFOLLOW) != 0 &&
-        errno != EPERM)
-        return Error::from_errno("chown " + path);
-    if (!made) return {};
+    DROVER_TRY(const auto made, dir.find(name));
+    DROVER_CHECK(made.set_owner(
+        {static_cast<uid_t>(archive_entry_uid(entry)), static_cast<gid_t>(archive_entry_gid(entry))}));
+    if (kind == AE_IFLNK) return {};
     const timespec times[] = {{0, UTIME_OMIT}, {archive_entry_mtime(entry), 0}};
     // Another node must not create setuid or setgid programs here. Setgid on a directory is harmless.
     const mode_t allowed = kind == AE_IFDIR ? 03777 : 01777;
-    if (::fchmod(made.get(), archive_entry_perm(entry) & allowed) != 0 || ::futimens(made.get(), times) != 0)
-        return Error::from_errno("set mode and time of " + path);
+    DROVER_CHECK(made.set_mode(archive_entry_perm(entry) & allowed));
+    if (::utimensat(AT_FDCWD, made.proc_path().c_str(), times, 0) != 0)
+        return Error::from_errno("set the time of " + path);
     return {};
 }
 
@@ -216,33 +214,33 @@ DiskParts disk_parts(const std::vector<std::string>& tasks) {
     return parts;
 }
 
-bool disk_has_data(const std::string& alloc_dir, const DiskParts& parts) {
+bool disk_has_data(const Directory& alloc_dir, const DiskParts& parts) {
     return std::ranges::any_of(parts, [&](const std::string& part) {
-        const auto path = join_path(alloc_dir, part);
-        if (!is_real_directory(path)) return false;
-        const auto names = list_dir(path);
+        const auto dir = alloc_dir.subdir(part);
+        if (!dir) return false;
+        const auto names = dir->list();
         return !names || !names->empty();
     });
 }
 
-Status move_disk(const std::string& from, const std::string& to, const DiskParts& parts) {
+Status move_disk(const Directory& from, const Directory& to, const DiskParts& parts) {
     for (const auto& part : parts) {
-        const auto source = join_path(from, part), target = join_path(to, part);
-        if (!is_real_directory(source)) continue;
-        DROVER_CHECK(make_dirs(target.substr(0, target.rfind('/')), 0700));
-        DROVER_CHECK(remove_tree(target));
-        if (::rename(source.c_str(), target.c_str()) != 0) return Error::from_errno("move " + part);
+        DROVER_TRY(const auto source, open_disk_part(from, part));
+        if (!source) continue;
+        DROVER_CHECK(enter_parent(to, split(part, '/')));
+        DROVER_CHECK(to.remove_all(part));
+        DROVER_CHECK(from.rename(part, to, part));
     }
     return {};
 }
 
-Result<DiskPieces> pack_disk(const std::string& alloc_dir, DiskParts parts, bool hard_links) {
-    auto packer = std::make_shared<Packer>(alloc_dir, std::move(parts), hard_links);
+Result<DiskPieces> pack_disk(Directory alloc_dir, DiskParts parts, bool hard_links) {
+    auto packer = std::make_shared<Packer>(std::move(alloc_dir), std::move(parts), hard_links);
     DROVER_CHECK(packer->open());
     return DiskPieces([packer] { return packer->next(); });
 }
 
-Result<uint64_t> unpack_disk(const DiskPieces& pieces, const std::string& dir, const DiskParts& parts) {
+Result<uint64_t> unpack_disk(const DiskPieces& pieces, const Directory& dir, const DiskParts& parts) {
     struct Source {
         const DiskPieces& pieces;
         std::string piece;

@@ -24,12 +24,13 @@ class DiskTest : public ::testing::Test {
     }
     void TearDown() override { EXPECT_TRUE(remove_tree(root_)); }
     std::string at(const std::string& path) const { return root_ + "/" + path; }
+    Directory open(const std::string& path) const { return Directory::open(at(path)).value(); }
     std::string text(const std::string& path) const {
         return read_file(at(path), 1 << 24).value_or("missing");
     }
     std::string packed(const DiskParts& parts, bool hard_links = true) const {
         std::string all;
-        const auto pieces = pack_disk(at("old"), parts, hard_links);
+        const auto pieces = pack_disk(open("old"), parts, hard_links);
         for (std::string piece; !(piece = (*pieces)().value()).empty();) all += piece;
         return all;
     }
@@ -39,7 +40,7 @@ class DiskTest : public ::testing::Test {
         return found;
     }
     Result<uint64_t> unpack(std::string archive) const {
-        return unpack_disk([&]() -> Result<std::string> { return std::exchange(archive, {}); }, at("new"),
+        return unpack_disk([&]() -> Result<std::string> { return std::exchange(archive, {}); }, open("new"),
                            parts_);
     }
 
@@ -107,8 +108,16 @@ TEST_F(DiskTest, APartThatATaskMadeALinkDoesNotTravel) {
     ASSERT_TRUE(remove_tree(at("old/web/local")));
     ASSERT_EQ(::symlink("secrets", at("old/web/local").c_str()), 0);
     EXPECT_EQ(packed(parts_).find("token"), std::string::npos);
-    ASSERT_TRUE(move_disk(at("old"), at("new"), parts_));
+    ASSERT_TRUE(move_disk(open("old"), open("new"), parts_));
     EXPECT_FALSE(path_exists(at("new/web/local")));
+}
+
+TEST_F(DiskTest, ALinkAboveAPartIsNotFollowed) {
+    ASSERT_EQ(::rename(at("old/web").c_str(), at("outside").c_str()), 0);
+    ASSERT_EQ(::symlink("../outside", at("old/web").c_str()), 0);
+    EXPECT_EQ(packed(parts_).find(odd_name_), std::string::npos);
+    ASSERT_TRUE(move_disk(open("old"), open("new"), parts_));
+    EXPECT_EQ(text("outside/local/" + odd_name_), "odd");
 }
 
 TEST_F(DiskTest, NothingIsUnpackedOutsideOfItsParts) {
@@ -124,7 +133,7 @@ TEST_F(DiskTest, AnArchiveThatIsCutOffIsAnError) {
 }
 
 TEST_F(DiskTest, MovesOnceHoweverOftenItIsAsked) {
-    for (int i = 0; i < 2; ++i) ASSERT_TRUE(move_disk(at("old"), at("new"), parts_));
+    for (int i = 0; i < 2; ++i) ASSERT_TRUE(move_disk(open("old"), open("new"), parts_));
     EXPECT_TRUE(text("new/alloc/data/large") == large_);
     EXPECT_EQ(text("new/web/local/" + odd_name_), "odd");
     EXPECT_EQ(text("old/web/secrets/token"), "secret");

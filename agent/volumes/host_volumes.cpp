@@ -7,8 +7,8 @@
 #include <boost/asio/thread_pool.hpp>
 #include <future>
 
-#include "agent/allocdir/beneath.h"
 #include "agent/allocdir/mounts.h"
+#include "agent/volumes/volume_access.h"
 #include "base/files.h"
 #include "base/log.h"
 #include "base/uuid.h"
@@ -40,10 +40,9 @@ Status tend_volume(const std::string& root, model::HostVolume& volume) {
     DROVER_TRY(const auto wanted, model::mkdir_parameters(volume));
     DROVER_CHECK(make_dirs(root, 0700));
     DROVER_CHECK(make_dirs(path, 0700));
-    const UniqueFd dir(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
-    if (!dir) return Error::from_errno("open " + path);
+    DROVER_TRY(const auto dir, Directory::open(path));
     volume.set_host_path(path);
-    return give(dir, {wanted.uid, wanted.gid}, wanted.mode, path);
+    return set_volume_permissions(dir, {wanted.mode, Owner{wanted.uid, wanted.gid}});
 }
 
 }  // namespace

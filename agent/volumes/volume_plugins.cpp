@@ -116,6 +116,10 @@ std::vector<model::HostVolume> VolumePlugins::made() const {
     return out;
 }
 
+bool is_made_by_external_plugin(const std::string& state_dir, const std::string& volume_id) {
+    return path_exists(join_path(volume_records(state_dir), volume_id));
+}
+
 Status check_made_again(const std::string& state_dir, const std::string& volume_id) {
     const auto volume = read_volume_record(join_path(volume_records(state_dir), volume_id));
     if (!volume || volume->error().empty()) return {};

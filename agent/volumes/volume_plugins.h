@@ -26,6 +26,8 @@ struct VolumePlugins {
     std::vector<model::HostVolume> made() const;
 };
 
+bool is_made_by_external_plugin(const std::string& state_dir, const std::string& volume_id);
+
 // An error when the volume could not be made again: a task would write to the disk below its mount point.
 Status check_made_again(const std::string& state_dir, const std::string& volume_id);
 

@@ -58,6 +58,7 @@ drover_python_test(NAME region_access LABEL e2e SCRIPT region_access_test.py TIM
 drover_python_test(NAME variables LABEL e2e SCRIPT variables_test.py TIMEOUT 600)
 drover_python_test(NAME var_lock LABEL e2e SCRIPT var_lock_test.py TIMEOUT 600)
 drover_python_test(NAME capabilities LABEL e2e SCRIPT capabilities_test.py TIMEOUT 600)
+drover_python_test(NAME task_files LABEL e2e SCRIPT ../isolation/files_access_test.py TIMEOUT 600)
 drover_python_test(NAME reach LABEL e2e SCRIPT reach_test.py TIMEOUT 600)
 drover_python_test(NAME comfort LABEL e2e SCRIPT comfort_test.py TIMEOUT 600)
 drover_python_test(NAME job_life LABEL e2e SCRIPT job_life_test.py TIMEOUT 600)

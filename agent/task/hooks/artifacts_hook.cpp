@@ -2,8 +2,8 @@
 // Fetches the task's artifacts before its first start. Which are in place is remembered: neither a restart of
 // the task nor one of the agent fetches them again. Only those in secrets/ are forgotten with the agent: they
 // are in memory, and the machine may have been restarted.
+#include "agent/allocdir/task_files.h"
 #include "agent/artifacts/artifacts.h"
-#include "agent/artifacts/place.h"
 #include "agent/task/events.h"
 #include "agent/task/hooks/hook.h"
 #include "agent/task/runner_context.h"
@@ -42,6 +42,12 @@ std::string shown(const std::string& source) {
     return text;
 }
 
+// These tasks cannot use root's files. They do not see the top of a task directory, which must stay root's.
+bool needs_chown(const TaskContext& context, const std::string& path) {
+    return (context.is_unprivileged_container() || context.dynamic_user != 0) &&
+           (path == "alloc" || path.find('/') != path.npos);
+}
+
 Result<std::vector<Artifact>> read_artifacts(const TaskContext& context) {
     std::vector<Artifact> out;
     const auto fill = [&](const auto& from, std::map<std::string, std::string>& to) {
@@ -56,10 +62,10 @@ Result<std::vector<Artifact>> read_artifacts(const TaskContext& context) {
         fill(block.getter_headers(), artifact.headers);
         artifact.mode = block.getter_mode();
         artifact.insecure = block.getter_insecure();
-        artifact.chown = block.chown();
         auto path = path_in_alloc(context.task->name(), destination_of(block, context.env));
         if (!path) return std::move(path).error().context(artifact.name);
         artifact.path = std::move(*path);
+        artifact.chown = block.chown() || needs_chown(context, artifact.path);
     }
     return out;
 }

@@ -5,8 +5,8 @@
 
 #include <boost/asio/thread_pool.hpp>
 
-#include "agent/allocdir/beneath.h"
 #include "agent/allocdir/secret_socket.h"
+#include "agent/allocdir/task_files.h"
 #include "agent/consul/attributes.h"
 #include "agent/consul/mesh_access.h"
 #include "agent/consul/relay.h"

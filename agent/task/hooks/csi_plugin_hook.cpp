@@ -58,7 +58,7 @@ class CsiPluginHook final : public LifeHook, public std::enable_shared_from_this
 
     void stop(Done done) override {
         exited();
-        done(remove_tree(socket_dir_));
+        done(remove_tree(socket_dir_));  // trusted path: client state
     }
 
  private:
@@ -66,11 +66,12 @@ class CsiPluginHook final : public LifeHook, public std::enable_shared_from_this
 
     Status prepare(TaskContext& context) {
         DROVER_CHECK(model::check_csi_id("its id", block_.id()));
-        DROVER_CHECK(remove_tree(socket_dir_));
-        DROVER_CHECK(make_dirs(socket_dir_.substr(0, socket_dir_.rfind('/'))));
+        DROVER_CHECK(remove_tree(socket_dir_));                                  // trusted path: client state
+        DROVER_CHECK(make_dirs(socket_dir_.substr(0, socket_dir_.rfind('/'))));  // trusted path: client state
+        // trusted path: client state
         DROVER_CHECK(make_dirs(socket_dir_, 0777));  // an image may have any user; nobody else gets here
         const bool mounts = block_.type() != "controller";
-        if (mounts) DROVER_CHECK(make_dirs(mounts_dir_));
+        if (mounts) DROVER_CHECK(make_dirs(mounts_dir_));  // trusted path: client state
         if (!context.task->env().contains("CSI_ENDPOINT"))
             context.env.env["CSI_ENDPOINT"] = context.config.env["CSI_ENDPOINT"] =
                 "unix://" + (has_root() ? block_.mount_dir() + "/csi.sock" : socket_);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Writes the payload of a dispatched job into the task's local directory.
-#include "agent/allocdir/beneath.h"
+#include "agent/allocdir/task_files.h"
 #include "agent/task/hooks/hook.h"
 
 namespace drover::agent {
@@ -10,7 +10,9 @@ Status dispatch_payload_hook(TaskContext& context) {
     if (!context.task->has_dispatch_payload() || payload.empty()) return {};
     const std::string& file = context.task->dispatch_payload().file();
     if (file.empty()) return {};
-    auto written = replace_beneath(context.dir.task(context.task->name()) + "/local", file, payload, {});
+    const auto owner = task_file_owner(context.dir.path(), context.task->name());
+    DROVER_TRY(auto local, Directory::open(context.dir.task(context.task->name()) + "/local"));
+    auto written = update_file({std::move(local), file}, payload, {0644, owner}, owner);
     if (!written) return std::move(written).error().context("dispatch_payload");
     return {};
 }

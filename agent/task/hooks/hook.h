@@ -66,7 +66,9 @@ struct TaskContext {
     std::shared_ptr<const void> api_socket = {};  // open as long as this is held
 
     bool logs_disabled() const;
-    bool has_own_root() const;           // it sees /alloc, /local and /secrets, not the host's paths
+    bool has_own_root() const;  // it sees /alloc, /local and /secrets, not the host's paths
+    // An exec or java task that runs as `owner` on the host, not as root. Valid after the hook task_dir.
+    bool is_unprivileged_container() const;
     std::string consul_cluster() const;  // that its templates ask and its token is from
     void add_devices(const sdk::DeviceReservation& reserved);
     std::string stream_id(const char* which) const;  // "<alloc id>/<task>/stdout"
@@ -116,7 +118,7 @@ Status isolation_hook(TaskContext& context);
 Status env_hook(TaskContext& context);
 Status resources_hook(TaskContext& context);
 Status volumes_hook(TaskContext& context);
-Status made_volumes_hook(TaskContext& context);  // refuses a volume that its plugin could not make again
+Status made_volumes_hook(TaskContext& context);  // checks dynamic host volumes, and grants access to them
 Status devices_hook(TaskContext& context);
 Status logs_hook(TaskContext& context);
 Status api_socket_hook(TaskContext& context);

@@ -6,7 +6,7 @@
 #include <boost/asio/thread_pool.hpp>
 #include <random>
 
-#include "agent/allocdir/beneath.h"
+#include "agent/allocdir/task_files.h"
 #include "agent/neighbour/lease.h"
 #include "agent/task/events.h"
 #include "agent/task/hooks/hook.h"

@@ -34,6 +34,7 @@ std::map<std::string, std::string> sources_by_place(const agentconfig::Client& c
 
 std::optional<std::string> real_path(const std::string& path) {
     char resolved[PATH_MAX];
+    // trusted path: configured
     if (::realpath(path.c_str(), resolved) == nullptr) return std::nullopt;
     return std::string(resolved);
 }
@@ -53,6 +54,13 @@ Status check_entry(const std::string& source, const std::string& inside, const s
     return {};
 }
 
+// Mounts a directory of the allocation, writable, under its own name in `root`.
+Status mount_own(const TaskContext& context, const std::string& path, const std::string& root) {
+    DROVER_TRY(const auto alloc, Directory::open(context.dir.path()));
+    DROVER_TRY(const auto source, alloc.subdir(path));
+    return bind_mount(source.self(), root, path.substr(path.rfind('/') + 1), Access::ReadWrite);
+}
+
 Status make_chroot(const TaskContext& context) {
     const auto root = context.dir.task(context.task->name());
     const auto allocs = real_path(context.dir.path()).value_or(context.dir.path());
@@ -61,16 +69,15 @@ Status make_chroot(const TaskContext& context) {
         DROVER_CHECK(check_entry(real.value_or(source), inside, allocs));
         if (real) DROVER_CHECK(bind_mount(*real, root, inside, Access::ReadOnly));
     }
-    return bind_mount(context.dir.shared(), root, "/alloc", Access::ReadWrite);
+    return mount_own(context, "alloc", root);
 }
 
 Status make_view(const TaskContext& context) {
     const auto& name = context.task->name();
     DROVER_CHECK(context.dir.build_view(name, context.owner));
     const auto view = context.dir.view(name);
-    DROVER_CHECK(bind_mount(context.dir.shared(), view, "alloc", Access::ReadWrite));
-    for (const char* own : {"local", "secrets"})
-        DROVER_CHECK(bind_mount(context.dir.task(name) + "/" + own, view, own, Access::ReadWrite));
+    DROVER_CHECK(mount_own(context, "alloc", view));
+    for (const char* own : {"local", "secrets"}) DROVER_CHECK(mount_own(context, name + "/" + own, view));
     return {};
 }
 

@@ -5,7 +5,6 @@
 // Some drivers of other SDKs take only the last part of the path that they are told, and look for it among the
 // allocation's logs. There the FIFO has another name for them, made anew for each start. Tasks can write there: nothing
 // of ours ever opens that name, and no driver is told it.
-#include <fcntl.h>
 #include <unistd.h>
 
 #include "agent/logs/logd_client.h"
@@ -38,7 +37,7 @@ LogStream make_stream(const TaskContext& context, const char* which) {
 // that an earlier version has made are in it.
 std::string own_fifo(const std::string& fifo_dir, const std::string& task, const char* which) {
     auto path = fmt::format("{}/{}.{}", fifo_dir, task, which);
-    if (!path_exists(path)) path[fifo_dir.size()] = '.';
+    if (!path_exists(path)) path[fifo_dir.size()] = '.';  // trusted path: client state
     return path;
 }
 
@@ -49,12 +48,12 @@ std::string shared_name(const std::string& task, const char* which) {
 
 // Another name of the FIFO, in place of whatever has that name.
 Status link_fifo(const TaskContext& context, const char* which, const std::string& dir) {
-    const UniqueFd into(::open(dir.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
-    if (!into) return Error::from_errno(fmt::format("open {}", dir));
-    const std::string name = shared_name(context.task->name(), which);
-    ::unlinkat(into.get(), name.c_str(), 0);  // what stays is the next line's error
-    if (::linkat(AT_FDCWD, context.fifo(which).c_str(), into.get(), name.c_str(), 0) == 0) return {};
-    return Error::from_errno(fmt::format("link {}/{}", dir, name));
+    DROVER_TRY(const auto into, Directory::open(dir));
+    const std::string name = shared_name(context.task->name(), which), fifo = context.fifo(which);
+    const size_t begin = fifo.rfind('/') + 1;
+    DROVER_TRY(const auto fifos, Directory::open(fifo.substr(0, begin)));
+    DROVER_CHECK(into.remove(name));
+    return fifos.hard_link(fifo.substr(begin), into, name);
 }
 
 }  // namespace
@@ -79,10 +78,10 @@ std::string TaskContext::output_path(const char* which) const {
 Status logs_hook(TaskContext& context) {
     if (context.logs_disabled()) return {};
     const auto out = make_stream(context, "stdout");
-    DROVER_CHECK(make_dirs(out.fifo.substr(0, out.fifo.rfind('/')), 0700));
+    DROVER_CHECK(make_dirs(out.fifo.substr(0, out.fifo.rfind('/')), 0700));  // trusted path: client state
     DROVER_CHECK(context.logd->add({out, make_stream(context, "stderr")}));
     if (context.capabilities.self_contained) return {};
-    DROVER_CHECK(make_dirs(context.fifo_dir, 0700));
+    DROVER_CHECK(make_dirs(context.fifo_dir, 0700));  // trusted path: client state
     for (const char* which : {"stdout", "stderr"}) {
         DROVER_CHECK(link_fifo(context, which, context.fifo_dir));
         if (auto made = link_fifo(context, which, context.dir.logs()); !made)  // an alloc_dir on another disk, say
@@ -94,8 +93,8 @@ Status logs_hook(TaskContext& context) {
 
 void remove_fifos(const std::string& fifo_dir, const std::string& task) {
     for (const char* which : {"stdout", "stderr"}) {
-        ::unlink(own_fifo(fifo_dir, task, which).c_str());
-        ::unlink(join_path(fifo_dir, shared_name(task, which)).c_str());
+        ::unlink(own_fifo(fifo_dir, task, which).c_str());                // trusted path: client state
+        ::unlink(join_path(fifo_dir, shared_name(task, which)).c_str());  // trusted path: client state
     }
 }
 

@@ -12,7 +12,7 @@ Status network_hook(TaskContext& context) {
     if (!context.network) return {};
     // A driver's namespace ends with what holds it (docker's with the daemon, unless that restores live).
     const auto& path = context.network->path;
-    if (!path.empty() && !path_exists(path))
+    if (!path.empty() && !path_exists(path))  // trusted path: a network namespace
         return make_error(Code::FailedPrecondition,
                           "the network of the allocation is gone ({} does not exist any more)", path);
     auto& config = context.config;

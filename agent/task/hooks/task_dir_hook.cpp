@@ -7,6 +7,7 @@
 #include <mutex>
 
 #include "agent/allocdir/mounts.h"
+#include "agent/allocdir/ownership.h"
 #include "agent/task/hooks/hook.h"
 #include "base/log.h"
 #include "base/strings.h"
@@ -40,7 +41,62 @@ Status keep_in_memory(const TaskContext& context, const char* folder, int64_t si
     return {};
 }
 
+constexpr Owner kDefaultContainerUser{65534, 65534};  // of exec and java, whatever its name on this host
+
+// These drivers have a root file system of their own, but look users up on the host.
+bool is_host_container(const model::Task& task) {
+    return task.driver() == "exec" || task.driver() == "java";
+}
+
+bool may_have_user_namespace(const TaskContext& context) {
+    const auto& attributes = context.node->attributes();
+    const auto driver = "driver." + context.task->driver();  // absent until the driver's first fingerprint
+    if (attributes.contains(driver) && !attributes.contains(driver + ".userns")) return false;
+    const auto& config = context.task->config().fields();
+    const auto mode = config.find("userns_mode");
+    return mode == config.end() || interpolate(mode->second.string_value(), context.env) != "host";
+}
+
+// Whether a task with an image runs under the ID that the host has for its user. Most names have different
+// IDs in different images.
+bool has_host_user_id(const TaskContext& context) {
+    if (may_have_user_namespace(context)) return false;
+    if (is_host_container(*context.task)) return true;
+    const auto& user = context.config.user;
+    const auto name = user.substr(0, user.find(':'));
+    return context.task->driver() == "docker" && (parse_uint(name) || name == "root" || name == "nobody") &&
+           lookup_owner(user);
+}
+
+Reach reach_of(const TaskContext& context) {
+    const auto isolation = context.capabilities.fs_isolation;
+    if (isolation == sdk::FsIsolation::Image)
+        return has_host_user_id(context) ? Reach::OfImageAsUser : Reach::OfImage;
+    return isolation == sdk::FsIsolation::Unveil ? Reach::ByMount : Reach::ByPath;
+}
+
+// A failure does not stop the task, which may not need the remaining files.
+void take_over_files(const TaskContext& context) {
+    const auto is_sibling = [&](uid_t uid) {
+        return std::ranges::any_of(context.group->tasks(), [&](const model::Task& task) {
+            if (task.user().empty()) return is_host_container(task) && uid == kDefaultContainerUser.uid;
+            const auto user = lookup_owner(interpolate(task.user(), context.env));
+            return user && user->uid == uid;
+        });
+    };
+    const Heir heir{context.task->name(), context.owner, context.is_unprivileged_container(), is_sibling};
+    if (const auto done = inherit_files(context.dir.path(), heir); !done) {
+        log::warn(
+            "client", "cannot give inherited files to the task's user",
+            {{"alloc_id", context.alloc->id()}, {"task", heir.task}, {"error", done.error().message()}});
+    }
+}
+
 }  // namespace
+
+bool TaskContext::is_unprivileged_container() const {
+    return is_host_container(*task) && owner.uid != 0 && reach_of(*this) == Reach::OfImageAsUser;
+}
 
 Status task_dir_hook(TaskContext& context) {
     Owner owner{::geteuid(), ::getegid()};
@@ -55,13 +111,14 @@ Status task_dir_hook(TaskContext& context) {
             owner = *found;
         else if (isolation != sdk::FsIsolation::Image)
             return std::move(found).error();
+    } else if (isolation == sdk::FsIsolation::Image && is_host_container(*context.task)) {
+        owner = kDefaultContainerUser;
     } else if (isolation != sdk::FsIsolation::None) {
         if (auto nobody = lookup_owner("nobody")) owner = *nobody;
     }
     context.owner = owner;
-    const auto reach = isolation == sdk::FsIsolation::Image    ? Reach::OfImage
-                       : isolation == sdk::FsIsolation::Unveil ? Reach::ByMount
-                                                               : Reach::ByPath;
+    const auto reach = reach_of(context);
+    if (reach != Reach::OfImage) take_over_files(context);
     DROVER_CHECK(context.dir.build_task(context.task->name(), owner, reach));
     const auto secrets_mb = std::max<int64_t>(context.task->resources().secrets_mb(), 1);
     DROVER_CHECK(keep_in_memory(context, "/secrets", secrets_mb));

@@ -4,7 +4,7 @@
 // ends. When one had to be replaced the task is told as the block says.
 #include <boost/asio/thread_pool.hpp>
 
-#include "agent/allocdir/beneath.h"
+#include "agent/allocdir/task_files.h"
 #include "agent/consul/client.h"
 #include "agent/neighbour/token_life.h"
 #include "agent/task/events.h"

@@ -3,11 +3,34 @@
 // operator named in the client's configuration, or those that the scheduler gave to the allocation.
 #include "agent/csi/mounts.h"
 #include "agent/task/hooks/hook.h"
+#include "agent/volumes/volume_access.h"
 #include "agent/volumes/volume_plugins.h"
+#include "base/files.h"
 #include "model/volumes.h"
 #include "proto/agent/config.pb.h"
 
 namespace drover::agent {
+namespace {
+
+// A registered volume can name any directory, also through a link. A missing one is the driver's error.
+Status check_outside_allocations(const agentconfig::Client& client, const std::string& path) {
+    DROVER_TRY(const auto host, Directory::open("/"));
+    const auto volume = host.find(path, Links::Inside), allocs = host.find(client.alloc_dir(), Links::Inside);
+    if (!volume || !allocs || !volume->path.starts_with(allocs->path + "/")) return {};
+    return make_error(Code::PermissionDenied,
+                      "volume path {:?} is inside an allocation directory; register another host_path", path);
+}
+
+Status prepare_host_volume(const TaskContext& context, const std::string& id, const std::string& path) {
+    const auto& client = *context.client;
+    if (is_made_by_external_plugin(client.state_dir(), id)) return check_made_again(client.state_dir(), id);
+    if (path != join_path(client.host_volumes_dir(), id)) return check_outside_allocations(client, path);
+    if (!context.is_unprivileged_container() && context.dynamic_user == 0) return {};
+    DROVER_TRY(const auto volume, Directory::open(path));
+    return grant_volume_access(volume, context.owner);
+}
+
+}  // namespace
 
 Status volumes_hook(TaskContext& context) {
     for (const auto& mount : context.task->volume_mounts()) {
@@ -53,7 +76,7 @@ Status made_volumes_hook(TaskContext& context) {
     for (const auto& mount : context.task->volume_mounts())
         if (const auto found = given.find(mount.volume());
             found != given.end() && found->second.csi_plugin().empty() && context.client != nullptr)
-            DROVER_CHECK(check_made_again(context.client->state_dir(), found->second.id()));
+            DROVER_CHECK(prepare_host_volume(context, found->second.id(), found->second.path()));
     return {};
 }
 

@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "agent/allocdir/ownership.h"
+
+#include "agent/allocdir/task_files.h"
+#include "agent/allocdir/tree_walk.h"
+
+namespace drover::agent {
+namespace {
+
+Status change_owners(Result<Directory> top, Owner owner,
+                     const std::function<bool(const Directory::Entry&)>& selected) {
+    if (!top) return {};  // missing, or replaced by the task
+    TreeWalk walk;
+    DROVER_CHECK(walk.enter(std::move(*top)));
+    while (true) {
+        DROVER_TRY(const auto entry, walk.next());
+        if (!entry) return {};
+        const bool is_device = S_ISCHR(entry->mode) || S_ISBLK(entry->mode);
+        if (entry->owner.uid != owner.uid && !is_device && selected(*entry))
+            DROVER_CHECK(entry->set_owner(owner));
+    }
+}
+
+// A hard link may name a file outside the allocation.
+bool has_one_name(const Directory::Entry& entry) {
+    return S_ISDIR(entry.mode) || entry.link_count == 1;
+}
+
+}  // namespace
+
+Status inherit_files(const std::string& alloc_dir, const Heir& heir) {
+    if (heir.owner.uid == 0) return {};
+    DROVER_TRY(const auto alloc, Directory::open(alloc_dir));
+    const auto local = alloc.subdir(heir.task + "/local");
+    if (!local) return {};
+    const uid_t previous = local->self().owner.uid;
+    const bool unrecorded =
+        previous == 0 || (alloc.exists(heir.task + "/secrets") && !task_file_owner(alloc_dir, heir.task));
+    if (previous == heir.owner.uid && !unrecorded) return {};
+
+    const auto is_inherited = [&](const Directory::Entry& entry) {
+        if (entry.owner.uid == 0) return unrecorded && heir.takes_root_files && has_one_name(entry);
+        return entry.owner.uid == previous || (unrecorded && has_one_name(entry));
+    };
+    for (const char* own : {"/local", "/secrets", "/tmp"})
+        DROVER_CHECK(change_owners(alloc.subdir(heir.task + own), heir.owner, is_inherited));
+
+    const bool previous_left = !heir.is_sibling(previous);
+    return change_owners(alloc.subdir("alloc"), heir.owner, [&](const Directory::Entry& entry) {
+        const auto path = entry.path.substr(alloc_dir.size()) + "/";
+        if (path == "/alloc/data/" || path == "/alloc/tmp/" || path.starts_with("/alloc/logs/")) return false;
+        return entry.owner.uid == 0 ? is_inherited(entry) : entry.owner.uid == previous && previous_left;
+    });
+}
+
+}  // namespace drover::agent

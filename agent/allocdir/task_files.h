@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+// Files that the agent writes for a task, at paths that its job chooses. Blocking.
+#pragma once
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "base/directory.h"
+
+namespace drover::agent {
+
+// Converts a job's destination ("local/", "../alloc/data", "/etc/app") to a path in the allocation directory.
+// PermissionDenied if it leaves that directory or names a task's private/.
+Result<std::string> path_in_alloc(const std::string& task, const std::string& destination);
+
+// A path, and the directory that links on it must not leave.
+struct ConfinedPath {
+    Directory root;
+    std::string path;
+};
+
+// Confines a result of path_in_alloc() to its first directory, a task's or the shared one, without private/.
+// With `create`, that directory is created if its task has not started yet.
+Result<ConfinedPath> confine(const std::string& alloc_dir, const std::string& path, bool create = false);
+
+// Returns the owner for a task's files. None if only the task's image or driver knows the user's ID.
+std::optional<Owner> task_file_owner(const std::string& alloc_dir, const std::string& task);
+
+// Replaces a file atomically, and creates missing directories for `directory_owner`. Returns false if the
+// file already had this text.
+Result<bool> update_file(const ConfinedPath& file, std::string_view text, const Permissions& permissions,
+                         std::optional<Owner> directory_owner);
+
+// Writes a file that only the task's user can read, or all users of its image if that user is unknown.
+Status write_secret(const std::string& alloc_dir, const std::string& task, const std::string& destination,
+                    std::string_view text);
+
+}  // namespace drover::agent
