@@ -31,6 +31,19 @@ RUNTIME = ("server-lite/runtime/", "server-lite/rpc/tcp_listener", "server-lite/
            "server-lite/gossip_io/")
 AMBIENT = re.compile(r"(?<!runtime\.)(?<!runtime_\.)\b(unix_now|mono_now|new_uuid|std::j?thread|std::async|"
                      r"random_device|(system|steady)_clock::now|clock_gettime|getrandom|sleep_for)\b")
+# Modules that work as root where tasks can write. They reach files through Directory (lib/base/directory.h).
+CONFINED = ("agent/alloc/", "agent/allocdir/", "agent/artifacts/", "agent/logs/follow", "agent/node_service",
+            "agent/reach/", "agent/task/", "agent/templates/", "agent/volumes/disk", "agent/volumes/volume_access")
+PATH_CALL = re.compile(
+    r"(?:(?<![\w>])::(?:open|openat|creat|fopen|opendir|l?stat|statx|fstatat|statv?fs|access|faccessat|realpath|"
+    r"(?:mkdir|mkfifo|mknod|unlink|rename|link|symlink|readlink)(?:at2?)?|rmdir|remove|l?chown|fchownat|chmod|fchmodat|"
+    r"truncate|utimensat|l?[gs]etxattr|mount|umount2?|chdir|mko?stemp|mkdtemp|inotify_add_watch)|"
+    r"std::(?:fopen|rename)|"
+    r"(?<![\w.>])(?:read_file|write_file|write_file_durable|make_private_file|"
+    r"make_dirs|remove_tree|list_dir|path_exists))"
+    r'\((?!"/[^"]*"[,)])|std::filesystem|std::[io]?fstream|archive_(?:read|write)_disk')
+BY_DESCRIPTOR = re.compile(r"\bproc_path\(\)|\bAT_EMPTY_PATH\b")
+TRUSTED = "// trusted path: "
 
 
 def files():
@@ -88,6 +101,18 @@ def check_source(path, text, arrows, findings):
             findings.append(f"{path}:{number}: not allowed in a pure core: {line.strip()}")
         elif given and AMBIENT.search(re.sub(r"//.*", "", line)):
             findings.append(f"{path}:{number}: ask the Runtime (server-lite/runtime): {line.strip()}")
+
+
+def check_path_calls(path, text, findings):
+    """In CONFINED modules, a call by path needs a TRUSTED comment on its line, or alone on the line above."""
+    if not path.startswith(CONFINED) or re.search(r"(_test|_fuzz|_fixture|/test_\w+)\.(cpp|h)$", path):
+        return
+    lines = text.split("\n")
+    for number, (above, line) in enumerate(zip([""] + lines, lines), 1):
+        code = re.sub(r"(^|\s)//.*", "", line)
+        trusted = TRUSTED in line or above.lstrip().startswith(TRUSTED)
+        if PATH_CALL.search(code) and not BY_DESCRIPTOR.search(code) and not trusted:
+            findings.append(f"{path}:{number}: use Directory (base/directory.h), or add `{TRUSTED}REASON`")
 
 
 def check_listed(all_files, findings):
@@ -179,6 +204,7 @@ def main():
         if path.endswith(SOURCE):
             lengths[path] = text.count("\n")
             check_source(path, text, arrows, findings)
+            check_path_calls(path, text, findings)
         elif path.endswith(HEADED) and not any(part in path for part in DATA):
             check_head(path, text, findings)
         elif path.endswith(".md"):
