@@ -219,7 +219,7 @@ Status list(const cluster::ListRequest& r, const State& s, const Sight& sight,
                         *out.add_variables() = meta;
                     return !page.full();
                 });
-    return {};
+    return page.status();
 }
 
 // Returns the keys of the variables that a request without a prefix reads.
