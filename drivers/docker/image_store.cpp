@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "drivers/docker/image_store.h"
 
+#include <fcntl.h>
+
 #include <algorithm>
 #include <future>
 
@@ -157,7 +159,10 @@ Status ImageStore::load(const sdk::TaskConfig& task, const DockerTaskConfig& con
     }
     if (!path_exists(archive))
         return make_error(Code::NotFound, "load: \"{}\" does not exist in the task's directory", config.load);
-    Status loaded = engine_.load(archive, mono_now() + pull_timeout(config, plugin));
+    DROVER_TRY(const auto file, find_resolved(archive).context("load"));
+    // Refuses a FIFO or device, and prevents a lease that would stall the upload.
+    DROVER_TRY(const auto held, file.open(O_RDONLY).context("load"));
+    Status loaded = engine_.load(file.proc_path(), mono_now() + pull_timeout(config, plugin));
     if (!loaded) return std::move(loaded).error().context("load " + config.load);
     return {};
 }

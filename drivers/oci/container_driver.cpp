@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/hash.h"
+#include "base/hidden_paths.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "base/subprocess.h"
@@ -21,7 +22,9 @@
 #include "drivers/common/resolv_conf.h"
 #include "drivers/common/run_dir.h"
 #include "drivers/common/users.h"
+#include "drivers/oci/root_guards.h"
 #include "drivers/oci/seccomp.h"
+#include "plugin-sdk/process/memory_dir.h"
 
 namespace drover::drivers::oci {
 namespace {
@@ -29,6 +32,7 @@ namespace {
 constexpr int64_t kRuntimeNs = 30 * kSecond;
 constexpr int64_t kExecEndsNs = 5 * kSecond;
 constexpr int64_t kTrialNs = kMinute;  // it may be a JVM on a machine that just booted
+constexpr char kPinnedImage[] = "image";  // in the bundle
 
 // The task's id in the letters a runtime takes; unique because each task has a runtime root of its own.
 std::string container_id(const std::string& task_id) {
@@ -96,12 +100,17 @@ bool has_all_places(const HostView& view, const std::vector<BindMount>& mounts) 
 // what the root has already it is what is mounted there that must have the place.
 Status make_place(const std::string& root, const BindMount& mount) {
     const std::string path = std::filesystem::path(mount.destination).lexically_normal();
-    if (path_exists(root + path.substr(0, path.find('/', 1)))) return {};
-    struct stat info {};
-    if (::stat(mount.source.c_str(), &info) != 0) return Error::from_errno(mount.source);
-    if (S_ISDIR(info.st_mode)) return make_dirs(root + path, 0755);
-    DROVER_CHECK(make_dirs(root + path.substr(0, path.rfind('/')), 0755));
-    return write_file(root + path, "", 0644);
+    DROVER_TRY(const auto dir, Directory::open(root));
+    if (dir.exists(path.substr(0, path.find('/', 1)))) return {};
+    return make_mount_point(dir, path, Directory::open(mount.source + "/").has_value());
+}
+
+// Mounts a generated file over the root's /etc/<name>.
+Status add_etc_file(const std::string& dir, const std::string& name, const std::string& text, Bundle& bundle) {
+    const ExactModes exact;  // the task's user reads it, whatever the agent's umask
+    DROVER_CHECK(write_file(join_path(dir, name), text, 0644));
+    bundle.mounts.push_back({join_path(dir, name), "/etc/" + name, {"ro", "nosuid", "nodev", "rprivate"}});
+    return {};
 }
 
 // The read-only roots of one view are all the same: one for all tasks, which stays. Making and removing its directories
@@ -299,6 +308,23 @@ std::string ContainerDriver::bundle_dir(const std::string& task_id) const {
     return join_path(state_dir(), "." + name() + "/" + sdk::task_dir_name(task_id));
 }
 
+Result<std::vector<std::string>> ContainerDriver::hidden_paths(const sdk::TaskConfig& task) const {
+    // Only drover's agent lists its files.
+    std::vector<std::string> paths = {"/etc/nomad.d", task.alloc_dir + "/.."};
+    if (!context().task_state_dir.empty()) {
+        DROVER_TRY(paths, read_hidden_paths(context().task_state_dir));
+    }
+    paths.push_back(state_dir());
+    return paths;
+}
+
+Result<sdk::StartedTask> ContainerDriver::start_task(const sdk::TaskConfig& task) {
+    DROVER_TRY(auto started, ProcessDriver::start_task(task));
+    // The container has its own mounts now. After a failure here, cleanup() tries again.
+    static_cast<void>(sdk::unmount_memory_dir(join_path(bundle_dir(task.id), kPinnedImage)));
+    return started;
+}
+
 Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task) {
     return prepare(task, task_cgroup(task.id),
                    [&](const auto& view, Bundle& bundle) { return command_line(task, view, bundle); });
@@ -315,6 +341,8 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     const std::vector<ViewEntry> view = view_of(bundle, host);
     DROVER_CHECK(check_work_dir(bundle.work_dir, view));
     DROVER_TRY(bundle.args, command_line(view, bundle));
+    DROVER_TRY(const auto hidden, hidden_paths(task));
+    bundle.masked_paths = paths_to_mask(bundle, host, hidden);
 
     sdk::ProcessSpec spec;
     spec.task_id = task.id;
@@ -330,13 +358,14 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     }
 
     DROVER_CHECK(make_dirs(dir, 0700));
+    DROVER_CHECK(pin_task_image(host, join_path(dir, kPinnedImage), bundle).context("image_dir"));
     if (bundle.id_map) {
         bundle.root = walkable_root(dir);
         DROVER_CHECK(make_run_dir(bundle.root, 0755, dir));
         // Closed to others, and the agent gave it to the user's number on this machine.
-        const std::string secrets = join_path(task.task_dir(), "secrets");
-        if (::lchown(secrets.c_str(), bundle.id_map->first + bundle.uid, bundle.id_map->first + bundle.gid) != 0)
-            return Error::from_errno("chown " + secrets);
+        DROVER_TRY(const auto alloc, Directory::open(task.alloc_dir + "/"));
+        DROVER_TRY(const auto secrets, alloc.subdir(task.name + "/secrets"));
+        DROVER_CHECK(secrets.self().set_owner({bundle.id_map->first + bundle.uid, bundle.id_map->first + bundle.gid}));
     }
     if (!bundle.overlays.empty()) {
         DROVER_CHECK(make_layers(bundle.overlays));
@@ -347,13 +376,10 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     if (own_network) spec.network_namespace = network->path;
     if (auto text = resolv_conf(task.dns, own_network ? Loopback::Own : Loopback::Machines);
         text && (task.dns || sees_resolv_conf(view))) {
-        DROVER_CHECK(write_file(join_path(dir, "resolv.conf"), *text, 0644));
-        bundle.mounts.push_back(
-            {join_path(dir, "resolv.conf"), "/etc/resolv.conf", {"ro", "nosuid", "nodev", "rprivate"}});
+        DROVER_CHECK(add_etc_file(dir, "resolv.conf", *text, bundle));
     }
     if (network && network->hosts && !network->hosts->address.empty()) {
-        DROVER_CHECK(write_file(join_path(dir, "hosts"), hosts_file(*network->hosts), 0644));
-        bundle.mounts.push_back({join_path(dir, "hosts"), "/etc/hosts", {"ro", "nosuid", "nodev", "rprivate"}});
+        DROVER_CHECK(add_etc_file(dir, "hosts", hosts_file(*network->hosts), bundle));
     }
     if (!bundle.id_map && isolation.readonly_rootfs && isolation.image_dir.empty() &&
         has_all_places(host, bundle.mounts))
@@ -363,7 +389,8 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
         for (const BindMount& mount : bundle.mounts) DROVER_CHECK(make_place(bundle.root, mount));
     DROVER_TRY(bundle.root, real_path(bundle.root));  // runc takes no symlinks in it
     // Renamed into place: when a plugin died in the middle of this very start, its runtime may be reading the file.
-    const std::string linked = join_path(dir, "config.json"), secret = sdk::secret_file(task, "config.json");
+    const std::string linked = join_path(dir, "config.json");
+    DROVER_TRY(const std::string secret, memory_file(task, "config.json"));
     const std::string config_file = secret.empty() ? linked : secret, fresh = config_file + ".new";
     DROVER_CHECK(write_file(fresh, config_json(bundle)));
     if (::rename(fresh.c_str(), config_file.c_str()) != 0)
@@ -448,6 +475,7 @@ Status ContainerDriver::cleanup(const std::string& task_id) {
         if (deleted.exit_code != 0)
             log::warn(name(), "the runtime's delete failed", {{"task", task_id}, {"output", trim(deleted.both())}});
     }
+    DROVER_CHECK(sdk::unmount_memory_dir(join_path(dir, kPinnedImage)));
     DROVER_CHECK(remove_run_dir(walkable_root(dir)));
     // The runtime of an exec that was cut off ends with the container, and may write its pid file until then.
     Status removed = remove_tree(dir);
