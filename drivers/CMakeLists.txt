@@ -4,7 +4,8 @@ drover_room(NAME drivers_common ROOM drivers
   SRCS common/alloc_files.cpp common/command_path.cpp common/limits.cpp common/resolv_conf.cpp common/run_dir.cpp common/users.cpp
   DEPS base cgroup plugin-sdk)
 drover_room(NAME drivers_oci ROOM drivers
-  SRCS oci/bundle.cpp oci/capabilities.cpp oci/container_driver.cpp oci/root_guards.cpp oci/seccomp.cpp oci/task_bundle.cpp
+  SRCS oci/bundle.cpp oci/bundle_files.cpp oci/capabilities.cpp oci/container_driver.cpp
+       oci/root_guards.cpp oci/seccomp.cpp oci/task_bundle.cpp
   DEPS base cgroup plugin-sdk SUBS drivers_common)
 add_subdirectory(mock)
 add_subdirectory(raw_exec)

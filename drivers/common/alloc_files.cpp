@@ -56,7 +56,7 @@ Result<std::string> PinnedFiles::add(Directory::Entry file) {
 Status PinnedFiles::mount() const {
     if (files_.empty()) return {};
     DROVER_CHECK(sdk::remove_memory_dir(dir_));
-    DROVER_CHECK(make_dirs(dir_, 0700));
+    DROVER_CHECK(make_dirs(dir_, 0700));  // trusted path: driver state
     DROVER_TRY(const auto links, Directory::open(dir_));
     for (size_t i = 0; i < files_.size(); ++i) DROVER_CHECK(links.symlink(files_[i].path, std::to_string(i)));
     DROVER_TRY(const bool mounted, sdk::mount_memory_dir(dir_));

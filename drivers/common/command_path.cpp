@@ -164,6 +164,7 @@ bool climbs_out(const std::string& relative) {
 
 Result<std::string> real_path(const std::string& path) {
     char resolved[PATH_MAX];
+    // trusted path: lookup only; find_resolved() opens the result
     if (!::realpath(path.c_str(), resolved)) return Error::from_errno(path);
     return std::string(resolved);
 }

@@ -19,6 +19,12 @@ namespace {
 
 using nlohmann::json;
 
+// For a resolved path; a dangling link is not missing.
+bool is_missing(const std::string& path) {
+    const auto found = find_resolved(path);
+    return !found && found.error().code() == Code::NotFound;
+}
+
 bool inside(const std::string& path, const std::string& dir) {
     return path == dir || starts_with(path, dir == "/" ? dir : dir + "/");
 }
@@ -128,7 +134,7 @@ Status add_volume(const sdk::TaskConfig& task, const std::string& text, const Do
 Result<json> bind_mount(const sdk::TaskConfig& task, const DockerMount& mount,
                         const DockerPluginConfig& plugin, const ContainerFacts& facts) {
     DROVER_TRY(std::string source, host_path(task, mount.source, plugin, "mount"));
-    if (!path_exists(source))
+    if (!real_path(source))
         return Error(Code::NotFound, fmt::format("mount {}: \"{}\" does not exist", mount.target, source));
     DROVER_TRY(source, bind_source(source, facts));
     json out{{"Type", "bind"}, {"Source", source}, {"Target", mount.target}, {"ReadOnly", mount.readonly}};
@@ -188,7 +194,7 @@ Status add_devices(const sdk::TaskConfig& task, const DockerTaskConfig& config, 
         if (permissions.find_first_not_of("rwm") != std::string::npos)
             return invalid(fmt::format(
                 "devices: cgroup_permissions: expected letters of \"rwm\", found \"{}\"", permissions));
-        if (!path_exists(outside))
+        if (!path_exists(outside))  // trusted path: existence check only
             return Error(Code::NotFound, fmt::format("devices: \"{}\" does not exist", outside));
         devices.push_back(device(outside, within, permissions));
         return {};
@@ -239,7 +245,7 @@ Result<std::string> path_in_alloc(const sdk::TaskConfig& task, const std::string
             auto real = real_path(next);
             if (real) next = *real;
             // A dangling symlink leads who knows where.
-            else if (real.error().code() != Code::NotFound || path_exists(next))
+            else if (real.error().code() != Code::NotFound || !is_missing(next))
                 return escapes();
             else
                 missing = true;
@@ -251,6 +257,16 @@ Result<std::string> path_in_alloc(const sdk::TaskConfig& task, const std::string
     return at;
 }
 
+Result<Directory::Entry> find_archive(const sdk::TaskConfig& task, const std::string& name) {
+    // In local/, as with Nomad, where artifacts go; or from the task's directory on, as volumes are named.
+    auto path = path_in_alloc(task, "local/" + name, "load");
+    if (!path || is_missing(*path)) path = path_in_alloc(task, name, "load");
+    if (!path) return std::move(path).error();
+    if (is_missing(*path))
+        return make_error(Code::NotFound, "load: \"{}\" does not exist in the task's directory", name);
+    return find_resolved(*path).context("load");
+}
+
 Status add_mounts(const sdk::TaskConfig& task, const DockerTaskConfig& config,
                   const DockerPluginConfig& plugin, const ContainerFacts& facts, json& host) {
     DROVER_CHECK(check_task_dirs(task));
@@ -258,9 +274,8 @@ Status add_mounts(const sdk::TaskConfig& task, const DockerTaskConfig& config,
     DROVER_CHECK(add_bind(task.shared_alloc_dir(), "/alloc", label, host));
     DROVER_CHECK(add_bind(task.task_dir() + "/local", "/local", label, host));
     DROVER_CHECK(add_bind(task.task_dir() + "/secrets", "/secrets", label, host));
-    if (path_exists(task.shared_alloc_dir() + "/logs")) {
-        DROVER_TRY(const std::string alloc, real_path(task.alloc_dir));
-        DROVER_TRY(const std::string logs, bind_source(alloc + "/alloc/logs", facts));
+    if (const auto alloc = real_path(task.alloc_dir); alloc && !is_missing(*alloc + "/alloc/logs")) {
+        DROVER_TRY(const std::string logs, bind_source(*alloc + "/alloc/logs", facts));
         DROVER_CHECK(add_bind(logs, "/alloc/logs", labelled("ro", plugin), host));
     }
     if (!facts.resolv_conf.empty()) DROVER_CHECK(add_bind(facts.resolv_conf, "/etc/resolv.conf", "ro", host));
@@ -276,7 +291,7 @@ Status add_mounts(const sdk::TaskConfig& task, const DockerTaskConfig& config,
     for (const sdk::Mount& mount : task.mounts) {
         if (mount.task_path.empty() || mount.task_path[0] != '/')
             return invalid(fmt::format("mount: \"{}\" is no absolute path", mount.task_path));
-        if (!path_exists(mount.host_path))
+        if (!path_exists(mount.host_path))  // trusted path: from the agent
             return Error(Code::NotFound,
                          fmt::format("mount {}: \"{}\" does not exist", mount.task_path, mount.host_path));
         DROVER_TRY(std::string mode, propagation(mount.propagation_mode));

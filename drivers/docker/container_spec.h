@@ -58,4 +58,7 @@ std::string default_gateway(const std::string& routes);
 Result<std::string> path_in_alloc(const sdk::TaskConfig& task, const std::string& path,
                                   std::string_view field);
 
+// The file that `load` names.
+Result<Directory::Entry> find_archive(const sdk::TaskConfig& task, const std::string& name);
+
 }  // namespace drover::drivers

@@ -129,7 +129,7 @@ json linux_part(const Bundle& bundle) {
 
 std::optional<std::string> link_target(const std::string& path) {
     std::string target(PATH_MAX, '\0');
-    ssize_t size = ::readlink(path.c_str(), target.data(), target.size());
+    ssize_t size = ::readlink(path.c_str(), target.data(), target.size());  // trusted path: configured
     if (size <= 0) return std::nullopt;
     target.resize(static_cast<size_t>(size));
     return target;
@@ -147,7 +147,7 @@ bool shows(const std::map<std::string, std::string>& wanted, const std::string& 
 
 size_t path_depth(const std::string& path) {
     size_t depth = 0;
-    for (const auto& part : std::filesystem::path(path).lexically_normal())
+    for (const auto& part : std::filesystem::path(path).lexically_normal())  // trusted path: no file access
         if (!part.empty() && part != "/") ++depth;
     return depth;
 }
@@ -194,6 +194,7 @@ HostView host_view(const std::map<std::string, std::string>& wanted) {
     for (const auto& [source, destination] : wanted) {
         char real[PATH_MAX];
         struct stat info {};
+        // trusted path: configured
         if (!::realpath(source.c_str(), real) || ::stat(real, &info) != 0) continue;
         if (auto target = link_target(source); target && source == destination && shows(wanted, real))
             view.symlinks.push_back({source, destination, *target});
@@ -233,7 +234,7 @@ Status make_mount_point(const Directory& root, const std::string& path, bool is_
 }
 
 Status make_root(const std::string& root, const HostView& view, const std::vector<std::string>& mount_points) {
-    DROVER_CHECK(make_dirs(root, 0755));
+    DROVER_CHECK(make_dirs(root, 0755));  // trusted path: driver state
     // An image's links are recreated here, and must not be followed on the host.
     DROVER_TRY(const auto dir, Directory::open(root));
     for (const HostView::Entry& entry : view.entries)
@@ -250,10 +251,12 @@ Status make_root(const std::string& root, const HostView& view, const std::vecto
 Status make_layers(const std::vector<Overlay>& overlays) {
     for (const Overlay& overlay : overlays) {
         const std::string upper = overlay.layer + "/upper";
-        DROVER_CHECK(make_dirs(overlay.layer + "/work", 0700));
-        DROVER_CHECK(make_dirs(upper, 0700));
+        DROVER_CHECK(make_dirs(overlay.layer + "/work", 0700));  // trusted path: driver state
+        DROVER_CHECK(make_dirs(upper, 0700));  // trusted path: driver state
         struct stat info {};
+        // trusted path: configured or pinned
         if (::stat(overlay.lower.c_str(), &info) != 0) return Error::from_errno(overlay.lower);
+        // trusted path: driver state
         if (::chown(upper.c_str(), info.st_uid, info.st_gid) != 0 || ::chmod(upper.c_str(), info.st_mode & 07777) != 0)
             return Error::from_errno("set owner and mode of " + upper);
     }

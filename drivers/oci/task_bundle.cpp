@@ -51,6 +51,7 @@ Result<std::vector<std::string>> propagation(const std::string& mode) {
 
 Result<Device> device_node(const sdk::DeviceNode& node) {
     struct stat info {};
+    // trusted path: from the agent
     if (::stat(node.host_path.c_str(), &info) != 0) return Error::from_errno("device " + node.host_path);
     if (!S_ISCHR(info.st_mode) && !S_ISBLK(info.st_mode))
         return make_error(Code::InvalidArgument, "device {}: is no device node", node.host_path);
@@ -89,7 +90,7 @@ Status add_mounts(const sdk::TaskConfig& task, std::vector<BindMount>& mounts) {
     for (const sdk::Mount& mount : task.mounts) {
         if (mount.task_path.empty() || mount.task_path[0] != '/')
             return make_error(Code::InvalidArgument, "mount: \"{}\" is no absolute path", mount.task_path);
-        if (!path_exists(mount.host_path))
+        if (!path_exists(mount.host_path))  // trusted path: from the agent
             return make_error(Code::NotFound, "mount {}: \"{}\" does not exist", mount.task_path, mount.host_path);
         DROVER_TRY(auto options, propagation(mount.propagation_mode));
         if (mount.read_only) options.push_back("ro");

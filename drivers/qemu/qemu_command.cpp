@@ -259,7 +259,7 @@ Result<std::string> find_emulator(const std::string& given, const QemuPluginConf
                           allowed.empty() ? "qemu-system-*" : join(allowed, ", "));
     }
     if (!plain) {
-        if (name[0] == '/' && ::access(name.c_str(), X_OK) == 0) return name;
+        if (name[0] == '/' && ::access(name.c_str(), X_OK) == 0) return name;  // trusted path: configured
         return make_error(Code::NotFound, "emulator: \"{}\" is no program of this machine", name);
     }
     if (auto found = find_program(name, search_path)) return *found;

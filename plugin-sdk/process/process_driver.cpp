@@ -40,7 +40,7 @@ const Schema<HandleState>& handle_schema() {
 
 // Before anything is started, so that the error names the path.
 Status check_output(const std::string& path, std::string_view which) {
-    if (path.empty() || path_exists(path)) return {};
+    if (path.empty() || path_exists(path)) return {};  // trusted path: existence check only
     return make_error(Code::NotFound, "{}: \"{}\" does not exist", which, path);
 }
 
@@ -66,7 +66,7 @@ bool has_group(const std::string& path) {
     if (!group) return false;
     const std::string dir =
         group->version() == cgroup::Version::V1 ? group->freezer_dir() : group->unified_dir();
-    return dir.empty() ? group->exists() : path_exists(dir);
+    return dir.empty() ? group->exists() : path_exists(dir);  // trusted path: cgroup
 }
 
 }  // namespace
