@@ -36,11 +36,11 @@ Status hide_agent_files(const agentconfig::AgentConfig& config, const std::strin
     const auto& server = config.server();
     auto paths = std::move(config_paths);
     // The package's directory has keys even if -config names only one file in it.
-    paths.insert(paths.end(), {"/etc/drover.d", data_dir, data_dir + "/server", server.data_dir(), client.state_dir(),
-                               client.alloc_dir(), client.alloc_mounts_dir(), client.host_volumes_dir(),
-                               config.log_file(), config.tls().key_file(), server.log().key_file(),
-                               server.backup().directory(), server.backup().passphrase_file(),
-                               server.backup().vault_token_file()});
+    paths.insert(paths.end(),
+                 {"/etc/drover.d", data_dir, data_dir + "/server", server.data_dir(), client.state_dir(),
+                  client.alloc_dir(), client.alloc_mounts_dir(), client.host_volumes_dir(), config.log_file(),
+                  config.tls().key_file(), server.log().key_file(), server.backup().directory(),
+                  server.backup().passphrase_file(), server.backup().vault_token_file()});
     for (const auto& consul : config.consul()) paths.push_back(consul.key_file());
     for (const auto& vault : config.vault()) paths.push_back(vault.key_file());
     for (const auto& sink : config.audit().sink()) paths.push_back(sink.path());

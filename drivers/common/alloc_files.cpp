@@ -30,8 +30,8 @@ Status check_task_dirs(const sdk::TaskConfig& task) {
         const auto found = alloc->find(path);
         if (!found && found.error().code() != Code::NotFound) return found.error();
         if (found && !S_ISDIR(found->mode))
-            return make_error(Code::InvalidArgument, "{} is no directory: a task has put something in its place",
-                              found->path);
+            return make_error(Code::InvalidArgument,
+                              "{} is no directory: a task has put something in its place", found->path);
     }
     return {};
 }
@@ -41,8 +41,8 @@ Status check_not_private(const sdk::TaskConfig& task, const std::string& path, s
     if (!path.starts_with(alloc + "/")) return {};
     const auto names = split(path.substr(alloc.size() + 1), '/');
     if (names.size() < 2 || names[0] == "alloc" || names[1] != "private") return {};
-    return make_error(Code::PermissionDenied, "{}: {}/private is reserved for the driver; use local or secrets",
-                      field, names[0]);
+    return make_error(Code::PermissionDenied,
+                      "{}: {}/private is reserved for the driver; use local or secrets", field, names[0]);
 }
 
 Result<std::string> PinnedFiles::add(Directory::Entry file) {
@@ -70,7 +70,8 @@ Status PinnedFiles::mount() const {
             DROVER_CHECK(points.create(name, {}));
         }
         // Not recursive: unmounting the copies of shared submounts would unmount the originals too.
-        if (::mount(files_[i].proc_path().c_str(), join_path(dir_, name).c_str(), nullptr, MS_BIND, nullptr) != 0)
+        if (::mount(files_[i].proc_path().c_str(), join_path(dir_, name).c_str(), nullptr, MS_BIND,
+                    nullptr) != 0)
             return Error::from_errno("mount " + files_[i].path);
     }
     return {};

@@ -24,7 +24,8 @@ Status check_not_private(const sdk::TaskConfig& task, const std::string& path, s
 // from its descriptor into a tmpfs in the driver's state directory, so no task can redirect the path.
 //
 // The tmpfs covers links to the original paths. Those serve where the plugin may not mount, for a daemon that
-// does not see the plugin's mounts, and after sdk::unmount_memory_dir(). Clean up with sdk::remove_memory_dir().
+// does not see the plugin's mounts, and after sdk::unmount_memory_dir(). Clean up with
+// sdk::remove_memory_dir().
 class PinnedFiles {
  public:
     explicit PinnedFiles(std::string dir) : dir_(std::move(dir)) {}

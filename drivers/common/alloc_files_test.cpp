@@ -59,7 +59,8 @@ TEST_F(AllocFiles, ALookupDoesNotFollowAReplacedImageDirectory) {
 
 TEST_F(AllocFiles, OutputInTheLogDirectoryFollowsNoLink) {
     const auto opens = [&](const std::string& name) {
-        return static_cast<bool>(UniqueFd(sys::open_task_output((dir_ + "/a/alloc/logs/" + name).c_str(), O_WRONLY)));
+        return static_cast<bool>(
+            UniqueFd(sys::open_task_output((dir_ + "/a/alloc/logs/" + name).c_str(), O_WRONLY)));
     };
     link("/a/alloc/logs", "/host/bin");
     EXPECT_FALSE(opens("tool"));
@@ -75,8 +76,8 @@ TEST_F(AllocFiles, HiddenPathsAreMaskedOnceUnlessAVolumeReplacesThem) {
     using Paths = std::vector<std::string>;
     link("/alias", "/host/bin");
     ASSERT_TRUE(make_dirs(dir_ + "/host/bin.d"));
-    ASSERT_TRUE(write_hidden_paths(
-        dir_, {dir_ + "/host/bin/tool", dir_ + "/host/bin.d", dir_ + "/alias", dir_ + "/host/missing", dir_ + "/a"}));
+    ASSERT_TRUE(write_hidden_paths(dir_, {dir_ + "/host/bin/tool", dir_ + "/host/bin.d", dir_ + "/alias",
+                                          dir_ + "/host/missing", dir_ + "/a"}));
     const Paths hidden = read_hidden_paths(dir_).value();
     const auto host = oci::host_view({{dir_ + "/host", "/opt"}});
     oci::Bundle bundle;

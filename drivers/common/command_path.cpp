@@ -46,7 +46,7 @@ std::optional<ViewPath> mapped(const std::string& task_path, const std::vector<V
 Result<Directory::Entry> look_up(const std::optional<ViewPath>& path) {
     if (!path) return make_error(Code::NotFound, "no such file in the task's file system");
     const std::string& source = path->entry->host_path;
-    const size_t trusted = path->entry->untrusted_parents ? 0
+    const size_t trusted = path->entry->untrusted_parents  ? 0
                            : path->entry->task_path == "/" ? source.size()
                                                            : source.rfind('/') + 1;
     DROVER_TRY(const auto dir, Directory::open(source.substr(0, trusted) + "/"));
@@ -104,7 +104,8 @@ bool has_binfmt_handlers() {
 Status check_format(const std::string& task_path, const Directory::Entry& file) {
     const auto fd = file.open(O_RDONLY);
     unsigned char head[20] = {};
-    if (!fd || ::pread(fd->get(), head, sizeof head, 0) < 0) return {};  // unreadable files may be run all the same
+    if (!fd || ::pread(fd->get(), head, sizeof head, 0) < 0)
+        return {};  // unreadable files may be run all the same
     if (head[0] == '#' && head[1] == '!') return {};
     if (std::equal(head, head + SELFMAG, reinterpret_cast<const unsigned char*>(ELFMAG))) {
         const uint16_t machine = static_cast<uint16_t>(head[EI_DATA] == ELFDATA2MSB ? head[18] << 8 | head[19]
@@ -136,17 +137,19 @@ Status check(const std::string& task_path, const std::vector<ViewEntry>& view, c
         return make_error(error.code(), "command \"{}\": {}", task_path,
                           error.system_errno() != 0 ? std::strerror(error.system_errno()) : error.message());
     }
-    if (S_ISDIR(file->mode)) return make_error(Code::InvalidArgument, "command \"{}\": is a directory", task_path);
+    if (S_ISDIR(file->mode))
+        return make_error(Code::InvalidArgument, "command \"{}\": is a directory", task_path);
     if (!S_ISREG(file->mode))
         return make_error(Code::InvalidArgument, "command \"{}\": is not a regular file", task_path);
     if ((file->mode & 0111) == 0 && (own_dir.empty() || !make_executable(*file, own_dir)))
-        return make_error(Code::PermissionDenied, "command \"{}\": is not executable (mode {:04o})", task_path,
-                          file->mode & 07777);
+        return make_error(Code::PermissionDenied, "command \"{}\": is not executable (mode {:04o})",
+                          task_path, file->mode & 07777);
     DROVER_CHECK(check_format(task_path, *file));
     if (!user || file->owner.uid == 0 || file->owner.uid == *user) return {};
-    return make_error(Code::PermissionDenied,
-                      "command \"{}\": belongs to user {}, and user {} runs only programs of root's and his own",
-                      task_path, file->owner.uid, *user);
+    return make_error(
+        Code::PermissionDenied,
+        "command \"{}\": belongs to user {}, and user {} runs only programs of root's and his own", task_path,
+        file->owner.uid, *user);
 }
 
 // A relative path must stay below where it starts, whatever its ".." do.

@@ -280,7 +280,8 @@ Status add_mounts(const sdk::TaskConfig& task, const DockerTaskConfig& config,
     }
     if (!facts.resolv_conf.empty()) DROVER_CHECK(add_bind(facts.resolv_conf, "/etc/resolv.conf", "ro", host));
     if (!facts.hosts.empty()) DROVER_CHECK(add_bind(facts.hosts, "/etc/hosts", "ro", host));
-    for (const std::string& text : config.volumes) DROVER_CHECK(add_volume(task, text, config, plugin, facts, host));
+    for (const std::string& text : config.volumes)
+        DROVER_CHECK(add_volume(task, text, config, plugin, facts, host));
 
     for (const auto* list : {&config.mount, &config.mounts}) {
         for (const DockerMount& mount : *list) {

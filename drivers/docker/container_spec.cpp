@@ -301,7 +301,8 @@ void add_labels(const sdk::TaskConfig& task, const DockerTaskConfig& config, con
 }
 
 // A port that `port_map` moves has another number inside than the agent could know.
-std::vector<std::string> environment(const sdk::TaskConfig& task, const DockerTaskConfig& config, const DockerPluginConfig& plugin) {
+std::vector<std::string> environment(const sdk::TaskConfig& task, const DockerTaskConfig& config,
+                                     const DockerPluginConfig& plugin) {
     std::map<std::string, std::string> env = task.env;
     // CUDA images set this to "all", which exposes every GPU where NVIDIA's runtime is the daemon's default.
     if (config.runtime != plugin.nvidia_runtime) env.emplace("NVIDIA_VISIBLE_DEVICES", "void");

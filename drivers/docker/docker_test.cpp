@@ -168,7 +168,8 @@ TEST_F(SpecTest, PortsOfTheTasksOwnNetworkAreAllPublished) {
     EXPECT_EQ((*spec)["HostConfig"]["PortBindings"]["9000/udp"],
               json::parse(R"([{"HostIp":"192.0.2.7","HostPort":"9000"}])"));
     EXPECT_EQ((*spec)["HostConfig"]["PortBindings"].size(), 4u);
-    EXPECT_EQ((*spec)["Env"], json({"NOMAD_PORT_admin=9000", "NOMAD_PORT_http_1=80", "NVIDIA_VISIBLE_DEVICES=void"}));
+    EXPECT_EQ((*spec)["Env"],
+              json({"NOMAD_PORT_admin=9000", "NOMAD_PORT_http_1=80", "NVIDIA_VISIBLE_DEVICES=void"}));
     config_.port_map = {{"db", 5432}};
     EXPECT_EQ(error(), "port_map: the task's network has no port \"db\"");
 }

@@ -226,7 +226,8 @@ Result<HostView> image_view(const std::string& dir) {
 
 Status make_mount_point(const Directory& root, const std::string& path, bool is_directory) {
     if (root.exists(path)) return {};
-    DROVER_CHECK(root.ensure_dir(is_directory ? path : path.substr(0, path.rfind('/')), {.mode = 0755}, Links::Inside));
+    DROVER_CHECK(root.ensure_dir(is_directory ? path : path.substr(0, path.rfind('/')), {.mode = 0755},
+                                 Links::Inside));
     if (is_directory) return {};
     // Another start may be making the same shared root.
     if (auto made = root.create(path, {.mode = 0644}); !made && !root.exists(path)) return made.error();
@@ -252,7 +253,7 @@ Status make_layers(const std::vector<Overlay>& overlays) {
     for (const Overlay& overlay : overlays) {
         const std::string upper = overlay.layer + "/upper";
         DROVER_CHECK(make_dirs(overlay.layer + "/work", 0700));  // trusted path: driver state
-        DROVER_CHECK(make_dirs(upper, 0700));  // trusted path: driver state
+        DROVER_CHECK(make_dirs(upper, 0700));                    // trusted path: driver state
         struct stat info {};
         // trusted path: configured or pinned
         if (::stat(overlay.lower.c_str(), &info) != 0) return Error::from_errno(overlay.lower);

@@ -73,7 +73,7 @@ struct Bundle {
     uid_t uid = 0;
     gid_t gid = 0;
     std::vector<gid_t> groups;
-    std::vector<std::string> capabilities;  // "CAP_CHOWN", ...: the bounding set
+    std::vector<std::string> capabilities;       // "CAP_CHOWN", ...: the bounding set
     std::vector<std::string> held_capabilities;  // those that the process starts with
     bool private_pid = true;
     bool private_ipc = true;

@@ -12,7 +12,8 @@
 namespace drover::drivers::oci {
 
 Status write_config(const std::string& dir, const std::string& secret, const Bundle& bundle) {
-    // Renamed into place: when a plugin died in the middle of this very start, its runtime may be reading the file.
+    // Renamed into place: when a plugin died in the middle of this very start, its runtime may be reading the
+    // file.
     const std::string linked = join_path(dir, "config.json");
     const std::string config_file = secret.empty() ? linked : secret, fresh = config_file + ".new";
     DROVER_CHECK(write_file(fresh, config_json(bundle)));
@@ -24,7 +25,8 @@ Status write_config(const std::string& dir, const std::string& secret, const Bun
     return {};
 }
 
-Status add_etc_file(const std::string& dir, const std::string& name, const std::string& text, Bundle& bundle) {
+Status add_etc_file(const std::string& dir, const std::string& name, const std::string& text,
+                    Bundle& bundle) {
     const ExactModes exact;  // the task's user reads it, whatever the agent's umask
     DROVER_CHECK(write_file(join_path(dir, name), text, 0644));
     bundle.mounts.push_back({join_path(dir, name), "/etc/" + name, {"ro", "nosuid", "nodev", "rprivate"}});
@@ -37,9 +39,9 @@ Status check_layers(const std::string& dir) {
     struct statfs info {};
     if (::statfs(dir.c_str(), &info) != 0) return Error::from_errno(dir);
     if (info.f_type != kOverlayFs) return {};
-    return make_error(Code::FailedPrecondition,
-                      "readonly_rootfs = false: the layers of a root cannot be in {}, which is in an overlay itself",
-                      dir);
+    return make_error(
+        Code::FailedPrecondition,
+        "readonly_rootfs = false: the layers of a root cannot be in {}, which is in an overlay itself", dir);
 }
 
 std::string last_error(const std::string& path) {

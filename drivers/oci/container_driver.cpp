@@ -31,7 +31,7 @@ namespace {
 
 constexpr int64_t kRuntimeNs = 30 * kSecond;
 constexpr int64_t kExecEndsNs = 5 * kSecond;
-constexpr int64_t kTrialNs = kMinute;  // it may be a JVM on a machine that just booted
+constexpr int64_t kTrialNs = kMinute;     // it may be a JVM on a machine that just booted
 constexpr char kPinnedImage[] = "image";  // in the bundle
 
 // The task's id in the letters a runtime takes; unique because each task has a runtime root of its own.
@@ -336,7 +336,8 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
         // Closed to others, and the agent gave it to the user's number on this machine.
         DROVER_TRY(const auto alloc, Directory::open(task.alloc_dir + "/"));
         DROVER_TRY(const auto secrets, alloc.subdir(task.name + "/secrets"));
-        DROVER_CHECK(secrets.self().set_owner({bundle.id_map->first + bundle.uid, bundle.id_map->first + bundle.gid}));
+        DROVER_CHECK(
+            secrets.self().set_owner({bundle.id_map->first + bundle.uid, bundle.id_map->first + bundle.gid}));
     }
     if (!bundle.overlays.empty()) {
         DROVER_CHECK(make_layers(bundle.overlays));

@@ -14,7 +14,8 @@ namespace {
 // the first such directory on the way, or else the whole suffix.
 std::string reachable_suffix(const std::string& source, const std::string& suffix) {
     for (size_t end = suffix.find('/'); end != std::string::npos; end = suffix.find('/', end + 1))
-        if (const auto dir = Directory::open(source + suffix.substr(0, end)); dir && !(dir->self().mode & S_IXOTH))
+        if (const auto dir = Directory::open(source + suffix.substr(0, end));
+            dir && !(dir->self().mode & S_IXOTH))
             return suffix.substr(0, end);
     return suffix;
 }
@@ -36,7 +37,8 @@ std::vector<std::string> paths_to_mask(const Bundle& bundle, const HostView& hos
         if (host.in_task_image(entry.source)) continue;
         for (std::string suffix : hidden_below(entry.source, hidden)) {
             if (bundle.id_map) suffix = reachable_suffix(entry.source, suffix);
-            const std::string path = suffix.empty() ? entry.destination : join_path(entry.destination, suffix);
+            const std::string path =
+                suffix.empty() ? entry.destination : join_path(entry.destination, suffix);
             if (!is_covered(path, entry, bundle)) paths.push_back(path);
         }
     }

@@ -144,7 +144,8 @@ Result<HostView> task_root(const sdk::TaskConfig& task, const IsolationTaskConfi
         config.image_dir[0] == '/' ? config.image_dir : join_path(task.task_dir(), config.image_dir);
     auto path = real_path(wanted);
     if (!path) return std::move(path).error().context("image_dir");
-    if (auto alloc = real_path(task.alloc_dir); alloc && starts_with(*path + "/", join_path(*alloc, task.name + "/local/"))) {
+    if (auto alloc = real_path(task.alloc_dir);
+        alloc && starts_with(*path + "/", join_path(*alloc, task.name + "/local/"))) {
         DROVER_TRY(HostView view, image_view(*path));
         view.task_image = *path;
         return view;

@@ -190,8 +190,8 @@ bool qemu_flag_takes_value(const std::string& flag) {
 }
 
 Result<std::vector<std::string>> qemu_arguments(const sdk::TaskConfig& task, const QemuTaskConfig& config,
-                                                const QemuPluginConfig& plugin,
-                                                const std::string& socket_dir, PinnedFiles* pins) {
+                                                const QemuPluginConfig& plugin, const std::string& socket_dir,
+                                                PinnedFiles* pins) {
     if (task.resources.memory_mb < kQemuMemoryMinMb) {
         return make_error(Code::InvalidArgument,
                           "memory: a virtual machine needs at least {} MB, found {} MB", kQemuMemoryMinMb,

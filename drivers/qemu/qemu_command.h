@@ -20,10 +20,11 @@ constexpr char kQmpSocket[] = "qmp";
 constexpr char kGuestAgentSocket[] = "agent";
 
 // Everything but argv[0]. `socket_dir` is where the sockets will be: no commas, and short (108 bytes with the
-// name). Errors name the field of the job that is wrong. `pins`, if set, receives the files in the allocation.
+// name). Errors name the field of the job that is wrong. `pins`, if set, receives the files in the
+// allocation.
 Result<std::vector<std::string>> qemu_arguments(const sdk::TaskConfig& task, const QemuTaskConfig& config,
-                                                const QemuPluginConfig& plugin,
-                                                const std::string& socket_dir, PinnedFiles* pins = nullptr);
+                                                const QemuPluginConfig& plugin, const std::string& socket_dir,
+                                                PinnedFiles* pins = nullptr);
 
 // The emulator's environment, as "K=V". With an args_allowlist it has none of the job's own variables,
 // since LD_PRELOAD and others would run the job's code on the host.

@@ -123,7 +123,8 @@ Result<GuestFile> find_image(const std::string& field, const std::string& path, 
     DROVER_TRY(Header header, read_header(field, image.files[0]));
     image.formats.push_back(header.format);
     // Where the file system has no such attributes, or for a plugin that is not root's, nobody remembers.
-    if (header.format == "raw") static_cast<void>(::setxattr(image.files[0].proc_path().c_str(), kFormatAttribute, "raw", 3, 0));
+    if (header.format == "raw")
+        static_cast<void>(::setxattr(image.files[0].proc_path().c_str(), kFormatAttribute, "raw", 3, 0));
     std::string below = image.path;
     for (int depth = 0; !header.backing.empty(); ++depth) {
         const std::string name = fmt::format("{}: the image behind \"{}\"", field, below);

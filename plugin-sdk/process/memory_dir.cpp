@@ -23,7 +23,8 @@ Result<bool> mount_memory_dir(const std::string& path) {
     if (has_own_file_system(path)) return true;
     // The size exceeds any task's environment. noswap needs Linux 6.4.
     for (const char* options : {"size=32m,mode=700,noswap", "size=32m,mode=700"}) {
-        if (::mount("tmpfs", path.c_str(), "tmpfs", MS_NOSUID | MS_NODEV | MS_NOEXEC, options) == 0) return true;
+        if (::mount("tmpfs", path.c_str(), "tmpfs", MS_NOSUID | MS_NODEV | MS_NOEXEC, options) == 0)
+            return true;
         if (errno != EINVAL) break;
     }
     if (errno == EPERM || errno == EACCES || errno == ENOSYS || errno == ENODEV) return false;

@@ -10,9 +10,9 @@
 
 #include <algorithm>
 
-#include "base/escape.h"
 #include "base/clock.h"
 #include "base/directory.h"
+#include "base/escape.h"
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"

@@ -19,7 +19,9 @@ void hide_gpus(TaskContext& context, const model::AllocatedTaskResources& alloca
                            : group.vendor() == "amd"  ? "ROCR_VISIBLE_DEVICES"
                                                       : nullptr;
         const auto same_vendor = [&](const auto& given) { return given.vendor() == group.vendor(); };
-        if (name && !context.task->env().contains(name) && std::ranges::none_of(allocated.devices(), same_vendor)) context.config.env[name] = "";
+        if (name && !context.task->env().contains(name) &&
+            std::ranges::none_of(allocated.devices(), same_vendor))
+            context.config.env[name] = "";
     }
 }
 

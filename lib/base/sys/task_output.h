@@ -18,7 +18,8 @@ inline int open_task_output(const char* path, int flags) {
     flags |= O_CLOEXEC | O_NOCTTY;
     const char* slash = std::strrchr(path, '/');
     const size_t length = slash ? static_cast<size_t>(slash - path) : 0;
-    if (length < kLogsLength || length >= PATH_MAX || std::memcmp(slash - kLogsLength, kLogs, kLogsLength) != 0)
+    if (length < kLogsLength || length >= PATH_MAX ||
+        std::memcmp(slash - kLogsLength, kLogs, kLogsLength) != 0)
         return ::openat(AT_FDCWD, path, flags);
     char parent[PATH_MAX];
     std::memcpy(parent, path, length);
