@@ -294,6 +294,7 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
     settings.dev = flags.dev;
     std::vector<std::string> unenforced;
     auto config = read_config(flags, layer, settings.config_files, unenforced);
+    settings.config_paths = flags.config_paths;
     if (!config) return fail(config.error());
     if (auto usable = check_no_nomad_state(*config); !usable) return fail(usable.error());
     settings.config = std::move(*config);
