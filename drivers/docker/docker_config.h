@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "drivers/oci/capabilities.h"
 #include "drover/config.h"
 
 namespace drover::drivers {
@@ -144,7 +145,7 @@ struct DockerPluginConfig {
     std::optional<DockerVolumes> volumes;
     bool allow_privileged = false;
     std::optional<DockerAllowedModes> allowed_modes;
-    std::vector<std::string> allow_caps;
+    std::vector<std::string> allow_caps = oci::default_capabilities();
     std::vector<std::string> allow_runtimes{"runc", "nvidia"};
     std::string nvidia_runtime = "nvidia";
     int64_t pids_limit = 0;

@@ -201,20 +201,23 @@ TEST(OciBundle, WritableRootsAreOverlays) {
 }
 
 TEST(Capabilities, DefaultsAddsAndDrops) {
-    auto none = task_capabilities({}, {}, {});
+    auto none = task_capabilities(default_capabilities(), {}, {});
     ASSERT_TRUE(none);
     EXPECT_EQ(none->size(), default_capabilities().size());
-    EXPECT_EQ(*task_capabilities({}, {"net_bind_service"}, {"ALL"}), std::vector<std::string>{"CAP_NET_BIND_SERVICE"});
-    auto dropped = task_capabilities({}, {}, {"CAP_CHOWN"});
+    EXPECT_EQ(*task_capabilities(default_capabilities(), {"net_bind_service"}, {"ALL"}),
+              std::vector<std::string>{"CAP_NET_BIND_SERVICE"});
+    auto dropped = task_capabilities(default_capabilities(), {}, {"CAP_CHOWN"});
     EXPECT_EQ(std::count(dropped->begin(), dropped->end(), "CAP_CHOWN"), 0);
     EXPECT_EQ(*task_capabilities({"chown"}, {}, {}), std::vector<std::string>{"CAP_CHOWN"});
 
-    auto refused = task_capabilities({}, {"sys_admin", "chown"}, {});
+    EXPECT_TRUE(task_capabilities({}, {}, {})->empty());
+    EXPECT_FALSE(task_capabilities({}, {"chown"}, {}));
+    auto refused = task_capabilities(default_capabilities(), {"sys_admin", "chown"}, {});
     ASSERT_FALSE(refused);
     EXPECT_EQ(refused.error().code(), Code::PermissionDenied);
     EXPECT_EQ(refused.error().message(), "cap_add: the agent's plugin config (allow_caps) does not allow sys_admin");
     EXPECT_TRUE(task_capabilities({"all"}, {"sys_admin"}, {}));
-    auto unknown = task_capabilities({}, {}, {"flying"});
+    auto unknown = task_capabilities(default_capabilities(), {}, {"flying"});
     ASSERT_FALSE(unknown);
     EXPECT_EQ(unknown.error().message(), "cap_drop: \"flying\" is no capability");
 }

@@ -56,7 +56,7 @@ const std::vector<std::string>& default_capabilities() {
 Result<std::vector<std::string>> task_capabilities(const std::vector<std::string>& allowed,
                                                    const std::vector<std::string>& add,
                                                    const std::vector<std::string>& drop) {
-    DROVER_TRY(auto permitted, parse(allowed.empty() ? default_capabilities() : allowed, "allow_caps"));
+    DROVER_TRY(auto permitted, parse(allowed, "allow_caps"));
     DROVER_TRY(auto added, parse(add, "cap_add"));
     DROVER_TRY(auto dropped, parse(drop, "cap_drop"));
     std::vector<std::string> refused;

@@ -2,6 +2,7 @@
 // The config that all drivers with containers share (exec, java), beside what says which command to run: the agent's
 // plugin block and a task's.
 #pragma once
+#include "drivers/oci/capabilities.h"
 #include "drover/config.h"
 
 namespace drover::drivers::oci {
@@ -18,7 +19,7 @@ struct IsolationPluginConfig {
     std::string default_ipc_mode = "private";
     std::optional<AllowedModes> allowed_modes;
     bool no_pivot_root = false;
-    std::vector<std::string> allow_caps;
+    std::vector<std::string> allow_caps = default_capabilities();
     std::string denied_host_uids;  // "0,100-199"
     std::string denied_host_gids;
     std::map<std::string, std::string> chroot_env;  // this machine's path -> the task's; empty: a default set
