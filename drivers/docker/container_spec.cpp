@@ -76,7 +76,26 @@ Result<std::string> read_seccomp_file(const std::string& path) {
     return file.read(1 << 20);
 }
 
+// Checks the options that reach the host unless the operator restricts them.
+Status check_host_access(const DockerTaskConfig& config, const DockerAllowedModes& allowed) {
+    const auto check = [](std::string_view list, const auto& patterns, const std::string& value) -> Status {
+        // "/dev/dri/*" must not match "/dev/dri/../sda".
+        if (!patterns || (matches_any(*patterns, value) && value.find("..") == std::string::npos)) return {};
+        return make_error(Code::PermissionDenied,
+                          "the agent's docker plugin does not allow {:?}: {} in allowed_modes is [{}]", value,
+                          list, join(*patterns, ", "));
+    };
+    if (!in({"", "default", "bridge", "none"}, config.network_mode))
+        DROVER_CHECK(check("network", allowed.network, config.network_mode));
+    for (const auto& device : config.devices)
+        DROVER_CHECK(check("devices", allowed.devices, device.host_path));
+    for (const auto& option : config.security_opt)
+        DROVER_CHECK(check("security_opt", allowed.security_opt, option));
+    return {};
+}
+
 Status add_privileges(const DockerTaskConfig& config, const DockerPluginConfig& plugin, json& host) {
+    if (plugin.allowed_modes) DROVER_CHECK(check_host_access(config, *plugin.allowed_modes));
     if (config.privileged) {
         if (!plugin.allow_privileged)
             return Error(Code::PermissionDenied,

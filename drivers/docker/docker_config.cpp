@@ -146,7 +146,10 @@ Schema<DockerPluginConfig> make_plugin_schema() {
                      .optional("ipc", &M::ipc)
                      .optional("pid", &M::pid)
                      .optional("userns", &M::userns)
-                     .optional("uts", &M::uts);
+                     .optional("uts", &M::uts)
+                     .optional("network", &M::network)
+                     .optional("devices", &M::devices)
+                     .optional("security_opt", &M::security_opt);
     return Schema<C>()
         .optional("endpoint", &C::endpoint)
         .block("auth", &C::auth, auth)

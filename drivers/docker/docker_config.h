@@ -135,6 +135,8 @@ struct DockerVolumes {
 // Which values of pid_mode and the like jobs may have beside the container's own, with `*`.
 struct DockerAllowedModes {
     std::vector<std::string> ipc, pid, userns, uts;
+    // Unrestricted if unset, as in Nomad.
+    std::optional<std::vector<std::string>> network = {}, devices = {}, security_opt = {};
 };
 
 struct DockerPluginConfig {

@@ -102,7 +102,15 @@ discovery {{
   consul_api = "{self.consul_port}"
 }}
 plugin "docker" {{
-  config {{ endpoint = "unix://{docker.socket}" }}
+  config {{
+    endpoint   = "unix://{docker.socket}"
+    allow_caps = []
+    allowed_modes {{
+      devices      = ["/dev/pts/*"]
+      network      = []
+      security_opt = []
+    }}
+  }}
 }}
 plugin "qemu" {{
   config {{

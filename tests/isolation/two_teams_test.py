@@ -93,7 +93,7 @@ grep CapEff /proc/self/status
 
     def test_task_cannot_bypass_permissions_or_change_its_user(self) -> None:
         chown, dac_override, dac_read_search, fowner, setgid, setuid = (1 << bit for bit in (0, 1, 2, 3, 6, 7))
-        for driver in ("exec", "java"):
+        for driver in ("exec", "java", "docker"):
             effective = int(self.reported(driver, "CapEff:")[0], 16)
             self.assertEqual(effective & (chown | dac_override | dac_read_search | fowner | setgid | setuid), 0, driver)
 
@@ -138,6 +138,10 @@ grep CapEff /proc/self/status
         attempts: list[tuple[str, dict[str, Any], str]] = [
             *((driver, {"cap_add": ["sys_admin"]}, "(?i)sys_admin") for driver in ("exec", "java", "docker")),
             *((driver, {"pid_mode": "host"}, "pid") for driver in ("exec", "java", "docker")),
+            ("docker", {"devices": [{"host_path": "/dev/null"}]}, "devices in allowed_modes"),
+            ("docker", {"devices": [{"host_path": "/dev/pts/../null"}]}, "devices in allowed_modes"),
+            ("docker", {"network_mode": "host"}, "network in allowed_modes"),
+            ("docker", {"security_opt": ["seccomp=unconfined"]}, "security_opt in allowed_modes"),
             ("docker", {"privileged": True}, "privileged"),
             ("docker", {"volumes": [f"{self.blue_file}:/copy"]}, "volumes"),
             ("docker", {"volumes": [f"../../{self.blue_alloc}:/copy"]}, "volumes"),
