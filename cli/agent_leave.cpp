@@ -12,6 +12,13 @@ namespace drover::cli {
 namespace {
 
 constexpr int64_t kAfterDeadlineNs = 2 * kMinute;  // for the client to end what the servers give up on
+constexpr const char* kLeaveMessage = "the agent leaves";
+
+bool drained_by_operator(const model::Node& node) {
+    const auto& meta = node.last_drain().meta();
+    return node.last_drain().status() == "complete" &&
+           (!meta.contains("message") || meta.at("message") != kLeaveMessage);
+}
 
 bool nothing_runs(const cluster::AllocGetManyResponse& allocs, bool ignore_system_jobs) {
     return std::all_of(allocs.allocs().begin(), allocs.allocs().end(), [&](const model::Allocation& alloc) {
@@ -43,7 +50,7 @@ Status drain_node(ports::ClusterPort& cluster, const std::string& node_id, const
     drain.mutable_write()->set_auth_token(secret);
     drain.mutable_drain_spec()->set_deadline(deadline_ns);
     drain.mutable_drain_spec()->set_ignore_system_jobs(how.ignore_system_jobs());
-    (*drain.mutable_meta())["message"] = "the agent leaves";
+    (*drain.mutable_meta())["message"] = kLeaveMessage;
     DROVER_CHECK(ports::call_sync<cluster::NodeUpdateResponse>(cluster, "Node.UpdateDrain", drain));
     const int64_t begin = mono_now();
     bool logged = false;
@@ -59,7 +66,14 @@ Status drain_node(ports::ClusterPort& cluster, const std::string& node_id, const
         const auto node = ports::call_sync<cluster::NodeGetResponse>(cluster, "Node.Get", request);
         if (!node || !node->has_node() || node->node().has_drain_strategy()) continue;
         const auto allocs = ports::call_sync<cluster::AllocGetManyResponse>(cluster, "Node.Allocations", request);
-        if (!allocs || !nothing_runs(*allocs, how.ignore_system_jobs())) continue;
+        if (!allocs) continue;
+        if (!nothing_runs(*allocs, how.ignore_system_jobs())) {
+            // An operator's drain takes precedence, and may have left the system jobs. A failure is retried.
+            if (drained_by_operator(node->node()))
+                static_cast<void>(
+                    ports::call_sync<cluster::NodeUpdateResponse>(cluster, "Node.UpdateDrain", drain));
+            continue;
+        }
         if (disks_fetched(cluster, secret, *allocs)) return {};
         if (!std::exchange(logged, true))
             log::info("agent", "waiting for replacements to fetch this node's disks");

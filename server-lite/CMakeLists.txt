@@ -36,6 +36,7 @@ drover_room(NAME server-lite PCH FULL SUBS etcd gossip
     etcd/open.cpp members.cpp open_log.cpp peers_file.cpp voters.cpp keyring/key_exchange.cpp
     scheduler/gang_ranks.cpp scheduler/hardware.cpp scheduler/locality.cpp
     joinable_server.cpp rpc/node_claim.cpp unused_cluster.cpp
+    access/node_tokens.cpp rpc/node_admission.cpp rpc/node_identity_endpoint.cpp
     leader/journeys.cpp telemetry/journey.cpp telemetry/measures.cpp telemetry/trace_sender.cpp
     handover.cpp rpc/client_allocs.cpp rpc/job_status_endpoint.cpp rpc/node_eval_endpoint.cpp
     broker/rejections.cpp broker/turns.cpp fsm/apply_csi.cpp fsm/proposals.cpp leader/csi_attacher.cpp leader/csi_calls.cpp state/csi_plugins.cpp
@@ -59,6 +60,7 @@ drover_test(NAME server_handover PCH FULL DEPS server-lite SRCS handover_test.cp
 drover_test(NAME server_access PCH FULL DEPS server-lite SRCS access/callers_test.cpp)
 drover_test(NAME server_etcd PCH FULL DEPS server-lite http_testing SRCS etcd/etcd_faults_test.cpp etcd/etcd_log_test.cpp)
 drover_test(NAME server_replicas PCH FULL DEPS server-lite simulation jobspec SRCS leader/replicas_test.cpp voters_test.cpp)
+drover_test(NAME server_node_access PCH FULL DEPS server-lite simulation jobspec SRCS rpc/node_admission_test.cpp)
 drover_test(NAME server_tls PCH FULL DEPS server-lite simulation jobspec tls SRCS rpc/cluster_tls_test.cpp)
 drover_test(NAME gossip PCH FULL DEPS gossip SRCS gossip/pool_test.cpp)
 drover_test(NAME gossip_simulation LABEL sim PCH FULL DEPS gossip SRCS gossip/simulation_test.cpp)

@@ -45,6 +45,14 @@ void check_ranges(std::string& findings, const AgentConfig& c) {
     duration("server: batch_eval_gc_threshold", server.batch_eval_gc_threshold(), 0);
     duration("server: deployment_gc_threshold", server.deployment_gc_threshold(), 0);
     duration("server: node_gc_threshold", server.node_gc_threshold(), 0);
+    const auto& introduction = server.client_introduction();
+    if (const auto& level = introduction.enforcement();
+        level != "none" && level != "warn" && level != "strict")
+        findings += fmt::format(
+            "server: client_introduction: enforcement is {:?}, expected none, warn or strict\n", level);
+    duration("server: client_introduction: default_identity_ttl", introduction.default_identity_ttl(),
+             kSecond);
+    duration("server: client_introduction: max_identity_ttl", introduction.max_identity_ttl(), kSecond);
     if (server.backup().has_interval())
         duration("server: backup: interval", server.backup().interval(), kSecond);
     if (server.backup().has_retain()) number("server: backup: retain", server.backup().retain(), 1, 10'000);

@@ -108,6 +108,7 @@ constexpr std::string_view kWorking[] = {
     "server.enabled",
     "server.authoritative_region",
     "server.bootstrap_expect",
+    "server.client_introduction",
     "server.data_dir",
     "server.encrypt",
     "server.server_join",

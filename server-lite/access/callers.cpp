@@ -7,14 +7,14 @@
 #include "jwt/token.h"
 #include "model/own_variables.h"
 #include "model/status.h"
+#include "server-lite/access/cluster_token.h"
 
 namespace drover::server {
 namespace {
 
 constexpr std::string_view kAnonymous = "anonymous";
 constexpr std::string_view kManagement = "management";
-constexpr const char* kAudience =
-    "nomadproject.io";                  // of the default identity. One for others is no key to this cluster
+constexpr int64_t kWorkloadLeewayNs = kMinute;
 constexpr size_t kKnownMax = 1u << 15;  // identities come and go
 
 void add_policy(acl::Rights& rights, const State& state, std::string_view name) {
@@ -120,13 +120,7 @@ Result<CallerPtr> Callers::find_out(const State& state, const std::string& secre
 }
 
 Result<CallerPtr> Callers::find_workload(const State& state, const std::string& token) const {
-    const auto key = state.signing_keys.get(jwt::key_id_of(token));
-    if (!key) return permission_denied();
-    DROVER_TRY(const auto keys, jwt::PublicKeys::from_jwks(key->public_key()));
-    jwt::Expected expected;
-    expected.audiences = {kAudience};
-    expected.life_without_expiry_ns = 0;
-    const auto claims = jwt::verify(keys, token, expected, runtime_.unix_now());
+    const auto claims = verify_cluster_token(state, token, runtime_.unix_now(), kWorkloadLeewayNs);
     if (!claims) {  // the caller learns no more than that it is refused
         log::debug("server.access", "a signed identity is refused", {{"why", claims.error().message()}});
         return permission_denied();
@@ -134,7 +128,7 @@ Result<CallerPtr> Callers::find_workload(const State& state, const std::string& 
     Workload workload;
     workload.alloc_id = claims->value("nomad_allocation_id", "");
     if (const auto expires = claims->find("exp"); expires != claims->end())
-        workload.expires = expires->get<int64_t>() * kSecond + expected.leeway_ns;
+        workload.expires = expires->get<int64_t>() * kSecond + kWorkloadLeewayNs;
     const auto record = state.alloc(workload.alloc_id);
     if (!record) return permission_denied();
     const auto& alloc = *record->alloc;

@@ -42,6 +42,7 @@ Judge::Judge(const google::protobuf::MethodDescriptor& method) {
     const auto need = acl::Need::parse(policy.right());
     DROVER_ASSERT(need.has_value());
     need_ = *need;
+    method_ = method.service()->name() + "." + method.name();
     of_object_ = policy.in() == cluster::OBJECTS;
     lists_ = method.output_type() == cluster::AllocListResponse::descriptor();
     const auto& request = *method.input_type();
@@ -77,7 +78,7 @@ Status Judge::may(const Caller& caller, const State& state, const Message& reque
     const auto asked = asked_namespace(request);
     const bool here = asked == "*" ? caller.rights.may_somewhere(need) : caller.rights.may(need, asked);
     if (need_.workload && caller.workload) return {};
-    if (need_.client && asked == "*") return {};  // a list, of what the caller sees
+    if (need_.workload && asked == "*") return {};  // a list of services, which Sight filters
     if (!of_object_) return here ? Status() : permission_denied();
     const std::string* of = nullptr;
     std::string_view what;
@@ -106,10 +107,12 @@ Status Judge::may_use_variable(const Caller& caller, const Message& request) con
                                                                                 : permission_denied();
 }
 
-// A node looks at nodes and agents, and drains itself.
+// The operator RPCs that a client agent needs: the node list for DNS, and the rest for drain_on_shutdown.
 bool Judge::may_as_node(const model::Node& node, const Message& request) const {
-    if (need_.scope != acl::Scope::Node && need_.scope != acl::Scope::Agent) return false;
-    return need_.any_of == acl::capability(need_.scope, "read") || node_.of(request) == node.id();
+    if (method_ == "Node.List" || method_ == "Node.Allocations") return true;  // the latter filters
+    if (node_.of(request) != node.id()) return false;
+    const auto* drain = dynamic_cast<const cluster::NodeUpdateDrainRequest*>(&request);
+    return drain ? drain->has_drain_spec() : method_ == "Node.Get";
 }
 
 }  // namespace drover::server

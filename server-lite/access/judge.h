@@ -33,6 +33,7 @@ class Judge {
     Status may_use_variable(const Caller& caller, const Message& request) const;
     bool may_as_node(const model::Node& node, const Message& request) const;
 
+    std::string method_;  // "Node.Get"
     acl::Need need_;
     bool of_object_;      // its namespace counts, not that of the request
     bool lists_;          // what belongs to the object: nothing, where there is none

@@ -13,13 +13,13 @@ const Caller* Onlooker::caller() const {
 
 bool Onlooker::reads(const std::string& ns) const {
     static const auto kNeed = acl::Need::parse("read-job").value();
-    return caller() && (caller()->node || caller()->rights.may(kNeed, ns));
+    return caller() && caller()->rights.may(kNeed, ns);
 }
 
 bool Onlooker::reads_alloc(const std::string& id) const {
     if (const auto record = state_.alloc(id)) return reads(record->alloc->namespace_());
     // It was collected, and nobody knows its namespace any more.
-    return caller() && (caller()->node || caller()->rights.management());
+    return caller() && caller()->rights.management();
 }
 
 }  // namespace drover::server

@@ -18,20 +18,22 @@ class Sight {
     const Caller& caller() const { return *caller_; }
     // Whether there may be anything to see. The door asks this itself where a method has one right.
     bool may_look() const {
-        if (caller_->node || need_.scope == acl::Scope::Variables) return true;
+        if (open_to_node() || need_.scope == acl::Scope::Variables) return true;
         return everywhere_ ? caller_->rights.may_somewhere(need_) : caller_->rights.may(need_, namespace_);
     }
     bool everywhere() const { return everywhere_; }
     const std::string& asked() const { return namespace_; }
     bool sees(std::string_view ns) const {
         if (!everywhere_) return ns == namespace_;
-        return caller_->node || caller_->rights.may(need_, ns);
+        return open_to_node() || caller_->rights.may(need_, ns);
     }
     bool sees_variable(const std::string& ns, const std::string& path) const {
         return (everywhere_ || ns == namespace_) && caller_->rights.may_use_variable(need_.any_of, ns, path);
     }
 
  private:
+    bool open_to_node() const { return caller_->node && need_.client; }
+
     CallerPtr caller_;
     acl::Need need_;
     std::string namespace_;

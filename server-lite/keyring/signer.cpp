@@ -4,6 +4,7 @@
 #include "base/log.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
+#include "server-lite/access/node_tokens.h"
 #include "server-lite/keyring/keyring.h"
 #include "server-lite/leader/term.h"
 
@@ -95,7 +96,7 @@ void Signer::look() {
     state->signing_keys.each([&](std::string_view, const RowPtr<SigningKeys>& key) {
         if (key->ended_index() != 0) ended.push_back(key);
     });
-    if (ended.empty()) return;
+    if (ended.empty() || nodes_need_old_keys(term_.core, *state)) return;
     uint64_t oldest = state->index;
     state->allocs.each([&](std::string_view, const AllocPtr& record) {
         if (!record->brief.client_terminal) oldest = std::min(oldest, record->brief.create_index);

@@ -260,8 +260,7 @@ void register_access_endpoints(Endpoints& e) {
             if (alloc && need->any_of == acl::capability(acl::Scope::Namespace, "alloc-exec") &&
                 is_on_the_node(*alloc, r.task()) && !who->rights.may(on_the_node, alloc->alloc->namespace_()))
                 return permission_denied();
-            const bool own = who->node && need->any_of == acl::capability(need->scope, "read");
-            out.set_allowed(alloc || own || who->rights.may(*need, namespace_of(r.query())));
+            out.set_allowed(alloc || who->rights.may(*need, namespace_of(r.query())));
             out.set_everything(!core.callers.enabled());
             if (!out.allowed()) return s.index;
             if (alloc) out.set_object_namespace(alloc->alloc->namespace_());

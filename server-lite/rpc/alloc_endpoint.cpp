@@ -85,7 +85,8 @@ void register_alloc_endpoints(Endpoints& e) {
             for (const auto& id : r.alloc_ids()) keys.push_back(watch::row<Allocs>(id));
             return keys;
         },
-        [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+        [&core](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+            DROVER_TRY(const auto caller, core.callers.of(s, r.query().auth_token()));
             const auto askers = s.nodes.in(Nodes::BySecret, r.query().auth_token());
             const std::string asker = askers.empty() ? "" : askers[0]->id();
             uint64_t index = 0;
@@ -96,10 +97,12 @@ void register_alloc_endpoints(Endpoints& e) {
                         out.set_partial(true);
                         break;
                     }
+                    // A node waits on the index of a predecessor or successor without reading it.
+                    index = std::max(index, record->brief.modify_index);
+                    if (record->brief.node_id != asker && !caller->rights.management()) continue;
                     const auto alloc = client_alloc(s, *record, asker);
                     out.add_allocs()->ParseFromString(alloc);
                     bytes += alloc.size();
-                    index = std::max(index, record->brief.modify_index);
                 }
             return index != 0 ? index : s.table(TableId::Allocs);
         });

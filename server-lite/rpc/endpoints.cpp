@@ -55,6 +55,7 @@ Endpoints::Endpoints(Core& core, ports::ClusterPort& cluster) : core_(core), clu
     register_alloc_endpoints(*this);
     register_node_endpoints(*this);
     register_node_eval_endpoints(*this);
+    register_node_identity_endpoints(*this);
     register_pool_endpoints(*this);
     register_search_endpoints(*this);
     register_service_endpoints(*this);

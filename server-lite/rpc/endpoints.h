@@ -177,6 +177,7 @@ void register_scaling_endpoints(Endpoints& endpoints);
 void register_alloc_endpoints(Endpoints& endpoints);
 void register_node_endpoints(Endpoints& endpoints);
 void register_node_eval_endpoints(Endpoints& endpoints);
+void register_node_identity_endpoints(Endpoints& endpoints);
 void register_pool_endpoints(Endpoints& endpoints);
 void register_search_endpoints(Endpoints& endpoints);
 void register_service_endpoints(Endpoints& endpoints);

@@ -58,7 +58,7 @@ const std::string& namespace_of_row(const auto& row) {
 // What a caller needs to be told of a row.
 bool may_see(const Caller& caller, const model::Node&) {
     static const auto kNeed = acl::Need::parse("node:read").value();
-    return caller.node || caller.rights.may(kNeed);
+    return caller.rights.may(kNeed);
 }
 bool may_see(const Caller& caller, const cmd::StoredVariable& variable) {
     static const auto kList = acl::capability(acl::Scope::Variables, "list").value();

@@ -114,7 +114,7 @@ Status admit(Core& core, const State& state, Job& job, const std::string& ns,
             known = node->node_pool() == job.node_pool();
             return !known;
         });
-        if (!known)
+        if (!known && !state.node_pools.get(job.node_pool()))
             return make_error(Code::InvalidArgument, "job \"{}\" is in nonexistent node pool \"{}\"",
                               job.id(), job.node_pool());
     }

@@ -9,10 +9,12 @@
 #include "model/status.h"
 #include "model/volumes.h"
 #include "proto/agent/config.pb.h"
+#include "server-lite/access/node_tokens.h"
 #include "server-lite/broker/client_updates.h"
 #include "server-lite/leader/term.h"
 #include "server-lite/rpc/client_allocs.h"
 #include "server-lite/rpc/endpoints.h"
+#include "server-lite/rpc/node_admission.h"
 #include "server-lite/rpc/node_claim.h"
 #include "server-lite/rpc/servers.h"
 #include "server-lite/scheduler/disconnect.h"
@@ -29,6 +31,7 @@ void fill(Core& core, NodeHeartbeatResponse& response, const std::string& node_i
     const auto term = core.term();  // of another leader it hears when it asks there
     response.set_heartbeat_ttl_ns(term ? term->heartbeats.reset(node_id) : core.config.min_heartbeat_ttl());
     for (auto& address : server_addresses(core)) response.add_servers(std::move(address));
+    response.set_identity_required(requires_introduction(core));
     const auto state = core.store.snapshot();
     if (const auto node = state->node(node_id))  // a restored state knows nothing of what the node said since
         response.set_given_up_index(std::max(node->last_missed_heartbeat_index(), state->restored));
@@ -77,9 +80,10 @@ void node_register(Core& core, const cluster::NodeRegisterRequest& r,
     if (node.status() != model::kNodeStatusInit && node.status() != model::kNodeStatusReady)
         return done(make_error(Code::InvalidArgument, "invalid status \"{}\" for client registration",
                                node.status()));
-    node.set_computed_class(computed_class(node));
 
     const auto state = core.store.snapshot();
+    sanitize_registration(*state, node);
+    node.set_computed_class(computed_class(node));
     // Its allocations would not be in this cluster's list, so the client would end them and remove their data.
     if (!r.cluster_id().empty() && r.cluster_id() != state->cluster_id)
         return done(make_error(Code::FailedPrecondition,
@@ -96,6 +100,8 @@ void node_register(Core& core, const cluster::NodeRegisterRequest& r,
     if (existing && !check_secret(*existing, node.secret_id()))
         return done(
             make_error(Code::PermissionDenied, "node secret ID does not match. Not registering node."));
+    if (auto admitted = check_introduction(core, *state, node, r); !admitted)
+        return done(std::move(admitted).error());
     if (existing) {
         const auto term = core.term();
         const auto contact = term ? term->heartbeats.contact(node.id()) : Heartbeats::Contact();
@@ -217,6 +223,13 @@ void node_update_drain(Core& core, const cluster::NodeUpdateDrainRequest& r,
     const auto state = core.store.snapshot();
     const auto node = state->node(r.node_id());
     if (!node) return done(make_error(Code::NotFound, "node not found"));
+    // A node that shuts down joins a drain in progress, and cannot change its deadline.
+    if (node->has_drain_strategy() && check_secret(*node, r.write().auth_token())) {
+        cluster::NodeUpdateResponse response;
+        response.mutable_meta()->set_index(node->modify_index());
+        response.set_node_modify_index(node->modify_index());
+        return done(std::move(response));
+    }
     const int64_t now = core.runtime.unix_now();
     cmd::Command command;
     command.set_request_id(r.write().request_id());
@@ -431,11 +444,13 @@ void register_node_endpoints(Endpoints& e) {
             auto query = r.query();
             query.set_namespace_("*");
             DROVER_TRY(const auto sight, e.sight(query, "read-job"));
+            const bool own = sight.caller().node && sight.caller().node->id() == r.node_id();
             const auto onlooker = e.onlooker(r.query(), s);
             // Not the table's: whole allocations are too much to be sent for a change on another node.
             uint64_t index = s.usage_of(r.node_id()).placed_index;  // moves with removals too
             for (const auto& record : s.node_allocs(r.node_id())) {
-                if (sight.sees(record->brief.ns)) *out.add_allocs() = onlooker.shown(full_alloc(*record));
+                if (own || sight.sees(record->brief.ns))
+                    *out.add_allocs() = onlooker.shown(full_alloc(*record));
                 index = std::max(index, record->brief.modify_index);
             }
             return index != 0 ? index : s.table(TableId::Allocs);

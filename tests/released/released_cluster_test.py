@@ -25,7 +25,10 @@ RUNNING = [alloc for alloc in RELEASE.response("allocations") if alloc["ClientSt
 
 # Fields that the release reported wrongly, with the value required now. A fix adds its rows and their reason, as in
 #     "acl_token.ExpirationTTL": "800000h0m0s",  # the TTL was always reported as zero
-CORRECTED: dict[str, Any] = {}
+CORRECTED: dict[str, Any] = {
+    # Nodes had no identities, so their TTL was reported as zero.
+    **{f"node_pools.{i}.NodeIdentityTTL": 24 * 3600 * 10**9 for i in range(len(RELEASE.response("node_pools")))},
+}
 
 # Fields that change by running, as regular expressions over Difference.path.
 RUNNING_ALLOC = rf"(allocation|volume_host.Allocations.\d|allocations.({'|'.join(one['ID'] for one in RUNNING)}))"

@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: Apache-2.0
+// Verifies the JWTs that this cluster signs for its own use.
+#pragma once
+#include "jwt/token.h"
+#include "server-lite/state/state.h"
+
+namespace drover::server {
+
+// Tokens for other audiences, such as Vault, grant nothing here.
+inline constexpr const char* kClusterAudience = "nomadproject.io";
+
+inline Result<jwt::Claims> verify_cluster_token(const State& state, const std::string& token, int64_t now,
+                                                int64_t leeway_ns) {
+    const auto key = state.signing_keys.get(jwt::key_id_of(token));
+    if (!key) return make_error(Code::Unauthenticated, "the token is not signed by a key of this cluster");
+    DROVER_TRY(const auto keys, jwt::PublicKeys::from_jwks(key->public_key()));
+    jwt::Expected expected;
+    expected.audiences = {kClusterAudience};
+    expected.leeway_ns = leeway_ns;
+    expected.life_without_expiry_ns = 0;
+    return jwt::verify(keys, token, expected, now);
+}
+
+}  // namespace drover::server

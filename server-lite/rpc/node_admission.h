@@ -1,0 +1,20 @@
+// SPDX-License-Identifier: Apache-2.0
+// Decides whether a node may register, and which parts of its registration the servers accept.
+#pragma once
+#include "proto/cluster/cluster.pb.h"
+#include "server-lite/core.h"
+
+namespace drover::server {
+
+// Clears the fields that servers set, and the CSI plugins that no allocation on the node provides.
+void sanitize_registration(const State& state, model::Node& node);
+
+// Applies server.client_introduction to a new node, or to one that changes its pool. `node` is the request's
+// node with defaults filled in. The caller has checked the secret of a known node.
+Status check_introduction(const Core& core, const State& state, const model::Node& node,
+                          const cluster::NodeRegisterRequest& request);
+
+// The name of a pool that a node can be in.
+Status check_node_pool_name(const std::string& name);
+
+}  // namespace drover::server

@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+// The NodeIdentities service: signs introduction tokens and node identities.
+#include "model/status.h"
+#include "proto/agent/config.pb.h"
+#include "proto/cluster/node_identities.pb.h"
+#include "server-lite/access/node_tokens.h"
+#include "server-lite/leader/term.h"
+#include "server-lite/rpc/endpoints.h"
+#include "server-lite/rpc/node_admission.h"
+#include "server-lite/scheduler/disconnect.h"
+
+namespace drover::server {
+namespace {
+
+constexpr size_t kIntroducedNameBytesMax = 512;
+
+Result<jwt::Claims> requested_introduction(const Core& core, const cluster::NodeIntroductionRequest& r) {
+    const auto pool = r.node_pool().empty() ? std::string(model::kNodePoolDefault) : r.node_pool();
+    DROVER_CHECK(check_node_pool_name(pool));
+    if (r.node_name().size() > kIntroducedNameBytesMax)
+        return make_error(Code::InvalidArgument, "NodeName has {} bytes, expected at most {}",
+                          r.node_name().size(), kIntroducedNameBytesMax);
+    if (r.ttl() < 0)
+        return make_error(Code::InvalidArgument, "TTL is {}, expected a positive duration",
+                          format_duration(r.ttl()));
+    const auto& config = core.config.client_introduction();
+    const int64_t ttl_ns = r.ttl() == 0 ? config.default_identity_ttl() : r.ttl();
+    return introduction_claims(core, pool, r.node_name(), std::min(ttl_ns, config.max_identity_ttl()));
+}
+
+Result<jwt::Claims> requested_node_identity(const Core& core, const cluster::NodeIdentityRequest& r) {
+    const auto state = core.store.snapshot();
+    DROVER_TRY(const auto node, asking_node(*state, r.node_id(), r.secret_id()));
+    // Otherwise an ineligible node could stay down until it is garbage-collected, and return as eligible.
+    if (is_cut_off(node.get()))
+        return make_error(Code::FailedPrecondition, "node {} is {}: retry after its next heartbeat",
+                          node->id(), node->status());
+    return node_identity_claims(core, *state, *node);
+}
+
+void sign_node_token(Core& core, const Result<jwt::Claims>& claims,
+                     const std::function<void(Result<cluster::NodeTokenResponse>)>& done) {
+    if (!claims) return done(claims.error());
+    const auto term = core.term();
+    if (!term) return done(Core::not_leading());
+    term->signer.active([claims, done](const Result<jwt::SigningKey>& key) {
+        if (!key) return done(key.error());
+        auto token = jwt::sign(*key, *claims);
+        if (!token) return done(std::move(token).error());
+        cluster::NodeTokenResponse response;
+        response.set_jwt(std::move(*token));
+        done(std::move(response));
+    });
+}
+
+}  // namespace
+
+void register_node_identity_endpoints(Endpoints& e) {
+    auto& core = e.core();
+    e.answer<cluster::NodeIntroductionRequest, cluster::NodeTokenResponse>(
+        "NodeIdentities.Introduce",
+        [&core](auto r, auto done) { sign_node_token(core, requested_introduction(core, *r), done); });
+    e.answer<cluster::NodeIdentityRequest, cluster::NodeTokenResponse>(
+        "NodeIdentities.Renew",
+        [&core](auto r, auto done) { sign_node_token(core, requested_node_identity(core, *r), done); });
+}
+
+}  // namespace drover::server
