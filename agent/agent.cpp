@@ -13,6 +13,7 @@
 #include "agent/host/plugin_host.h"
 #include "agent/host/record.h"
 #include "agent/link/known_servers.h"
+#include "agent/link/node_credentials.h"
 #include "agent/link/remote_cluster.h"
 #include "agent/link/server_link.h"
 #include "agent/logs/logd_client.h"
@@ -121,6 +122,7 @@ class ClientAgent::Impl {
     std::unique_ptr<RunnerContext> context_;
     std::unique_ptr<AllocRegistry> registry_;
     std::shared_ptr<HostVolumes> volumes_;
+    std::unique_ptr<NodeCredentials> credentials_;
     std::unique_ptr<ServerLink> link_;
     std::unique_ptr<NodeMetrics> metrics_;
     std::unique_ptr<NodeService> service_;
@@ -323,19 +325,11 @@ void ClientAgent::Impl::make_link() {
     volumes_ = std::make_shared<HostVolumes>(io_, *removal_pool_, cluster_, identity_, client_);
     volumes_->restore(boot_id_);
     callbacks.volumes_wait = [this] { volumes_->look(); };
-    if (auto* remote = dynamic_cast<RemoteCluster*>(&cluster_)) {
-        if (auto known = load_servers(client_.state_dir()))
-            remote->set_servers(std::move(*known));
-        else
-            log::warn(kComponent, "cannot read which servers there were",
-                      {{"error", known.error().message()}});
-        callbacks.servers = [this, remote](std::vector<std::string> servers) {
-            if (auto saved = save_servers(client_.state_dir(), servers); !saved)
-                log::warn(kComponent, "cannot write down where the servers are",
-                          {{"error", saved.error().message()}});
-            remote->set_servers(std::move(servers));
-        };
-    }
+    if (auto* remote = dynamic_cast<RemoteCluster*>(&cluster_))
+        callbacks.servers = track_servers(client_.state_dir(), *remote);
+    credentials_ = std::make_unique<NodeCredentials>(io_, cluster_, identity_, client_.state_dir(),
+                                                     options_.intro_token);
+    callbacks.credentials = credentials_.get();
     link_ = std::make_unique<ServerLink>(io_, cluster_, std::move(callbacks), ServerLink::Timing{});
     driver_changes_ = host_->on_driver_change([this](const DriverStatus& status) {
         change_node([&](model::Node& node) { PluginHost::apply(status, node); });
@@ -349,6 +343,7 @@ void ClientAgent::Impl::make_service() {
     NodeService::Sources sources;
     sources.node_id = identity_.node_id;
     sources.node_secret = identity_.secret_id;
+    sources.credentials = credentials_.get();
     sources.registry = registry_.get();
     sources.alloc_root = client_.alloc_dir();
     sources.disable_remote_exec = client_.disable_remote_exec();

@@ -7,6 +7,7 @@
 #include <thread>
 
 #include "agent/devices/device_manager.h"
+#include "agent/link/node_credentials.h"
 #include "agent/logs/follow.h"
 #include "agent/metrics/node_metrics.h"
 #include "agent/network/alloc_network.h"
@@ -209,6 +210,14 @@ std::map<std::string, std::map<std::string, std::string>> NodeService::stats() c
 
 std::string NodeService::plugin_status_json() const {
     return sources_.plugin_status_json();
+}
+
+Result<std::string> NodeService::identity_claims_json() {
+    return sources_.credentials->claims_json();
+}
+
+Status NodeService::renew_identity() {
+    return sources_.credentials->renew();
 }
 
 Status NodeService::restart_plugin(const std::string& name) {

@@ -16,6 +16,7 @@ namespace drover::agent {
 
 class CheckResults;
 class DeviceManager;
+class NodeCredentials;
 class NodeMetrics;
 
 class NodeService : public ports::NodePort {
@@ -30,6 +31,7 @@ class NodeService : public ports::NodePort {
         const DeviceManager* devices = nullptr;
         const CheckResults* checks = nullptr;
         NodeMetrics* metrics = nullptr;
+        NodeCredentials* credentials = nullptr;
         std::function<std::string()> plugin_status_json;
         std::function<void(const std::string& name, std::function<void(Status)> done)> restart_plugin;
     };
@@ -37,6 +39,8 @@ class NodeService : public ports::NodePort {
     ~NodeService() override;
 
     std::string node_id() const override;
+    Result<std::string> identity_claims_json() override;
+    Status renew_identity() override;
     bool has_alloc(const std::string& alloc_id) const override;
     Result<std::vector<model::AllocFileInfo>> list_files(const std::string& alloc_id,
                                                          const std::string& path) override;

@@ -7,7 +7,7 @@ drover_room(NAME cli PCH FULL
        misc_verbs.cpp monitor.cpp namespace_verbs.cpp node_shutdown.cpp node_status.cpp node_verbs.cpp plugin_check.cpp plugin_check_config.cpp
        acl_login_verbs.cpp acl_verbs.cpp login.cpp login_callback.cpp plugin_new.cpp plugin_verbs.cpp quota_text.cpp quota_verbs.cpp raft_verbs.cpp service_verbs.cpp show.cpp snapshot_verbs.cpp spec_file.cpp support.cpp var_answer.cpp var_lock.cpp var_spec.cpp var_verbs.cpp verbs.cpp verbs_acl.cpp verbs_alloc.cpp verbs_catalogue.cpp verbs_deployment.cpp verbs_job.cpp verbs_login.cpp verbs_namespace.cpp verbs_operator.cpp verbs_server.cpp verbs_var.cpp first_failure.cpp tls_verbs.cpp
        job_restart.cpp job_versions.cpp verbs_volume.cpp volume_verbs.cpp simulate.cpp hardware_text.cpp
-       csi_verbs.cpp debug_redact.cpp debug_verb.cpp
+       csi_verbs.cpp debug_redact.cpp debug_verb.cpp node_access_verbs.cpp
        alloc_copy.cpp alloc_download.cpp alloc_port_forward.cpp complete.cpp completion_scripts.cpp fmt_files.cpp man_pages.cpp top.cpp verbs_comfort.cpp
   DEPS base proto template model hcl jobspec ports api fingerprint server-lite tls LIBS re2 drover_simulation drover_agent_host drover_sdk_testing)
 

@@ -105,6 +105,13 @@ const std::vector<AgentFlag>& rows() {
              [](AgentConfig& c) { return c.mutable_client()->mutable_node_class(); }),
         text("node-pool", "Pool of the node.",
              [](AgentConfig& c) { return c.mutable_client()->mutable_node_pool(); }),
+        {"client-intro-token", false,
+         "A token from 'node intro create'. NOMAD_CLIENT_INTRO_TOKEN overrides it; without either, the "
+         "client reads intro_token.jwt in its state directory.",
+         [](AgentFlags& f, AgentConfig&, const std::string& v) -> Status {
+             f.intro_token = v;
+             return {};
+         }},
         {"servers", false, "Servers of the client, host:port; a comma list, or given several times.",
          [](AgentFlags&, AgentConfig& c, const std::string& v) -> Status {
              for (const std::string& server : split(v, ','))

@@ -17,6 +17,7 @@ struct AgentFlags {
     bool dev = false;
     bool help = false;
     std::vector<std::string> config_paths;
+    std::string intro_token;
 };
 
 // Parses Go-style flags (-flag value, -flag=value, --flag) into `flags` and `layer`. InvalidArgument names

@@ -281,6 +281,8 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
         return kExitOk;
     }
     AgentSettings settings;
+    const char* intro_token = std::getenv("NOMAD_CLIENT_INTRO_TOKEN");
+    settings.intro_token = intro_token && *intro_token ? intro_token : flags.intro_token;
     settings.dev = flags.dev;
     auto config = read_config(flags, layer, settings.config_files);
     if (!config) return fail(config.error());

@@ -204,6 +204,7 @@ Status AgentProcess::start_client() {
     o.vaults = vaults_;
     DROVER_TRY(sockets_, ports::TaskSockets::create());
     o.sockets = sockets_;
+    o.intro_token = settings_.intro_token;
     http::ClientOptions peers;
     if (tls_->identity()) peers.tls = {.identity = tls_->identity(), .names = tls_->agent_names("")};
     o.peers = std::make_shared<const http::Client>(std::move(peers));

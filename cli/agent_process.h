@@ -49,6 +49,7 @@ namespace drover::cli {
 struct AgentSettings {
     agentconfig::AgentConfig config;  // merged, with addresses and advertise complete (host:port)
     std::vector<std::string> config_files;
+    std::string intro_token;
     std::vector<std::string> config_paths;  // the values of -config
     bool dev = false;
     std::string data_dir;                   // of config, or a temporary one

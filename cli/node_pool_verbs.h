@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The verbs that show who is in a node pool.
+// The verbs that show and control who is in a node pool.
 #pragma once
 #include "cli/command.h"
 
@@ -7,5 +7,6 @@ namespace drover::cli {
 
 int node_pool_nodes(Invocation& in);
 int node_pool_jobs(Invocation& in);
+void add_node_access_verbs(std::vector<Command>& all);
 
 }  // namespace drover::cli

@@ -48,6 +48,8 @@ void add_groups(std::vector<Command>& all) {
     all.back().common = true;
     all.push_back(group("node", "Nodes: look at, drain"));
     all.back().common = true;
+    all.push_back(group("node identity", "Signed identities of nodes"));
+    all.push_back(group("node intro", "Introduction tokens for new clients"));
     all.push_back(group("node pool", "Node pools"));
     all.push_back(group("config", "Configuration files of agents"));
     all.push_back(group("eval", "Evaluations"));
@@ -389,6 +391,7 @@ const std::vector<Command>& commands() {
         add_volume_verbs(*all);
         add_sim_verb(*all);
         add_node_verbs(*all);
+        add_node_access_verbs(*all);
         add_cluster_verbs(*all);
         add_catalogue_verbs(*all);
         add_comfort_verbs(*all);

@@ -73,6 +73,7 @@ std::map<std::string, std::string> scrubbed_environment(char** environment) {
                                                     "JOURNAL_STREAM",
                                                     "INVOCATION_ID",
                                                     "NOMAD_TOKEN",
+                                                    "NOMAD_CLIENT_INTRO_TOKEN",
                                                     "DROVER_TOKEN",
                                                     "VAULT_TOKEN",
                                                     "CONSUL_HTTP_TOKEN"};

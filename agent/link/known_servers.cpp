@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/link/known_servers.h"
 
+#include "agent/link/remote_cluster.h"
 #include "base/files.h"
+#include "base/log.h"
 #include "base/strings.h"
 
 namespace drover::agent {
@@ -20,6 +22,20 @@ Result<std::vector<std::string>> load_servers(const std::string& client_dir) {
 
 Status save_servers(const std::string& client_dir, const std::vector<std::string>& servers) {
     return write_file_durable(client_dir + "/servers", join(servers, "\n") + "\n", 0600);
+}
+
+std::function<void(std::vector<std::string>)> track_servers(const std::string& client_dir,
+                                                            RemoteCluster& remote) {
+    if (auto known = load_servers(client_dir))
+        remote.set_servers(std::move(*known));
+    else
+        log::warn("client", "cannot read which servers there were", {{"error", known.error().message()}});
+    return [client_dir, &remote](std::vector<std::string> servers) {
+        if (auto saved = save_servers(client_dir, servers); !saved)
+            log::warn("client", "cannot write down where the servers are",
+                      {{"error", saved.error().message()}});
+        remote.set_servers(std::move(servers));
+    };
 }
 
 }  // namespace drover::agent

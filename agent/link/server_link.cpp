@@ -7,6 +7,7 @@
 #include <set>
 
 #include "agent/link/backoff.h"
+#include "agent/link/node_credentials.h"
 #include "agent/strand.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -82,6 +83,7 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
         *request.mutable_node() = *callbacks.node();
         request.mutable_node()->set_status(std::string(model::kNodeStatusInit));
         if (callbacks.cluster) request.set_cluster_id(callbacks.cluster());
+        if (callbacks.credentials) callbacks.credentials->add_to(request);
         request.mutable_write()->set_region(callbacks.region);
         (*request.mutable_node()->mutable_attributes())[model::kNodeInstanceAttribute] =
             callbacks.instance_id;
@@ -137,6 +139,8 @@ struct ServerLink::Impl : std::enable_shared_from_this<ServerLink::Impl> {
                 self.last_beat = mono_now();
                 self.take(*result);
                 self.expect_answer();
+                if (auto* credentials = self.callbacks.credentials)
+                    credentials->on_heartbeat(result->identity_required());
                 if (self.node_dirty) {
                     self.after(self.beat_timer, kNodeChangePauseNs, &Impl::register_node);
                 } else {

@@ -28,6 +28,8 @@ class Node;
 
 namespace drover::agent {
 
+class NodeCredentials;
+
 class ServerLink {
  public:
     struct Callbacks {
@@ -48,6 +50,7 @@ class ServerLink {
         // Each second while a heartbeat is overdue, with how long it has been.
         std::function<void(int64_t ns)> silent;
         std::function<void()> volumes_wait;  // to be made or removed here
+        NodeCredentials* credentials = nullptr;
     };
     struct Timing {
         int64_t retry_min_ns = 250'000'000;

@@ -11,6 +11,7 @@
 #include "base/strings.h"
 #include "model/volumes.h"
 #include "ports/node_port.h"
+#include "proto/cluster/node_identities.pb.h"
 
 namespace drover::api {
 namespace {
@@ -267,9 +268,9 @@ void collect_alloc(const ExchangePtr& exchange) {
 
 // For requests about a node: ?node_id= names it, without it this agent's own is meant.
 template <class Local>
-void at_node(const ExchangePtr& exchange, Local local) {
+void at_node(const ExchangePtr& exchange, Local local, const std::string& id_in_body = "") {
     auto* node = exchange->services.options.node;
-    auto id = exchange->request.param_or("node_id", "");
+    auto id = exchange->request.param_or("node_id", id_in_body);
     if (node && (id.empty() || id == node->node_id()))
         return exchange->run_blocking([exchange, node, local] { local(exchange, *node); });
     if (id.empty()) return exchange->fail(400, "client is not enabled on this agent: a node_id is needed");
@@ -282,6 +283,24 @@ void host_stats(const ExchangePtr& exchange) {
         if (!stats) return fail_client(on, stats.error());
         on->reply_json(model::json::encode(*stats));
     });
+}
+
+void get_node_identity(const ExchangePtr& exchange) {
+    at_node(exchange, [](const ExchangePtr& on, ports::NodePort& node) {
+        const auto claims = node.identity_claims_json();
+        if (!claims) return fail_client(on, claims.error());
+        on->reply_json(fmt::format(R"({{"Claims":{}}})", *claims));
+    });
+}
+
+void renew_node_identity(const ExchangePtr& exchange) {
+    cluster::NodeIdentityRequest body;
+    if (!trim(exchange->request.body).empty() && !read_body(exchange, body)) return;
+    const auto renew = [](const ExchangePtr& on, ports::NodePort& node) {
+        if (auto status = node.renew_identity(); !status) return fail_client(on, status.error());
+        on->reply_json("{}");
+    };
+    at_node(exchange, renew, body.node_id());
 }
 
 void collect_all(const ExchangePtr& exchange) {
@@ -332,6 +351,8 @@ constexpr Route kClientRoutes[] = {
     {"GET", "/v1/client/allocation/*/gc", collect_alloc, "submit-job|gc-allocation"},
     {"PUT", "/v1/client/allocation/*/gc", collect_alloc, "submit-job|gc-allocation"},
     {"GET", "/v1/client/stats", host_stats, "node:read"},
+    {"GET", "/v1/client/identity", get_node_identity, "node:read"},
+    {"PUT", "/v1/client/identity/renew", renew_node_identity, "node:write"},
     {"GET", "/v1/client/gc", collect_all, "node:write"},
     {"PUT", "/v1/client/gc", collect_all, "node:write"},
     {"GET", "/v1/client/metadata", not_supported},

@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// /v1/nodes, /v1/node/*, /v1/node/pools.
+// /v1/nodes, /v1/node/*, /v1/node/pools, and introduction tokens.
 #include "api/context.h"
 #include "api/router.h"
+#include "api/routes/access.h"
 #include "model/devices.h"
 #include "model/resources.h"
 #include "model/status.h"
 #include "proto/cluster/access.pb.h"
 #include "proto/cluster/node_evals.pb.h"
+#include "proto/cluster/node_identities.pb.h"
 #include "proto/cluster/node_pools.pb.h"
 
 namespace drover::api {
@@ -133,6 +135,36 @@ void get_pool(const ExchangePtr& exchange) {
         });
 }
 
+void answer_pool_written(const ExchangePtr& on, const cluster::WriteMeta& meta) {
+    on->reply(Response{.content_type = "", .headers = index_header(meta.index()), .body = ""});
+}
+
+void put_pool(const ExchangePtr& exchange) {
+    cluster::PutNodePoolRequest request;
+    if (!read_body(exchange, *request.mutable_pool())) return;
+    if (const auto& name = request.pool().name(); !exchange->args.empty() && exchange->args[0] != name)
+        return exchange->fail(400,
+                              fmt::format("Name is {:?}, but the path names {:?}", name, exchange->args[0]));
+    read_write(exchange, *request.mutable_write());
+    ask_access<cluster::WriteMeta>(exchange, "NodePools.Put", std::move(request), answer_pool_written);
+}
+
+void delete_pool(const ExchangePtr& exchange) {
+    cluster::DeleteByNameRequest request;
+    read_write(exchange, *request.mutable_write());
+    request.set_name(exchange->args[0]);
+    ask_access<cluster::WriteMeta>(exchange, "NodePools.Delete", std::move(request), answer_pool_written);
+}
+
+void create_intro_token(const ExchangePtr& exchange) {
+    cluster::NodeIntroductionRequest request;
+    if (!exchange->request.body.empty() && !read_body(exchange, request)) return;
+    read_write(exchange, *request.mutable_write());
+    ask_access<cluster::NodeTokenResponse>(
+        exchange, "NodeIdentities.Introduce", std::move(request),
+        [](const ExchangePtr& on, auto& response) { on->reply_json(model::json::encode(response)); });
+}
+
 // Goes on only for a caller who may read the pool; after `min_index`, unless that is 0.
 void ask_for_pool(const ExchangePtr& exchange, const cluster::QueryOptions& query, uint64_t min_index,
                   std::function<void(const ExchangePtr&, cluster::NodePoolListResponse&)> then) {
@@ -183,6 +215,9 @@ constexpr Route kNodeRoutes[] = {
     {"GET", "/v1/nodes", list_nodes},
     {"GET", "/v1/node/pools", list_pools},
     {"GET", "/v1/node/pool/*", get_pool},
+    {"PUT", "/v1/node/pools", put_pool},
+    {"PUT", "/v1/node/pool/*", put_pool},
+    {"DELETE", "/v1/node/pool/*", delete_pool},
     {"GET", "/v1/node/*/allocations", node_allocations},
     {"PUT", "/v1/node/*/drain", drain},
     {"PUT", "/v1/node/*/eligibility", eligibility},
@@ -192,6 +227,7 @@ constexpr Route kNodeRoutes[] = {
     {"PUT", "/v1/node/*/evaluate", evaluate_node},
     {"GET", "/v1/node/pool/*/nodes", pool_nodes},
     {"GET", "/v1/node/pool/*/jobs", pool_jobs},
+    {"PUT", "/v1/acl/identity/client-introduction-token", create_intro_token},
 };
 
 }  // namespace

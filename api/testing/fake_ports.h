@@ -177,6 +177,8 @@ class FakeNode final : public ports::NodePort {
     std::atomic<bool> stream_ended{false};
     std::string last_call;
 
+    Result<std::string> identity_claims_json() override { return std::string("{}"); }
+    Status renew_identity() override { return {}; }
     std::string node_id() const override { return id; }
     bool has_alloc(const std::string& alloc_id) const override { return alloc_id == alloc; }
     Result<std::vector<model::AllocFileInfo>> list_files(const std::string&, const std::string&) override {

@@ -64,6 +64,10 @@ class NodePort {
     virtual ~NodePort() = default;
 
     virtual std::string node_id() const = 0;
+    // Both may wait for the servers.
+    virtual Result<std::string> identity_claims_json() = 0;
+    virtual Status renew_identity() = 0;
+
     virtual bool has_alloc(const std::string& alloc_id) const = 0;
 
     // Paths are inside the allocation directory; leaving it, also by a symlink, is PermissionDenied.

@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+// NodeCredentials: the introduction token and the signed identity that a client presents when it registers.
+// Both only admit a node that the servers do not know in its pool, so a failure here never affects tasks.
+// Thread-safe.
+#pragma once
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <string>
+
+#include "agent/identity.h"
+#include "agent/strand.h"
+#include "ports/cluster_port.h"
+#include "proto/cluster/cluster.pb.h"
+
+namespace drover::agent {
+
+class NodeCredentials {
+ public:
+    // Destroy it after `io` has stopped.
+    NodeCredentials(boost::asio::io_context& io, ports::ClusterPort& cluster, Identity node,
+                    const std::string& state_dir, const std::string& intro_token);
+    ~NodeCredentials();
+
+    // Reads the token file each time, so that a refused client needs no restart.
+    void add_to(cluster::NodeRegisterRequest& request) const;
+    // Renews the identity when it is due. A node gets its first one when it is `required`, or on request.
+    void on_heartbeat(bool required);
+
+    // These wait for the servers: do not call them on a thread of `io`.
+    Status renew();
+    Result<std::string> claims_json();
+
+ private:
+    void fetch(std::function<void(Status)> done);
+    Status store(const std::string& token);
+    std::string identity() const;
+
+    ports::ClusterPort& cluster_;
+    const Identity node_;
+    const std::string intro_token_, intro_path_, identity_path_;
+    const std::shared_ptr<WayBack> way_back_;
+
+    mutable std::mutex mutex_;
+    std::string identity_;
+    int64_t renew_at_ns_ = 0;  // monotonic; due at each start, because the pool may have changed
+};
+
+}  // namespace drover::agent
