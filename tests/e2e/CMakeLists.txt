@@ -54,6 +54,7 @@ drover_python_test(NAME bootstrap_expect LABEL e2e SCRIPT bootstrap_expect_test.
 drover_python_test(NAME copied_client LABEL e2e SCRIPT copied_client_test.py TIMEOUT 600)
 drover_python_test(NAME nomad_state LABEL e2e SCRIPT nomad_state_test.py TIMEOUT 600)
 drover_python_test(NAME region_access LABEL e2e SCRIPT region_access_test.py TIMEOUT 600)
+drover_python_test(NAME nodes_access LABEL e2e SCRIPT ../isolation/nodes_access_test.py TIMEOUT 600)
 drover_python_test(NAME variables LABEL e2e SCRIPT variables_test.py TIMEOUT 600)
 drover_python_test(NAME var_lock LABEL e2e SCRIPT var_lock_test.py TIMEOUT 600)
 drover_python_test(NAME capabilities LABEL e2e SCRIPT capabilities_test.py TIMEOUT 600)

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Iterator
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
-from drover import DROVER, ApiError, wait_for  # noqa: E402
+from drover import DROVER, ApiError, job, task, wait_for  # noqa: E402
 from etcd_server import Etcd  # noqa: E402
 from secure_cluster import SecureAgent, SecureCluster, SecureServer, secure_cluster  # noqa: E402
 
@@ -91,6 +91,39 @@ class Upgrade(unittest.TestCase):
 
     def test_under_load_with_etcd(self) -> None:
         self.upgrade_under_load(self.cluster("etcd"))
+
+    def test_a_released_client_works_with_new_servers(self) -> None:
+        cluster = self.cluster("raft")
+        client = cluster.client
+        node = "/v1/node/" + Path(client.data_dir, "client/client-id").read_text()
+
+        def upgrade_servers(enforcement: str) -> None:
+            for server in cluster.servers:
+                server.add_config(f'server {{\n  client_introduction {{ enforcement = "{enforcement}" }}\n}}')
+                restart(cluster, server, DROVER)
+            wait_for("the feature level rises", lambda: level_in_use(cluster.leader()) > 1)
+
+        def run_job_with_variable(name: str) -> None:
+            leader = cluster.leader()
+            leader.put(f"/v1/var/nomad/jobs/{name}", {"Items": {"value": name}})
+            template = {"EmbeddedTmpl": '{{ with nomadVar "nomad/jobs/%s" }}{{ .value }}{{ end }}' % name,
+                        "DestPath": "local/value"}
+            leader.run_job(job(name, [task(Templates=[template])]))
+            alloc = leader.wait_running(name, 1)[0]["ID"]
+            self.assertEqual(Path(client.alloc_dir(alloc), "t/local/value").read_text(), name)
+
+        upgrade_servers("strict")
+        restart(cluster, client, self.old)
+        cluster.assert_intact()
+        run_job_with_variable("known")
+
+        # As a new node it cannot present a token, so it joins only without strict enforcement.
+        cluster.leader().put(node + "/purge")
+        wait_for("the refusal", lambda: "no introduction token" in client.log())
+        upgrade_servers("warn")
+        run_job_with_variable("new")
+        restart(cluster, client, DROVER)
+        self.assertEqual(client.get("/v1/client/identity")["Claims"]["nomad_node_pool"], "default")
 
     def upgrade_without_one_server(self, cluster: SecureCluster) -> SecureServer:
         """Returns the old server, which held the level back while it was stopped and has been removed."""
