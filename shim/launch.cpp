@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <sys/wait.h>
 
+#include "base/sys/task_output.h"
 #include "shim/failpoint.h"
 #include "shim/shim.h"
 
@@ -106,7 +107,7 @@ void child_settings(Shim& shim) {
 // A FIFO the shim holds is the task's as it is, read-write: then its pipe has a reader as long as the task lives, and
 // no write of it ends in SIGPIPE even if logd, shim and agent are all killed in the same moment.
 int open_output(int fifo_fd, const char* path) {
-    return fifo_fd >= 0 ? fifo_fd : open_path(path, O_WRONLY | O_APPEND | O_NOCTTY);
+    return fifo_fd >= 0 ? fifo_fd : sys::open_task_output(path, O_WRONLY | O_APPEND);
 }
 
 void child_stdio(Shim& shim) {
@@ -353,7 +354,7 @@ const char* open_fifos(Shim& shim, int* error_number) {
     for (int i = 0; i < 2; ++i) {
         // Read-write, so that it needs no reader. Not blocking, should it be another file: those the task opens itself.
         struct stat st {};
-        const int fd = open_path(paths[i], O_RDWR | O_NONBLOCK | O_NOCTTY);
+        const int fd = sys::open_task_output(paths[i], O_RDWR | O_NONBLOCK);
         if (fd < 0 && errno == ENOENT) return *error_number = errno, i == 0 ? "open stdout" : "open stderr";
         if (fd < 0) continue;  // the task's own try will tell why
         if (::fstat(fd, &st) == 0 && S_ISFIFO(st.st_mode) && ::fcntl(fd, F_SETFL, 0) == 0)

@@ -2,7 +2,7 @@
 # Processes that outlive the plugin. The shim's binary is carried inside this library (.incbin), so that a plugin brings
 # it along under any host.
 drover_room(NAME sdk_process ROOM plugin-sdk
-  SRCS exec_process.cpp exec_spawn.cpp process_host.cpp process_task.cpp process_watch.cpp
+  SRCS exec_process.cpp exec_spawn.cpp memory_dir.cpp process_host.cpp process_task.cpp process_watch.cpp
        shim_client.cpp signals.cpp spec_writer.cpp task_dir.cpp usage.cpp users.cpp
   DEPS base cgroup LIBS Threads::Threads)
 target_include_directories(drover_sdk_process PUBLIC ${PROJECT_SOURCE_DIR}/plugin-sdk/include)

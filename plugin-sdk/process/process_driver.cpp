@@ -8,12 +8,14 @@
 #include <csignal>
 #include <thread>
 
+#include "base/directory.h"
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "base/uuid.h"
 #include "drover/config.h"
 #include "drover/signals.h"
+#include "plugin-sdk/process/memory_dir.h"
 
 namespace drover::sdk {
 namespace {
@@ -38,7 +40,7 @@ const Schema<HandleState>& handle_schema() {
 
 // Before anything is started, so that the error names the path.
 Status check_output(const std::string& path, std::string_view which) {
-    if (path.empty() || path_exists(path)) return {};
+    if (path.empty() || path_exists(path)) return {};  // trusted path: existence check only
     return make_error(Code::NotFound, "{}: \"{}\" does not exist", which, path);
 }
 
@@ -64,7 +66,7 @@ bool has_group(const std::string& path) {
     if (!group) return false;
     const std::string dir =
         group->version() == cgroup::Version::V1 ? group->freezer_dir() : group->unified_dir();
-    return dir.empty() ? group->exists() : path_exists(dir);
+    return dir.empty() ? group->exists() : path_exists(dir);  // trusted path: cgroup
 }
 
 }  // namespace
@@ -119,10 +121,30 @@ cgroup::Limits resource_limits(const Resources& resources) {
 }
 
 std::string secret_file(const TaskConfig& config, std::string_view name) {
-    const std::string dir = join_path(config.task_dir(), "private");
-    struct stat st {};  // a task may have made one of its own
-    const bool ours = ::lstat(dir.c_str(), &st) == 0 && S_ISDIR(st.st_mode) && st.st_uid == ::geteuid();
-    return ours && (st.st_mode & 077) == 0 ? join_path(dir, name) : std::string();
+    const auto alloc = Directory::open(config.alloc_dir + "/");
+    if (!alloc) return "";
+    const auto dir = alloc->subdir(config.name + "/private");
+    // A task may have made one of its own.
+    const bool ours = dir && dir->self().owner.uid == ::geteuid() && (dir->self().mode & 077) == 0;
+    return ours ? join_path(dir->path(), name) : std::string();
+}
+
+std::string ProcessDriver::memory_dir(const std::string& task_id) const {
+    return join_path(state_dir(), ".memory/" + task_dir_name(task_id));
+}
+
+Result<std::string> ProcessDriver::memory_file(const TaskConfig& config, std::string_view name) const {
+    // The agent makes private/ only for tasks with secrets in their environment.
+    if (secret_file(config, name).empty()) return std::string();
+    const std::string dir = memory_dir(config.id);
+    DROVER_CHECK(mount_memory_dir(dir));
+    return join_path(dir, name);
+}
+
+Status ProcessDriver::remove_files(const std::string& task_id) {
+    Status cleaned = cleanup(task_id);
+    DROVER_CHECK(remove_memory_dir(memory_dir(task_id)));
+    return cleaned;
 }
 
 ProcessSpec ProcessDriver::process_spec(const TaskConfig& config) const {
@@ -185,24 +207,27 @@ Result<StartedTask> ProcessDriver::start_task(const TaskConfig& config) {
     return started;
 }
 
+Result<ProcessSpec> ProcessDriver::complete_spec(const TaskConfig& config) {
+    DROVER_TRY(ProcessSpec spec, prepare(config));
+    if (!spec.user && spec.pid_file.empty() && !config.user.empty()) {
+        DROVER_TRY(spec.user, task_user(config.user, capabilities()));
+    }
+    if (spec.words_file.empty()) {
+        DROVER_TRY(spec.words_file, memory_file(config, "words"));
+    }
+    return spec;
+}
+
 Result<StartedTask> ProcessDriver::start(const TaskConfig& config) {
     DROVER_CHECK(check_output(config.stdout_path, "stdout"));
     DROVER_CHECK(check_output(config.stderr_path, "stderr"));
     DROVER_TRY(ProcessHost * host, this->host());
-    auto prepared = prepare(config);
-    if (prepared && !prepared->user && prepared->pid_file.empty() && !config.user.empty()) {
-        auto user = task_user(config.user, capabilities());
-        if (user)
-            prepared->user = std::move(*user);
-        else
-            prepared = std::move(user).error();
-    }
+    auto prepared = complete_spec(config);
     if (!prepared) {
-        if (Status cleaned = cleanup(config.id); !cleaned)
+        if (Status cleaned = remove_files(config.id); !cleaned)
             log::warn(name(), "cannot clean up", {{"task", config.id}, {"error", cleaned.error().message()}});
         return std::move(prepared).error();
     }
-    if (prepared->words_file.empty()) prepared->words_file = secret_file(config, "words");
     auto process = host->start(*prepared);
     // A host whose plugin died during StartTask asks its successor again: what the first one started is the answer.
     if (!process && process.error().code() == Code::AlreadyExists) {
@@ -216,7 +241,7 @@ Result<StartedTask> ProcessDriver::start(const TaskConfig& config) {
     }
     if (!process) {
         Error error = explain(std::move(process).error(), config.id);
-        if (Status cleaned = cleanup(config.id); !cleaned)
+        if (Status cleaned = remove_files(config.id); !cleaned)
             log::warn(name(), "cannot clean up", {{"task", config.id}, {"error", cleaned.error().message()}});
         return error;
     }
@@ -294,7 +319,7 @@ Status ProcessDriver::destroy_task(const std::string& task_id, Force force) {
         start_over_.wait(lock, [&] { return !starting_.contains(task_id); });  // as soon as it sees the end of its task
         tasks_.erase(task_id);
     }
-    return cleanup(task_id);
+    return remove_files(task_id);
 }
 
 Result<TaskStatus> ProcessDriver::inspect_task(const std::string& task_id) {

@@ -10,8 +10,9 @@
 
 #include <algorithm>
 
-#include "base/escape.h"
 #include "base/clock.h"
+#include "base/directory.h"
+#include "base/escape.h"
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
@@ -43,6 +44,13 @@ const rlimit& open_files_before() {
 // v2 has processes in leaves only, and the container's group will be a leaf beside the launcher's.
 bool has_launch_group(const ProcessSpec& spec, cgroup::Version version) {
     return !spec.pid_file.empty() && version == cgroup::Version::V2;
+}
+
+// Replaces a link at `path` instead of following it: a driver may have chosen a place in the allocation.
+Status write_words(const std::string& path, std::string_view words) {
+    const size_t name = path.rfind('/') + 1;
+    DROVER_TRY(const auto dir, Directory::open(path.substr(0, name)));
+    return dir.write(path.substr(name), words, {});
 }
 
 }  // namespace
@@ -211,7 +219,7 @@ Result<std::shared_ptr<ProcessTask>> ProcessHost::start(const ProcessSpec& spec)
             struct stat st {};  // a file that was cut to nothing goes to disk as soon as it is closed: not each new one
             if (::fstat(locked.get(), &st) != 0 || (st.st_size > 0 && ::ftruncate(locked.get(), 0) != 0))
                 return Error::from_errno(fmt::format("truncate a file in {}", dir));
-            if (!words.empty()) DROVER_CHECK(write_file(spec.words_file, words));
+            if (!words.empty()) DROVER_CHECK(write_words(spec.words_file, words));
             DROVER_CHECK(write_all(locked.get(), bytes).context(dir));  // cut short: nothing was made for it yet
         }
         if (!task->group) return {};

@@ -29,8 +29,8 @@ cgroup::Limits resource_limits(const Resources& resources);
 // Of these only the cpuset, which also holds for tasks without limits.
 cgroup::Limits cpuset_limits(const Resources& resources);
 
-// The path for a file that the driver needs as long as the task, and that tells what the job keeps secret,
-// its environment above all: in memory, and the task does not get there. Empty: this host has no such place.
+// A path in the task's private/ directory; empty if the host made none. Prefer ProcessDriver::memory_file(),
+// whose files are outside the allocation's directory.
 std::string secret_file(const TaskConfig& config, std::string_view name);
 
 class ProcessDriver : public Driver {
@@ -84,6 +84,9 @@ class ProcessDriver : public Driver {
     // speed of this machine's cores. For set_config(); after a crash the directory must be the same one.
     void configure(const std::string& state_dir, const std::optional<AgentConfig>& agent);
     std::string state_dir() const;
+    // The path for a file that contains the task's secrets, such as its environment. It is in a tmpfs that no
+    // job can name, and is removed with the task. Empty if the host does not ask to keep them off the disk.
+    Result<std::string> memory_file(const TaskConfig& config, std::string_view name) const;
     // <parent>/<name of the task directory, with 8 digits of the allocation>; empty: no cgroups.
     std::string task_cgroup(const std::string& task_id) const;
 
@@ -97,6 +100,9 @@ class ProcessDriver : public Driver {
     // Opened at the first use: short-lived instances that only tell their config must not touch the state directory.
     Result<ProcessHost*> host();
     Result<std::shared_ptr<Task>> find(const std::string& task_id);
+    std::string memory_dir(const std::string& task_id) const;
+    Status remove_files(const std::string& task_id);
+    Result<ProcessSpec> complete_spec(const TaskConfig& config);
     Result<StartedTask> start(const TaskConfig& config);
     Result<StartedTask> adopt(const TaskConfig& config, std::shared_ptr<ProcessTask> process);
 

@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: Apache-2.0
+// A tmpfs in a driver's state directory. The path must be out of every task's reach.
+#pragma once
+#include <string>
+
+#include "base/result.h"
+
+namespace drover::sdk {
+
+// Creates the directory with mode 0700 and mounts a tmpfs on it, unless it has one. Returns false, and
+// leaves a plain directory, if this process may not mount.
+Result<bool> mount_memory_dir(const std::string& path);
+
+// Detaches the tmpfs and the mounts below it, if there is one.
+Status unmount_memory_dir(const std::string& path);
+// Also removes the directory.
+Status remove_memory_dir(const std::string& path);
+
+}  // namespace drover::sdk
