@@ -8,7 +8,7 @@ foreach(part IN ITEMS store logs allocdir host devices link stats neighbour cons
 endforeach()
 
 # The room as a whole: what cli/agent_main.cpp links.
-drover_room(NAME agent PCH FULL SRCS agent.cpp identity.cpp neighbours.cpp node_service.cpp
+drover_room(NAME agent PCH FULL SRCS agent.cpp agent_files.cpp identity.cpp neighbours.cpp node_service.cpp
   metrics/node_metrics.cpp metrics/task_counts.cpp DEPS base model oneshot ports fingerprint
   SUBS agent_alloc agent_consul agent_devices agent_follow agent_host agent_link agent_logs agent_neighbour agent_network agent_reach agent_services agent_stats agent_vault)
 drover_test(NAME agent_node_service PCH FULL SRCS node_service_test.cpp DEPS agent)

@@ -4,6 +4,7 @@
 #include <boost/asio/thread_pool.hpp>
 #include <thread>
 
+#include "agent/agent_files.h"
 #include "agent/alloc/alloc_registry.h"
 #include "agent/alloc/network_hook.h"
 #include "agent/artifacts/artifacts.h"
@@ -267,6 +268,7 @@ void ClientAgent::Impl::start_threads() {
 }
 
 Status ClientAgent::Impl::start_host() {
+    DROVER_CHECK(hide_agent_files(*options_.config, options_.data_dir, options_.config_paths));
     PluginHostOptions host;
     host.state_dir = client_.state_dir();
     host.bundled_plugin_dir = options_.bundled_plugin_dir;

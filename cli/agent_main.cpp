@@ -282,6 +282,7 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
     }
     AgentSettings settings;
     settings.dev = flags.dev;
+    settings.config_paths = flags.config_paths;
     auto config = read_config(flags, layer, settings.config_files);
     if (!config) return fail(config.error());
     if (auto usable = check_no_nomad_state(*config); !usable) return fail(usable.error());

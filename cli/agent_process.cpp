@@ -4,6 +4,7 @@
 #include <csignal>
 
 #include "agent/agent.h"
+#include "agent/agent_files.h"
 #include "agent/consul/client.h"
 #include "agent/host/config_check.h"
 #include "agent/link/remote_cluster.h"
@@ -99,6 +100,13 @@ std::vector<agent::PluginBlock> plugin_blocks(const agentconfig::AgentConfig& co
         plugin.config_places = std::move(places[plugin.label]);
     }
     return blocks;
+}
+
+// Includes the files in the directories, since they may be links to other places.
+std::vector<std::string> all_config_paths(const AgentSettings& settings) {
+    auto paths = settings.config_paths;
+    paths.insert(paths.end(), settings.config_files.begin(), settings.config_files.end());
+    return paths;
 }
 
 }  // namespace
@@ -200,6 +208,7 @@ Status AgentProcess::start_client() {
     o.bundled_plugin_dir = join_path(prefix, "lib/drover/plugins");
     o.libexec_dir = join_path(prefix, "libexec/drover");
     o.plugins = plugin_blocks(c, settings_.config_files);
+    o.config_paths = all_config_paths(settings_);
     o.consuls = consuls_;
     o.vaults = vaults_;
     DROVER_TRY(sockets_, ports::TaskSockets::create());
@@ -328,7 +337,7 @@ Status AgentProcess::reload(const agentconfig::AgentConfig& config, const std::v
     if (!client_) return {};
     DROVER_TRY(auto node, make_node());
     client_->reload(std::move(node), config.plugin_dir(), plugin_blocks(config, files));
-    return {};
+    return agent::hide_agent_files(settings_.config, settings_.data_dir, all_config_paths(settings_));
 }
 
 std::string AgentProcess::node_id() const {

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 drover_room(NAME base
   SRCS clock.cpp directory.cpp files.cpp glob.cpp host_port.cpp interfaces.cpp launch.cpp log.cpp process_end.cpp result.cpp rotating_file.cpp strings.cpp
-       search_path.cpp subprocess.cpp unicode.cpp uuid.cpp
+       hidden_paths.cpp search_path.cpp subprocess.cpp unicode.cpp uuid.cpp
   LIBS fmt::fmt)
 drover_room(NAME base_regex ROOM base SRCS regex.cpp DEPS base LIBS re2)
 drover_test(NAME base DEPS base

@@ -95,6 +95,14 @@ plugin "drover-driver-mock" {{
                               capture_output=True, text=True)
         return done.returncode, done.stdout + done.stderr
 
+    def test_chroot_hides_the_agents_files(self):
+        shown = f'"{self.agent.config}" = "/agent.hcl"\n"{self.agent.data_dir}/server" = "/server"'
+        self.start('fs_isolation = "chroot"', f"chroot_env {{\n{shown}\n}}")
+        alloc = self.run_one()
+        root = os.path.join(self.agent.alloc_dir(alloc), "t")
+        self.assertEqual((os.path.getsize(root + "/agent.hcl"), os.listdir(root + "/server")), (0, []))
+        self.end(alloc)
+
     def test_chroot(self):
         self.start('fs_isolation = "chroot"')
         alloc = self.run_one()

@@ -89,6 +89,14 @@ class ThisMachine(AnyMachine):
 
 
 class EightH200(Machines):
+    def test_a_task_without_a_device_sees_no_card_unless_its_job_sets_the_variable(self) -> None:
+        agent = self.machine(env={"CUDA_VISIBLE_DEVICES": "0,1"})
+        script = ("-c", "printenv CUDA_VISIBLE_DEVICES | sed 's/^/cards:/'; exec sleep 3600")
+        agent.run_job(job("plain", [task("none", command="/bin/sh", args=script),
+                                    task("own", command="/bin/sh", args=script, Env={"CUDA_VISIBLE_DEVICES": "3"})]))
+        alloc, = agent.wait_running("plain", 1)
+        self.assertEqual([self.said(agent, alloc, name) for name in ("none", "own")], ["cards:", "cards:3"])
+
     def test_the_examples(self) -> None:
         first = self.machine()
         self.machine(server=False, servers=[f"127.0.0.1:{first.rpc}"])

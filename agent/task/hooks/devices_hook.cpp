@@ -3,10 +3,29 @@
 // the task's environment, mounts and device nodes. Runs after the environment is made, before the driver's config is
 // decoded, so that `config` may use those variables. A reservation is nothing that has to be given back; it is
 // stored with the task's id, because a recovery must not ask again: the plugin may be gone, or answer otherwise.
+#include <algorithm>
+
 #include "agent/task/hooks/hook.h"
 #include "base/strings.h"
 
 namespace drover::agent {
+namespace {
+
+// A task that shares the host's /dev sees every GPU unless a variable restricts it.
+void hide_gpus(TaskContext& context, const model::AllocatedTaskResources& allocated) {
+    if (context.capabilities.fs_isolation == sdk::FsIsolation::Image) return;
+    for (const auto& group : context.node->node_resources().devices()) {
+        const char* name = group.vendor() == "nvidia" ? "CUDA_VISIBLE_DEVICES"
+                           : group.vendor() == "amd"  ? "ROCR_VISIBLE_DEVICES"
+                                                      : nullptr;
+        const auto same_vendor = [&](const auto& given) { return given.vendor() == group.vendor(); };
+        if (name && !context.task->env().contains(name) &&
+            std::ranges::none_of(allocated.devices(), same_vendor))
+            context.config.env[name] = "";
+    }
+}
+
+}  // namespace
 
 void TaskContext::add_devices(const sdk::DeviceReservation& reserved) {
     for (const auto& [key, value] : reserved.env) {
@@ -22,6 +41,7 @@ Status devices_hook(TaskContext& context) {
     const auto& tasks = context.alloc->allocated_resources().tasks();
     const auto found = tasks.find(context.task->name());
     if (found == tasks.end()) return {};
+    hide_gpus(context, found->second);
     for (const auto& given : found->second.devices()) {
         const std::string what =
             fmt::format("failed to reserve device {}/{}/{} [{}]", given.vendor(), given.type(), given.name(),

@@ -6,11 +6,14 @@
 // - unveil: alloc, local and secrets beside one another, in a directory that the task's user may enter and nobody else.
 #include <limits.h>
 #include <stdlib.h>
+#include <sys/mount.h>
 
 #include <optional>
 
 #include "agent/allocdir/mounts.h"
 #include "agent/task/hooks/hook.h"
+#include "base/directory.h"
+#include "base/hidden_paths.h"
 #include "base/strings.h"
 #include "proto/agent/config.pb.h"
 
@@ -38,6 +41,24 @@ std::optional<std::string> real_path(const std::string& path) {
     return std::string(resolved);
 }
 
+// Covers the agent's files in a mount of `source` with empty ones.
+Status mask_agent_files(const TaskContext& context, const std::string& source, const std::string& inside) {
+    DROVER_TRY(const auto hidden, read_hidden_paths(context.client->state_dir() + "/tasks"));
+    DROVER_TRY(const auto host, Directory::open("/"));
+    DROVER_TRY(const auto root, Directory::open(context.dir.task(context.task->name())));
+    for (const std::string& suffix : hidden_below(source, hidden)) {
+        DROVER_TRY(const auto original, host.find(source + suffix));
+        const auto seen = root.find(inside + suffix);
+        if (!seen && seen.error().code() != Code::NotFound) return seen.error();
+        if (!seen || seen->device != original.device || seen->inode != original.inode) continue;  // covered
+        const int result = S_ISDIR(seen->mode)
+                               ? ::mount("tmpfs", seen->proc_path().c_str(), "tmpfs", MS_RDONLY, "mode=755")
+                               : ::mount("/dev/null", seen->proc_path().c_str(), nullptr, MS_BIND, nullptr);
+        if (result != 0) return Error::from_errno("hide " + original.path);
+    }
+    return {};
+}
+
 // Nothing of the task's own may be hidden, and nothing may show the directories of other tasks.
 Status check_entry(const std::string& source, const std::string& inside, const std::string& alloc_dir) {
     if (!starts_with(source, "/") || !starts_with(inside, "/"))
@@ -60,6 +81,7 @@ Status make_chroot(const TaskContext& context) {
         const auto real = real_path(source);
         DROVER_CHECK(check_entry(real.value_or(source), inside, allocs));
         if (real) DROVER_CHECK(bind_mount(*real, root, inside, Access::ReadOnly));
+        if (real) DROVER_CHECK(mask_agent_files(context, *real, inside));
     }
     return bind_mount(context.dir.shared(), root, "/alloc", Access::ReadWrite);
 }

@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "agent/agent_files.h"
+
+#include <algorithm>
+#include <filesystem>
+
+#include "agent/client_options.h"
+#include "base/hidden_paths.h"
+
+namespace drover::agent {
+namespace {
+
+// Tasks cannot run without these. With `-config /etc`, only the files that the agent loads are hidden.
+bool is_system_directory(const std::string& path) {
+    std::error_code missing;
+    for (const char* dir : {"/", "/etc", "/usr", "/usr/local", "/usr/local/etc"})
+        if (std::filesystem::equivalent(path, dir, missing)) return true;
+    return false;
+}
+
+// Collects the strings under `key` in a free-form block, at any depth.
+void collect_strings(const model::MapValue& block, std::string_view key, std::vector<std::string>& out) {
+    for (const auto& [name, value] : block.fields()) {
+        if (name == key) out.push_back(value.string_value());
+        collect_strings(value.map_value(), key, out);
+        for (const auto& item : value.list_value().values()) collect_strings(item.map_value(), key, out);
+    }
+}
+
+}  // namespace
+
+Status hide_agent_files(const agentconfig::AgentConfig& config, const std::string& data_dir,
+                        std::vector<std::string> config_paths) {
+    agentconfig::Client client = config.client();
+    complete_directories(client, data_dir);
+    const auto& server = config.server();
+    auto paths = std::move(config_paths);
+    // The package's directory has keys even if -config names only one file in it.
+    paths.insert(paths.end(),
+                 {"/etc/drover.d", data_dir, data_dir + "/server", server.data_dir(), client.state_dir(),
+                  client.alloc_dir(), client.alloc_mounts_dir(), client.host_volumes_dir(), config.log_file(),
+                  config.tls().key_file(), server.log().key_file(), server.backup().directory(),
+                  server.backup().passphrase_file(), server.backup().vault_token_file()});
+    for (const auto& consul : config.consul()) paths.push_back(consul.key_file());
+    for (const auto& vault : config.vault()) paths.push_back(vault.key_file());
+    for (const auto& sink : config.audit().sink()) paths.push_back(sink.path());
+    for (const auto& keyring : config.keyring()) collect_strings(keyring.settings(), "tls_client_key", paths);
+    for (const auto& plugin : config.plugin())  // auth.config holds registry credentials
+        if (plugin.name().ends_with("docker")) collect_strings(plugin.config(), "config", paths);
+
+    std::erase_if(paths, [](const std::string& path) { return path.empty() || is_system_directory(path); });
+    for (std::string& path : paths) {
+        std::error_code error;
+        const auto absolute = std::filesystem::absolute(path, error);
+        if (error) return Error::from_errno("resolve " + path, error.value());
+        path = absolute;
+    }
+    return write_hidden_paths(client.state_dir() + "/tasks", paths);
+}
+
+}  // namespace drover::agent
