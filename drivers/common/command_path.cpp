@@ -12,6 +12,7 @@
 #include "base/fd.h"
 #include "base/files.h"
 #include "base/strings.h"
+#include "drivers/common/alloc_files.h"
 
 namespace drover::drivers {
 namespace {
@@ -26,14 +27,57 @@ constexpr uint16_t kMachine = EM_AARCH64, kMachine32 = EM_ARM;
 #error "the ELF machine number of this architecture"
 #endif
 
-std::string mapped(const std::string& task_path, const std::vector<ViewEntry>& view) {
+// A path of the task, split at the view entry that contains it.
+struct ViewPath {
+    const ViewEntry* entry;
+    std::string suffix;  // empty, or begins with '/'
+};
+
+std::optional<ViewPath> mapped(const std::string& task_path, const std::vector<ViewEntry>& view) {
     for (const ViewEntry& entry : view) {
-        if (entry.task_path == "/") return join_path(entry.host_path, task_path);
-        if (task_path == entry.task_path) return entry.host_path;
-        if (starts_with(task_path, entry.task_path + "/"))
-            return entry.host_path + task_path.substr(entry.task_path.size());
+        if (entry.task_path == "/") return ViewPath{&entry, task_path};
+        if (task_path == entry.task_path || starts_with(task_path, entry.task_path + "/"))
+            return ViewPath{&entry, task_path.substr(entry.task_path.size())};
     }
-    return "";
+    return std::nullopt;
+}
+
+// Follows no link that a task can have made; one in the last component is returned itself.
+Result<Directory::Entry> look_up(const std::optional<ViewPath>& path) {
+    if (!path) return make_error(Code::NotFound, "no such file in the task's file system");
+    const std::string& source = path->entry->host_path;
+    const size_t trusted = path->entry->untrusted_parents  ? 0
+                           : path->entry->task_path == "/" ? source.size()
+                                                           : source.rfind('/') + 1;
+    DROVER_TRY(const auto dir, Directory::open(source.substr(0, trusted) + "/"));
+    return dir.find(source.substr(trusted) + path->suffix);
+}
+
+std::optional<ViewPath> follow_links(const std::string& task_path, const std::vector<ViewEntry>& view) {
+    std::vector<std::string> left = split(task_path, '/');  // components still to walk, the next one last
+    std::reverse(left.begin(), left.end());
+    std::string at;  // what was walked, as the task sees it, without a symlink; empty: "/"
+    for (int links = 0; !left.empty();) {
+        const std::string part = std::move(left.back());
+        left.pop_back();
+        if (part.empty() || part == ".") continue;
+        if (part == "..") {
+            at = at.substr(0, at.empty() ? 0 : at.rfind('/'));
+            continue;
+        }
+        const std::string next = at + "/" + part;
+        const auto here = look_up(mapped(next, view));
+        if (!here || !S_ISLNK(here->mode)) {
+            at = next;  // a directory that only leads to mounts, or nothing: the caller's stat tells
+            continue;
+        }
+        const std::string target = here->link_target().value_or("");
+        if (target.empty() || ++links > kSymlinksMax) return std::nullopt;
+        if (target[0] == '/') at.clear();
+        std::vector<std::string> parts = split(target, '/');
+        left.insert(left.end(), parts.rbegin(), parts.rend());
+    }
+    return mapped(at.empty() ? "/" : at, view);
 }
 
 std::string machine_name(uint16_t machine) {
@@ -57,10 +101,11 @@ bool has_binfmt_handlers() {
 }
 
 // What exec would only call "exec format error".
-Status check_format(const std::string& task_path, const std::string& path) {
-    UniqueFd fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NOCTTY));
+Status check_format(const std::string& task_path, const Directory::Entry& file) {
+    const auto fd = file.open(O_RDONLY);
     unsigned char head[20] = {};
-    if (!fd || ::pread(fd.get(), head, sizeof head, 0) < 0) return {};  // unreadable files may be run all the same
+    if (!fd || ::pread(fd->get(), head, sizeof head, 0) < 0)
+        return {};  // unreadable files may be run all the same
     if (head[0] == '#' && head[1] == '!') return {};
     if (std::equal(head, head + SELFMAG, reinterpret_cast<const unsigned char*>(ELFMAG))) {
         const uint16_t machine = static_cast<uint16_t>(head[EI_DATA] == ELFDATA2MSB ? head[18] << 8 | head[19]
@@ -76,35 +121,35 @@ Status check_format(const std::string& task_path, const std::string& path) {
 
 // Only what is in `dir` itself. The task may exchange its files at any time: the one that is looked at is
 // changed.
-bool make_executable(const std::string& path, const std::string& dir) {
-    const UniqueFd file(::open(path.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
-    const std::string self = fmt::format("/proc/self/fd/{}", file.get());
-    struct stat info {};
-    if (!file || ::fstat(file.get(), &info) != 0 || !S_ISREG(info.st_mode)) return false;
-    const auto real = real_path(self), inside = real_path(dir);
-    return real && inside && starts_with(*real, *inside + "/") &&
-           ::chmod(self.c_str(), (info.st_mode & 07777) | 0111) == 0;
+bool make_executable(const Directory::Entry& file, const std::string& dir) {
+    const auto own = Directory::open(dir);
+    if (!own) return false;
+    const auto real = real_path(file.proc_path()), inside = real_path(own->self().proc_path());
+    return real && inside && starts_with(*real, *inside + "/") && file.set_mode((file.mode & 07777) | 0111);
 }
 
-Status check(const std::string& task_path, const std::vector<ViewEntry>& view, const std::string& own_dir) {
-    // Where the task sees the host's files as they are, the kernel follows the links.
-    const bool as_host = view.size() == 1 && view[0].task_path == "/" && view[0].host_path.empty();
-    const std::string path = as_host ? task_path : host_path(task_path, view);
-    if (path.empty())
-        return make_error(Code::NotFound, "command \"{}\": no such file in the task's file system", task_path);
-    struct stat info {};
-    if (::stat(path.c_str(), &info) != 0) {
-        Error error = Error::from_errno("stat");
-        return make_error(error.code(), "command \"{}\": {}", task_path, std::strerror(error.system_errno()));
+// `user`: if set, the file must belong to that user or to root.
+Status check(const std::string& task_path, const std::vector<ViewEntry>& view, const std::string& own_dir,
+             std::optional<uid_t> user = std::nullopt) {
+    const auto file = find_in_view(task_path, view);
+    if (!file) {
+        const Error& error = file.error();
+        return make_error(error.code(), "command \"{}\": {}", task_path,
+                          error.system_errno() != 0 ? std::strerror(error.system_errno()) : error.message());
     }
-    if (S_ISDIR(info.st_mode)) return make_error(Code::InvalidArgument, "command \"{}\": is a directory", task_path);
-    if (!S_ISREG(info.st_mode))
+    if (S_ISDIR(file->mode))
+        return make_error(Code::InvalidArgument, "command \"{}\": is a directory", task_path);
+    if (!S_ISREG(file->mode))
         return make_error(Code::InvalidArgument, "command \"{}\": is not a regular file", task_path);
-    if ((info.st_mode & 0111) == 0 &&
-        (own_dir.empty() || !make_executable(host_path(task_path, view), own_dir)))
-        return make_error(Code::PermissionDenied, "command \"{}\": is not executable (mode {:04o})", task_path,
-                          info.st_mode & 07777);
-    return check_format(task_path, path);
+    if ((file->mode & 0111) == 0 && (own_dir.empty() || !make_executable(*file, own_dir)))
+        return make_error(Code::PermissionDenied, "command \"{}\": is not executable (mode {:04o})",
+                          task_path, file->mode & 07777);
+    DROVER_CHECK(check_format(task_path, *file));
+    if (!user || file->owner.uid == 0 || file->owner.uid == *user) return {};
+    return make_error(
+        Code::PermissionDenied,
+        "command \"{}\": belongs to user {}, and user {} runs only programs of root's and his own", task_path,
+        file->owner.uid, *user);
 }
 
 // A relative path must stay below where it starts, whatever its ".." do.
@@ -122,44 +167,21 @@ bool climbs_out(const std::string& relative) {
 
 Result<std::string> real_path(const std::string& path) {
     char resolved[PATH_MAX];
+    // trusted path: lookup only; find_resolved() opens the result
     if (!::realpath(path.c_str(), resolved)) return Error::from_errno(path);
     return std::string(resolved);
 }
 
-Status check_directory(const std::string& path) {
-    struct stat info {};
-    if (::lstat(path.c_str(), &info) == 0 && !S_ISDIR(info.st_mode))
-        return make_error(Code::InvalidArgument, "{} is no directory: a task has put something in its place", path);
-    return {};
+std::string host_path(const std::string& task_path, const std::vector<ViewEntry>& view) {
+    const auto path = follow_links(task_path, view);
+    return path ? path->entry->host_path + path->suffix : "";
 }
 
-std::string host_path(const std::string& task_path, const std::vector<ViewEntry>& view) {
-    std::vector<std::string> left = split(task_path, '/');  // components still to walk, the next one last
-    std::reverse(left.begin(), left.end());
-    std::string at;  // what was walked, as the task sees it, without a symlink; empty: "/"
-    for (int links = 0; !left.empty();) {
-        const std::string part = std::move(left.back());
-        left.pop_back();
-        if (part.empty() || part == ".") continue;
-        if (part == "..") {
-            at = at.substr(0, at.empty() ? 0 : at.rfind('/'));
-            continue;
-        }
-        const std::string next = at + "/" + part, here = mapped(next, view);
-        struct stat info {};
-        if (here.empty() || ::lstat(here.c_str(), &info) != 0 || !S_ISLNK(info.st_mode)) {
-            at = next;  // a directory that only leads to mounts, or nothing: the caller's stat tells
-            continue;
-        }
-        std::string target(4096, '\0');
-        ssize_t size = ::readlink(here.c_str(), target.data(), target.size());
-        if (size <= 0 || ++links > kSymlinksMax) return "";
-        target.resize(static_cast<size_t>(size));
-        if (target[0] == '/') at.clear();
-        std::vector<std::string> parts = split(target, '/');
-        left.insert(left.end(), parts.rbegin(), parts.rend());
-    }
-    return mapped(at.empty() ? "/" : at, view);
+Result<Directory::Entry> find_in_view(const std::string& task_path, const std::vector<ViewEntry>& view) {
+    const bool as_host = view.size() == 1 && view[0].task_path == "/" && view[0].host_path.empty();
+    if (!as_host) return look_up(follow_links(task_path, view));
+    DROVER_TRY(const std::string path, real_path(task_path));
+    return find_resolved(path);
 }
 
 Result<std::string> find_command(const std::string& command, const std::string& local_dir,
@@ -180,14 +202,7 @@ Result<std::string> find_command(const std::string& command, const std::string& 
     Status first_real;  // a file that is there but cannot be run says more than "not found"
     for (size_t i = 0; i < tried.size(); ++i) {
         std::string path = join_path(tried[i], command);
-        Status found = check(path, view, own_dir);
-        struct stat info {};
-        if (found && user && i < 2 && ::stat(host_path(path, view).c_str(), &info) == 0 && info.st_uid != 0 &&
-            info.st_uid != *user)
-            found = make_error(
-                Code::PermissionDenied,
-                "command \"{}\": belongs to user {}, and user {} runs only programs of root's and his own",
-                path, info.st_uid, *user);
+        Status found = check(path, view, own_dir, i < 2 ? user : std::nullopt);
         if (found) return path;
         if (found.error().code() != Code::NotFound && first_real) first_real = std::move(found);
     }

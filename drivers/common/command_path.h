@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "base/directory.h"
 #include "base/result.h"
 #include "base/search_path.h"
 
@@ -16,6 +17,7 @@ namespace drover::drivers {
 struct ViewEntry {
     std::string task_path;
     std::string host_path;
+    bool untrusted_parents = false;  // tasks can replace directories above host_path: follow no link there
 };
 
 // The file of this machine behind an absolute path of the task's view, with each symlink followed as the task would
@@ -25,9 +27,8 @@ std::string host_path(const std::string& task_path, const std::vector<ViewEntry>
 // Of this machine's, without symlinks; NotFound when it does not exist.
 Result<std::string> real_path(const std::string& path);
 
-// InvalidArgument when `path` is there but is no directory itself: a task may have put a link in its place, and who
-// mounts it would follow.
-Status check_directory(const std::string& path);
+// The same file as host_path() names, pinned so that no link leads out of the view.
+Result<Directory::Entry> find_in_view(const std::string& task_path, const std::vector<ViewEntry>& view);
 
 // The absolute path, as the task sees it, of an executable file. A command with a slash is taken as it is
 // (relative to work_dir); one without is looked for in local_dir and work_dir, then along `search_path` (as

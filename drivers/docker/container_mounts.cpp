@@ -19,10 +19,10 @@ namespace {
 
 using nlohmann::json;
 
-// A symlink without a target included.
-bool is_there(const std::string& path) {
-    struct stat info {};
-    return ::lstat(path.c_str(), &info) == 0;
+// For a resolved path; a dangling link is not missing.
+bool is_missing(const std::string& path) {
+    const auto found = find_resolved(path);
+    return !found && found.error().code() == Code::NotFound;
 }
 
 bool inside(const std::string& path, const std::string& dir) {
@@ -96,12 +96,22 @@ Result<std::string> host_path(const sdk::TaskConfig& task, const std::string& pa
                      fmt::format("{}: \"{}\" is a whole directory of the allocation, and volumes are not enabled on "
                                  "this agent; mount what is in it, such as \"local\"",
                                  field, path));
+    DROVER_CHECK(check_not_private(task, found, field));
     return found;
+}
+
+// The path to give the daemon for a resolved path in the allocation.
+Result<std::string> bind_source(const std::string& path, const ContainerFacts& facts) {
+    if (!facts.pins) return path;
+    DROVER_TRY(const auto root, Directory::open("/"));
+    if (!root.exists(path)) DROVER_CHECK(root.ensure_dir(path, {.mode = 0755}));
+    DROVER_TRY(auto file, find_resolved(path));
+    return facts.pins->add(std::move(file));
 }
 
 // "host:container[:options]"
 Status add_volume(const sdk::TaskConfig& task, const std::string& text, const DockerTaskConfig& config,
-                  const DockerPluginConfig& plugin, json& host) {
+                  const DockerPluginConfig& plugin, const ContainerFacts& facts, json& host) {
     auto parts = split(text, ':');
     if (parts.size() < 2 || parts.size() > 3 || parts[0].empty() || parts[1].empty())
         return invalid(fmt::format(
@@ -117,14 +127,16 @@ Status add_volume(const sdk::TaskConfig& task, const std::string& text, const Do
         return add_bind(parts[0], parts[1], options, host);
     }
     DROVER_TRY(std::string source, host_path(task, parts[0], plugin, "volumes"));
+    DROVER_TRY(source, bind_source(source, facts));
     return add_bind(source, parts[1], options, host);
 }
 
 Result<json> bind_mount(const sdk::TaskConfig& task, const DockerMount& mount,
-                        const DockerPluginConfig& plugin) {
+                        const DockerPluginConfig& plugin, const ContainerFacts& facts) {
     DROVER_TRY(std::string source, host_path(task, mount.source, plugin, "mount"));
-    if (!path_exists(source))
+    if (!real_path(source))
         return Error(Code::NotFound, fmt::format("mount {}: \"{}\" does not exist", mount.target, source));
+    DROVER_TRY(source, bind_source(source, facts));
     json out{{"Type", "bind"}, {"Source", source}, {"Target", mount.target}, {"ReadOnly", mount.readonly}};
     if (mount.bind_options && !mount.bind_options->propagation.empty())
         out["BindOptions"] = {{"Propagation", mount.bind_options->propagation}};
@@ -132,10 +144,10 @@ Result<json> bind_mount(const sdk::TaskConfig& task, const DockerMount& mount,
 }
 
 Result<json> job_mount(const sdk::TaskConfig& task, const DockerMount& mount,
-                       const DockerPluginConfig& plugin) {
+                       const DockerPluginConfig& plugin, const ContainerFacts& facts) {
     if (mount.target.empty() || mount.target[0] != '/')
         return invalid(fmt::format("mount: target: \"{}\" is no absolute path", mount.target));
-    if (mount.type == "bind") return bind_mount(task, mount, plugin);
+    if (mount.type == "bind") return bind_mount(task, mount, plugin, facts);
     json out{{"Type", mount.type}, {"Target", mount.target}, {"ReadOnly", mount.readonly}};
     if (mount.type == "tmpfs") {
         if (!mount.source.empty())
@@ -182,7 +194,7 @@ Status add_devices(const sdk::TaskConfig& task, const DockerTaskConfig& config, 
         if (permissions.find_first_not_of("rwm") != std::string::npos)
             return invalid(fmt::format(
                 "devices: cgroup_permissions: expected letters of \"rwm\", found \"{}\"", permissions));
-        if (!path_exists(outside))
+        if (!path_exists(outside))  // trusted path: existence check only
             return Error(Code::NotFound, fmt::format("devices: \"{}\" does not exist", outside));
         devices.push_back(device(outside, within, permissions));
         return {};
@@ -233,7 +245,7 @@ Result<std::string> path_in_alloc(const sdk::TaskConfig& task, const std::string
             auto real = real_path(next);
             if (real) next = *real;
             // A dangling symlink leads who knows where.
-            else if (real.error().code() != Code::NotFound || is_there(next))
+            else if (real.error().code() != Code::NotFound || !is_missing(next))
                 return escapes();
             else
                 missing = true;
@@ -241,32 +253,46 @@ Result<std::string> path_in_alloc(const sdk::TaskConfig& task, const std::string
         if (!inside(next, alloc)) return escapes();
         at = next;
     }
+    DROVER_CHECK(check_not_private(task, at, field));
     return at;
+}
+
+Result<Directory::Entry> find_archive(const sdk::TaskConfig& task, const std::string& name) {
+    // In local/, as with Nomad, where artifacts go; or from the task's directory on, as volumes are named.
+    auto path = path_in_alloc(task, "local/" + name, "load");
+    if (!path || is_missing(*path)) path = path_in_alloc(task, name, "load");
+    if (!path) return std::move(path).error();
+    if (is_missing(*path))
+        return make_error(Code::NotFound, "load: \"{}\" does not exist in the task's directory", name);
+    return find_resolved(*path).context("load");
 }
 
 Status add_mounts(const sdk::TaskConfig& task, const DockerTaskConfig& config,
                   const DockerPluginConfig& plugin, const ContainerFacts& facts, json& host) {
+    DROVER_CHECK(check_task_dirs(task));
     const std::string label = labelled("", plugin);
     DROVER_CHECK(add_bind(task.shared_alloc_dir(), "/alloc", label, host));
     DROVER_CHECK(add_bind(task.task_dir() + "/local", "/local", label, host));
     DROVER_CHECK(add_bind(task.task_dir() + "/secrets", "/secrets", label, host));
-    const std::string logs = task.shared_alloc_dir() + "/logs";  // a task could put links in their place
-    DROVER_CHECK(check_directory(logs));
-    if (path_exists(logs)) DROVER_CHECK(add_bind(logs, "/alloc/logs", labelled("ro", plugin), host));
+    if (const auto alloc = real_path(task.alloc_dir); alloc && !is_missing(*alloc + "/alloc/logs")) {
+        DROVER_TRY(const std::string logs, bind_source(*alloc + "/alloc/logs", facts));
+        DROVER_CHECK(add_bind(logs, "/alloc/logs", labelled("ro", plugin), host));
+    }
     if (!facts.resolv_conf.empty()) DROVER_CHECK(add_bind(facts.resolv_conf, "/etc/resolv.conf", "ro", host));
     if (!facts.hosts.empty()) DROVER_CHECK(add_bind(facts.hosts, "/etc/hosts", "ro", host));
-    for (const std::string& text : config.volumes) DROVER_CHECK(add_volume(task, text, config, plugin, host));
+    for (const std::string& text : config.volumes)
+        DROVER_CHECK(add_volume(task, text, config, plugin, facts, host));
 
     for (const auto* list : {&config.mount, &config.mounts}) {
         for (const DockerMount& mount : *list) {
-            DROVER_TRY(json made, job_mount(task, mount, plugin));
+            DROVER_TRY(json made, job_mount(task, mount, plugin, facts));
             host["Mounts"].push_back(std::move(made));
         }
     }
     for (const sdk::Mount& mount : task.mounts) {
         if (mount.task_path.empty() || mount.task_path[0] != '/')
             return invalid(fmt::format("mount: \"{}\" is no absolute path", mount.task_path));
-        if (!path_exists(mount.host_path))
+        if (!path_exists(mount.host_path))  // trusted path: from the agent
             return Error(Code::NotFound,
                          fmt::format("mount {}: \"{}\" does not exist", mount.task_path, mount.host_path));
         DROVER_TRY(std::string mode, propagation(mount.propagation_mode));

@@ -5,6 +5,7 @@
 
 #include "base/files.h"
 #include "base/strings.h"
+#include "drivers/common/command_path.h"
 #include "drivers/common/limits.h"
 #include "drivers/oci/capabilities.h"
 
@@ -68,6 +69,13 @@ Status add_pids(const DockerTaskConfig& config, const DockerPluginConfig& plugin
     return {};
 }
 
+// The job chooses the path, so it may be a FIFO or a device.
+Result<std::string> read_seccomp_file(const std::string& path) {
+    DROVER_TRY(const std::string resolved, real_path(path));
+    DROVER_TRY(const auto file, find_resolved(resolved));
+    return file.read(1 << 20);
+}
+
 Status add_privileges(const DockerTaskConfig& config, const DockerPluginConfig& plugin, json& host) {
     if (config.privileged) {
         if (!plugin.allow_privileged)
@@ -90,7 +98,7 @@ Status add_privileges(const DockerTaskConfig& config, const DockerPluginConfig& 
             options.push_back(option);
             continue;
         }
-        auto profile = read_file(value, 1 << 20);
+        auto profile = read_seccomp_file(value);
         if (!profile) return std::move(profile).error().context("security_opt");
         json parsed = json::parse(*profile, nullptr, false);
         if (!parsed.is_object()) return invalid(fmt::format("security_opt: {}: is no JSON object", value));
@@ -293,8 +301,11 @@ void add_labels(const sdk::TaskConfig& task, const DockerTaskConfig& config, con
 }
 
 // A port that `port_map` moves has another number inside than the agent could know.
-std::vector<std::string> environment(const sdk::TaskConfig& task, const DockerTaskConfig& config) {
+std::vector<std::string> environment(const sdk::TaskConfig& task, const DockerTaskConfig& config,
+                                     const DockerPluginConfig& plugin) {
     std::map<std::string, std::string> env = task.env;
+    // CUDA images set this to "all", which exposes every GPU where NVIDIA's runtime is the daemon's default.
+    if (config.runtime != plugin.nvidia_runtime) env.emplace("NVIDIA_VISIBLE_DEVICES", "void");
     for (const auto& [label, inside] : config.port_map) {
         std::string name = "NOMAD_PORT_" + label;
         for (char& c : name)
@@ -348,7 +359,7 @@ Result<json> container_spec(const sdk::TaskConfig& task, const DockerTaskConfig&
     json body = json::object(), host = json::object();
     body["Image"] = facts.image;
     DROVER_CHECK(add_command(config, body));
-    body["Env"] = environment(task, config);
+    body["Env"] = environment(task, config, plugin);
     if (!task.user.empty()) body["User"] = task.user;
     body["Tty"] = config.tty;
     body["OpenStdin"] = config.interactive;

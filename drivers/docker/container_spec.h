@@ -8,6 +8,7 @@
 #include <nlohmann/json_fwd.hpp>
 
 #include "base/result.h"
+#include "drivers/common/alloc_files.h"
 #include "drivers/docker/docker_config.h"
 #include "drover/types.h"
 
@@ -30,6 +31,8 @@ struct ContainerFacts {
     std::vector<std::string> runtimes;  // that the daemon knows
     std::string network_container;      // the one to join, from CreateNetwork
     std::string resolv_conf, hosts;     // files to mount over the container's, made by the driver
+    // If set, receives the bind sources that tasks could replace; missing ones are created as directories.
+    PinnedFiles* pins = nullptr;
 };
 
 // `<task>-<alloc id>` in the letters docker takes.
@@ -54,5 +57,8 @@ std::string default_gateway(const std::string& routes);
 // stay inside.
 Result<std::string> path_in_alloc(const sdk::TaskConfig& task, const std::string& path,
                                   std::string_view field);
+
+// The file that `load` names.
+Result<Directory::Entry> find_archive(const sdk::TaskConfig& task, const std::string& name);
 
 }  // namespace drover::drivers

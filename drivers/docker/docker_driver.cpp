@@ -308,7 +308,7 @@ Status DockerDriver::destroy_task(const std::string& task_id, sdk::Force force) 
     core->logs.remove(task_id);
     DROVER_CHECK(remove_new_volumes(*core, core->task_dir(task_id)));
     core->images.release(task_id, config());
-    DROVER_CHECK(remove_tree(core->task_dir(task_id)));
+    DROVER_CHECK(remove_task_dir(core->task_dir(task_id)));
     {
         std::lock_guard lock(mutex_);
         tasks_.erase(task_id);

@@ -57,6 +57,8 @@ class DockerDriver final : public sdk::Driver {
     Status destroy_network(const std::string& alloc_id, const sdk::NetworkIsolation& network) override;
 
  private:
+    static Status remove_task_dir(const std::string& dir);
+
     using TaskPtr = std::shared_ptr<DockerTask>;
     // What lives once tasks are dealt with: short-lived instances that only tell their config never make it.
     struct Core;

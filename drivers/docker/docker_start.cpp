@@ -13,12 +13,14 @@
 #include "drivers/common/resolv_conf.h"
 #include "drivers/docker/container_spec.h"
 #include "drivers/docker/docker_driver.h"
+#include "plugin-sdk/process/memory_dir.h"
 
 namespace drover::drivers {
 namespace {
 
 constexpr int32_t kHandleVersion = 1;
 constexpr char kRecordFile[] = "/record";
+constexpr char kPinnedMounts[] = "/mounts";
 constexpr char kNewVolumesFile[] = "/new-volumes";  // a name a line
 constexpr std::string_view kHostGateway = ":host-gateway";
 
@@ -117,6 +119,11 @@ Result<sdk::StartedTask> DockerDriver::start_task(const sdk::TaskConfig& task) {
     return started;
 }
 
+Status DockerDriver::remove_task_dir(const std::string& dir) {
+    DROVER_CHECK(sdk::unmount_memory_dir(dir + kPinnedMounts));
+    return remove_tree(dir);
+}
+
 void DockerDriver::end_start(Core& core, const std::string& task_id) {
     {
         std::lock_guard lock(mutex_);
@@ -149,7 +156,7 @@ Result<sdk::StartedTask> DockerDriver::start_unknown(const sdk::TaskConfig& task
     const bool gone = half && (!*half || core->engine->remove((*half)->id)) &&
                       remove_new_volumes(*core, core->task_dir(task.id));
     core->images.release(task.id, this->config());
-    if (Status removed = gone ? remove_tree(core->task_dir(task.id)) : Status(); !removed)
+    if (Status removed = gone ? remove_task_dir(core->task_dir(task.id)) : Status(); !removed)
         log::warn(name(), "cannot clean up", {{"task", task.id}, {"error", removed.error().message()}});
     core->watch->poke_chores();
     return running;
@@ -192,6 +199,8 @@ Result<sdk::StartedTask> DockerDriver::run_container(Core& core, const sdk::Task
         const bool again = may_pass(ran.error().message()) || ran.error().retry() == Retry::Yes;
         return std::move(ran).error().context("start container").with_retry(again ? Retry::Yes : Retry::No);
     }
+    // The container has its own mounts now. After a failure here, remove_task_dir() tries again.
+    static_cast<void>(sdk::unmount_memory_dir(dir + kPinnedMounts));
     auto running = core.engine->inspect(id);
     keep_volumes(core, dir, running ? running->volumes : std::vector<std::string>());
     DROVER_TRY(const ContainerInfo info, std::move(running));
@@ -218,7 +227,11 @@ Result<std::string> DockerDriver::make_container(Core& core, const sdk::TaskConf
         DROVER_TRY(DaemonInfo daemon, core.engine->info());
         facts.runtimes = daemon.runtimes;
     }
-    DROVER_TRY(nlohmann::json body, container_spec(task, config, this->config(), facts));
+    const DockerPluginConfig plugin = this->config();
+    PinnedFiles pins(dir + kPinnedMounts);
+    if (!plugin.volumes_enabled()) facts.pins = &pins;  // otherwise a job may mount any host path anyway
+    DROVER_TRY(nlohmann::json body, container_spec(task, config, plugin, facts));
+    DROVER_CHECK(pins.mount());
     DROVER_CHECK(note_new_volumes(core, body, dir));
     auto id = create_named(core, task, body,
                            config.container_exists_attempts.value_or(this->config().container_exists_attempts));

@@ -168,7 +168,8 @@ TEST_F(SpecTest, PortsOfTheTasksOwnNetworkAreAllPublished) {
     EXPECT_EQ((*spec)["HostConfig"]["PortBindings"]["9000/udp"],
               json::parse(R"([{"HostIp":"192.0.2.7","HostPort":"9000"}])"));
     EXPECT_EQ((*spec)["HostConfig"]["PortBindings"].size(), 4u);
-    EXPECT_EQ((*spec)["Env"], json({"NOMAD_PORT_admin=9000", "NOMAD_PORT_http_1=80"}));
+    EXPECT_EQ((*spec)["Env"],
+              json({"NOMAD_PORT_admin=9000", "NOMAD_PORT_http_1=80", "NVIDIA_VISIBLE_DEVICES=void"}));
     config_.port_map = {{"db", 5432}};
     EXPECT_EQ(error(), "port_map: the task's network has no port \"db\"");
 }
@@ -256,6 +257,34 @@ TEST_F(SpecTest, GpusAreAskedForByRuntimeOrRequest) {
     EXPECT_FALSE(host().contains("DeviceRequests"));
     config_.runtime = "runc";
     EXPECT_EQ(error(), "runtime: the task has NVIDIA devices, which need \"nvidia\", found \"runc\"");
+}
+
+TEST_F(SpecTest, AnImageCannotAskForGpus) {
+    const auto env = [&] { return container_spec(task_, config_, plugin_, facts_).value()["Env"]; };
+    EXPECT_EQ(env(), json({"NVIDIA_VISIBLE_DEVICES=void"}));
+    task_.env = {{"NVIDIA_VISIBLE_DEVICES", "all"}};
+    EXPECT_EQ(env(), json({"NVIDIA_VISIBLE_DEVICES=all"}));
+    task_.env = {};
+    facts_.runtimes = {config_.runtime = "nvidia"};
+    EXPECT_EQ(env(), json::array());
+}
+
+TEST_F(SpecTest, NoTasksPrivateDirectoryIsMounted) {
+    ASSERT_TRUE(make_dirs(dir_ + "/web/private"));
+    ASSERT_EQ(::symlink("../private", (dir_ + "/web/local/link").c_str()), 0);
+    for (const auto& source :
+         std::vector<std::string>{"private", "../other/private/words", "local/link", dir_ + "/web/private"}) {
+        config_.volumes = {source + ":/x"};
+        EXPECT_NE(error().find("/private is reserved"), std::string::npos) << source;
+    }
+    config_.volumes = {"../alloc/private:/x", "local/private:/y"};
+    EXPECT_EQ(error(), "");
+}
+
+TEST_F(SpecTest, ASeccompProfileMustBeARegularFile) {
+    ASSERT_EQ(::mkfifo((dir_ + "/web/local/fifo").c_str(), 0600), 0);
+    config_.security_opt = {"seccomp=" + dir_ + "/web/local/fifo"};
+    EXPECT_NE(error().find("is not a regular file"), std::string::npos);
 }
 
 TEST_F(SpecTest, PrivilegesAreTheOperatorsDecision) {

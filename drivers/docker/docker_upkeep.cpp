@@ -187,7 +187,7 @@ void DockerDriver::remove_dangling(Core& core, const DockerDangling& how) {
         struct stat info {};
         if (there.count(dir) || ::stat(dir.c_str(), &info) != 0 || info.st_mtime > youngest) continue;
         if (!remove_new_volumes(core, dir)) continue;
-        if (Status removed = remove_tree(dir); !removed)
+        if (Status removed = remove_task_dir(dir); !removed)
             log::warn(name(), "cannot clean up", {{"directory", dir}, {"error", removed.error().message()}});
     }
 }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "drivers/docker/image_store.h"
 
+#include <fcntl.h>
+
 #include <algorithm>
 #include <future>
 
@@ -149,15 +151,10 @@ Result<std::string> ImageStore::use(const std::string& reference, const std::str
 
 Status ImageStore::load(const sdk::TaskConfig& task, const DockerTaskConfig& config,
                         const DockerPluginConfig& plugin) {
-    // In local/, as with Nomad, where artifacts go; or from the task's directory on, as volumes are named.
-    auto in_local = path_in_alloc(task, "local/" + config.load, "load");
-    std::string archive = in_local && path_exists(*in_local) ? std::move(*in_local) : "";
-    if (archive.empty()) {
-        DROVER_TRY(archive, path_in_alloc(task, config.load, "load"));
-    }
-    if (!path_exists(archive))
-        return make_error(Code::NotFound, "load: \"{}\" does not exist in the task's directory", config.load);
-    Status loaded = engine_.load(archive, mono_now() + pull_timeout(config, plugin));
+    DROVER_TRY(const auto file, find_archive(task, config.load));
+    // Refuses a FIFO or device, and prevents a lease that would stall the upload.
+    DROVER_TRY(const auto held, file.open(O_RDONLY).context("load"));
+    Status loaded = engine_.load(file.proc_path(), mono_now() + pull_timeout(config, plugin));
     if (!loaded) return std::move(loaded).error().context("load " + config.load);
     return {};
 }

@@ -10,6 +10,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/sys/task_output.h"
 #include "drivers/docker/log_parser.h"
 #include "drivers/docker/log_spool.h"
 
@@ -186,8 +187,7 @@ class LogCollector::Stream {
     void open_output(LogSource source, UniqueFd& out) const {
         const std::string& path = source == LogSource::Stdout ? target_.stdout_path : target_.stderr_path;
         // Never O_RDWR: without a reader it must fail, not swallow.
-        out.reset(
-            ::open(path.empty() ? "/dev/null" : path.c_str(), O_WRONLY | O_NONBLOCK | O_CLOEXEC | O_NOCTTY));
+        out.reset(sys::open_task_output(path.empty() ? "/dev/null" : path.c_str(), O_WRONLY | O_NONBLOCK));
         struct stat info {};
         if (out && ::fstat(out.get(), &info) == 0 && S_ISREG(info.st_mode)) ::lseek(out.get(), 0, SEEK_END);
     }

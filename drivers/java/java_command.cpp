@@ -37,23 +37,16 @@ std::string absolute(const std::string& path, const std::string& work_dir) {
     return path[0] == '/' ? path : join_path(work_dir, path);
 }
 
-// Not following the last link: it may be meant for the task's view.
-bool there(const std::string& task_path, const std::vector<ViewEntry>& view) {
-    const std::string path = host_path(task_path, view);
-    struct stat info {};
-    return !path.empty() && ::lstat(path.c_str(), &info) == 0;
-}
-
 Status check_jar(const std::string& jar, const std::string& work_dir, const std::vector<ViewEntry>& view) {
     const std::string path = absolute(jar, work_dir);
-    if (!there(path, view)) return make_error(Code::NotFound, "jar_path: \"{}\" does not exist", path);
-    UniqueFd fd(::open(host_path(path, view).c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
-    char magic[4] = {};
-    if (!fd) return {};  // a link, which the task's view resolves
-    struct stat info {};
-    if (::fstat(fd.get(), &info) != 0 || !S_ISREG(info.st_mode))
+    const auto file = find_in_view(path, view);
+    if (!file) return make_error(Code::NotFound, "jar_path: \"{}\" does not exist", path);
+    if (!S_ISREG(file->mode))
         return make_error(Code::InvalidArgument, "jar_path: \"{}\" is not a regular file", path);
-    if (::read(fd.get(), magic, sizeof magic) != sizeof magic || std::string_view(magic, 2) != "PK")
+    const auto fd = file->open(O_RDONLY);
+    if (!fd) return {};  // the task's user may still be able to read it
+    char magic[4] = {};
+    if (::read(fd->get(), magic, sizeof magic) != sizeof magic || std::string_view(magic, 2) != "PK")
         return make_error(Code::InvalidArgument, "jar_path: \"{}\" is no jar file (no zip archive)", path);
     return {};
 }
@@ -71,7 +64,7 @@ Status check_class(const JavaTaskConfig& config, const std::string& work_dir,
     for (const std::string& entry : split(config.class_path, ':')) {
         if (ends_with(entry, ".jar") || ends_with(entry, ".zip") || ends_with(entry, "*")) return {};
         const std::string dir = entry.empty() || entry == "." ? work_dir : absolute(entry, work_dir);
-        if (there(join_path(dir, file), view)) return {};
+        if (find_in_view(join_path(dir, file), view)) return {};
         tried.push_back(dir);
     }
     return make_error(Code::NotFound, "class: \"{}\": no {} in {}", config.class_name, file,

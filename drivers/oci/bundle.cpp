@@ -11,6 +11,7 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
+#include "base/directory.h"
 #include "base/files.h"
 #include "base/strings.h"
 
@@ -113,6 +114,8 @@ json linux_part(const Bundle& bundle) {
                  {"/proc/acpi", "/proc/asound", "/proc/kcore", "/proc/keys", "/proc/latency_stats", "/proc/timer_list",
                   "/proc/timer_stats", "/proc/sched_debug", "/proc/scsi", "/sys/firmware"}},
                 {"readonlyPaths", {"/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"}}};
+    for (const std::string& path : bundle.masked_paths) out["maskedPaths"].push_back(path);
+    for (const std::string& path : bundle.readonly_paths) out["readonlyPaths"].push_back(path);
     if (!bundle.cgroup.empty()) out["cgroupsPath"] = "/" + bundle.cgroup;
     if (!bundle.seccomp.empty()) out["seccomp"] = json::parse(bundle.seccomp, nullptr, false);
     if (bundle.id_map) {
@@ -126,7 +129,7 @@ json linux_part(const Bundle& bundle) {
 
 std::optional<std::string> link_target(const std::string& path) {
     std::string target(PATH_MAX, '\0');
-    ssize_t size = ::readlink(path.c_str(), target.data(), target.size());
+    ssize_t size = ::readlink(path.c_str(), target.data(), target.size());  // trusted path: configured
     if (size <= 0) return std::nullopt;
     target.resize(static_cast<size_t>(size));
     return target;
@@ -144,15 +147,16 @@ bool shows(const std::map<std::string, std::string>& wanted, const std::string& 
 
 size_t path_depth(const std::string& path) {
     size_t depth = 0;
-    for (const auto& part : std::filesystem::path(path).lexically_normal())
+    for (const auto& part : std::filesystem::path(path).lexically_normal())  // trusted path: no file access
         if (!part.empty() && part != "/") ++depth;
     return depth;
 }
 
 std::string config_json(const Bundle& bundle) {
     json capabilities;
-    for (const char* set : {"bounding", "effective", "inheritable", "permitted", "ambient"})
-        capabilities[set] = bundle.capabilities;
+    capabilities["bounding"] = bundle.capabilities;
+    for (const char* set : {"effective", "inheritable", "permitted", "ambient"})
+        capabilities[set] = bundle.held_capabilities;
     json rlimits = json::array();
     for (const Rlimit& limit : bundle.rlimits)
         rlimits.push_back({{"type", limit.type}, {"soft", limit.soft}, {"hard", limit.hard}});
@@ -190,6 +194,7 @@ HostView host_view(const std::map<std::string, std::string>& wanted) {
     for (const auto& [source, destination] : wanted) {
         char real[PATH_MAX];
         struct stat info {};
+        // trusted path: configured
         if (!::realpath(source.c_str(), real) || ::stat(real, &info) != 0) continue;
         if (auto target = link_target(source); target && source == destination && shows(wanted, real))
             view.symlinks.push_back({source, destination, *target});
@@ -203,50 +208,56 @@ HostView host_view(const std::map<std::string, std::string>& wanted) {
 }
 
 Result<HostView> image_view(const std::string& dir) {
-    DROVER_TRY(auto names, list_dir(dir));
+    DROVER_TRY(const auto host, Directory::open("/"));
+    DROVER_TRY(const auto image, host.subdir(dir));
+    DROVER_TRY(auto names, image.list());
     HostView view;
     for (const std::string& name : names) {
         if (std::find(std::begin(kOwnPaths), std::end(kOwnPaths), name) != std::end(kOwnPaths)) continue;
-        const std::string path = join_path(dir, name);
-        struct stat info {};
+        DROVER_TRY(const auto file, image.find(name));
         // A symlink is the image's, not to be followed on this machine.
-        if (auto target = link_target(path))
-            view.symlinks.push_back({path, "/" + name, *target});
-        else if (::lstat(path.c_str(), &info) == 0)
-            view.entries.push_back({path, "/" + name, S_ISDIR(info.st_mode)});
+        if (auto target = file.link_target())
+            view.symlinks.push_back({file.path, "/" + name, *target});
+        else
+            view.entries.push_back({file.path, "/" + name, S_ISDIR(file.mode)});
     }
     return view;
 }
 
+Status make_mount_point(const Directory& root, const std::string& path, bool is_directory) {
+    if (root.exists(path)) return {};
+    DROVER_CHECK(root.ensure_dir(is_directory ? path : path.substr(0, path.rfind('/')), {.mode = 0755},
+                                 Links::Inside));
+    if (is_directory) return {};
+    // Another start may be making the same shared root.
+    if (auto made = root.create(path, {.mode = 0644}); !made && !root.exists(path)) return made.error();
+    return {};
+}
+
 Status make_root(const std::string& root, const HostView& view, const std::vector<std::string>& mount_points) {
-    DROVER_CHECK(make_dirs(root, 0755));
-    auto make_parent = [&](const std::string& path) { return make_dirs(path.substr(0, path.rfind('/')), 0755); };
-    for (const HostView::Entry& entry : view.entries) {
-        const std::string path = root + entry.destination;
-        if (entry.is_directory) {
-            DROVER_CHECK(make_dirs(path, 0755));
-        } else {
-            DROVER_CHECK(make_parent(path));
-            DROVER_CHECK(write_file(path, "", 0644));
-        }
-    }
+    DROVER_CHECK(make_dirs(root, 0755));  // trusted path: driver state
+    // An image's links are recreated here, and must not be followed on the host.
+    DROVER_TRY(const auto dir, Directory::open(root));
+    for (const HostView::Entry& entry : view.entries)
+        DROVER_CHECK(make_mount_point(dir, entry.destination, entry.is_directory));
     for (const HostView::Symlink& link : view.symlinks) {
-        const std::string path = root + link.destination;
-        DROVER_CHECK(make_parent(path));
-        if (::symlink(link.target.c_str(), path.c_str()) != 0 && errno != EEXIST)
-            return Error::from_errno("symlink " + path);
+        DROVER_CHECK(make_mount_point(dir, link.destination.substr(0, link.destination.rfind('/')), true));
+        if (Status made = dir.symlink(link.target, link.destination); !made && !dir.exists(link.destination))
+            return made;
     }
-    for (const std::string& path : mount_points) DROVER_CHECK(make_dirs(root + path, 0755));
+    for (const std::string& path : mount_points) DROVER_CHECK(make_mount_point(dir, path, true));
     return {};
 }
 
 Status make_layers(const std::vector<Overlay>& overlays) {
     for (const Overlay& overlay : overlays) {
         const std::string upper = overlay.layer + "/upper";
-        DROVER_CHECK(make_dirs(overlay.layer + "/work", 0700));
-        DROVER_CHECK(make_dirs(upper, 0700));
+        DROVER_CHECK(make_dirs(overlay.layer + "/work", 0700));  // trusted path: driver state
+        DROVER_CHECK(make_dirs(upper, 0700));                    // trusted path: driver state
         struct stat info {};
+        // trusted path: configured or pinned
         if (::stat(overlay.lower.c_str(), &info) != 0) return Error::from_errno(overlay.lower);
+        // trusted path: driver state
         if (::chown(upper.c_str(), info.st_uid, info.st_gid) != 0 || ::chmod(upper.c_str(), info.st_mode & 07777) != 0)
             return Error::from_errno("set owner and mode of " + upper);
     }

@@ -12,6 +12,7 @@
 #include <string>
 #include <vector>
 
+#include "base/directory.h"
 #include "base/result.h"
 
 namespace drover::drivers::oci {
@@ -72,13 +73,16 @@ struct Bundle {
     uid_t uid = 0;
     gid_t gid = 0;
     std::vector<gid_t> groups;
-    std::vector<std::string> capabilities;  // "CAP_CHOWN", ...: all the task may have, also without being root
+    std::vector<std::string> capabilities;       // "CAP_CHOWN", ...: the bounding set
+    std::vector<std::string> held_capabilities;  // those that the process starts with
     bool private_pid = true;
     bool private_ipc = true;
     std::string hostname;  // not empty: a uts namespace with it
     bool writable_root = false;      // the directory `root` itself
     std::vector<Overlay> overlays;   // below the mounts
     std::vector<BindMount> mounts;
+    // In the container. The runtime applies both after the mounts, and skips missing paths.
+    std::vector<std::string> masked_paths, readonly_paths;
     std::vector<Device> devices;
     std::vector<Rlimit> rlimits;
     bool no_new_privileges = false;
@@ -106,14 +110,22 @@ struct HostView {
     };
     std::vector<Entry> entries;
     std::vector<Symlink> symlinks;
+    std::string task_image = {};  // the image's directory, if it is in the allocation
+
+    bool in_task_image(const std::string& source) const {
+        return !task_image.empty() && source.starts_with(task_image + "/");
+    }
 };
 // Those of `wanted` (this machine's path -> the task's) that exist. A symlink stays one where the task has its target
 // at the same place; else it is what it leads to.
 HostView host_view(const std::map<std::string, std::string>& wanted);
 const std::map<std::string, std::string>& default_host_paths();
 // What an unpacked image has at its top, but for what each task gets anew (/proc, /dev, /tmp, ...).
+// `dir` must contain no links.
 Result<HostView> image_view(const std::string& dir);
 
+// Creates an empty directory or file at the absolute `path` of a root, unless something has that name.
+Status make_mount_point(const Directory& root, const std::string& path, bool is_directory);
 // Makes the root with a place for each mount and the symlinks; again is fine.
 Status make_root(const std::string& root, const HostView& view, const std::vector<std::string>& mount_points);
 // Makes the overlays' upper (owner and mode as the lower's) and work directories.

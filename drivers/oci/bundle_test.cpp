@@ -24,7 +24,7 @@ Bundle bundle() {
     b.uid = 7;
     b.gid = 8;
     b.groups = {9};
-    b.capabilities = {"CAP_CHOWN"};
+    b.capabilities = b.held_capabilities = {"CAP_CHOWN"};
     b.mounts = {{"/usr", "/usr", {"ro", "nosuid"}}};
     b.devices = {{"/dev/x", 'b', 1, 2, 0640, 3, 4, "rw"}};
     b.cgroup = "drover/t/container";

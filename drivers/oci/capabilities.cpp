@@ -75,4 +75,13 @@ Result<std::vector<std::string>> task_capabilities(const std::vector<std::string
     return out;
 }
 
+Result<std::vector<std::string>> non_root_capabilities(std::vector<std::string> capabilities,
+                                                       const std::vector<std::string>& add) {
+    DROVER_TRY(auto kept, parse(add, "cap_add"));
+    kept.insert("net_bind_service");
+    std::erase_if(capabilities,
+                  [&](const std::string& name) { return !kept.contains(to_lower(name.substr(4))); });
+    return capabilities;
+}
+
 }  // namespace drover::drivers::oci

@@ -2,7 +2,6 @@
 #include "drivers/oci/container_driver.h"
 
 #include <sys/stat.h>
-#include <sys/vfs.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -12,6 +11,7 @@
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/hash.h"
+#include "base/hidden_paths.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "base/subprocess.h"
@@ -21,14 +21,18 @@
 #include "drivers/common/resolv_conf.h"
 #include "drivers/common/run_dir.h"
 #include "drivers/common/users.h"
+#include "drivers/oci/bundle_files.h"
+#include "drivers/oci/root_guards.h"
 #include "drivers/oci/seccomp.h"
+#include "plugin-sdk/process/memory_dir.h"
 
 namespace drover::drivers::oci {
 namespace {
 
 constexpr int64_t kRuntimeNs = 30 * kSecond;
 constexpr int64_t kExecEndsNs = 5 * kSecond;
-constexpr int64_t kTrialNs = kMinute;  // it may be a JVM on a machine that just booted
+constexpr int64_t kTrialNs = kMinute;     // it may be a JVM on a machine that just booted
+constexpr char kPinnedImage[] = "image";  // in the bundle
 
 // The task's id in the letters a runtime takes; unique because each task has a runtime root of its own.
 std::string container_id(const std::string& task_id) {
@@ -41,19 +45,6 @@ std::string container_id(const std::string& task_id) {
 // With a user namespace the runtime is nobody on this machine when it walks to the root.
 std::string walkable_root(const std::string& bundle_dir) {
     return run_dir_path("drover-root", bundle_dir);
-}
-
-// The last error in a runtime's JSON log; empty when there is none.
-std::string last_error(const std::string& path) {
-    auto text = read_file(path, 1 << 20);
-    if (!text) return "";
-    std::string found;
-    for (const std::string& line : split(*text, '\n')) {
-        auto entry = nlohmann::json::parse(line, nullptr, false);
-        if (!entry.is_object() || !entry.contains("msg") || !entry["msg"].is_string()) continue;
-        if (entry.value("level", "") == "error" || entry.value("level", "") == "fatal") found = entry["msg"];
-    }
-    return found;
 }
 
 // What every root has a place for, beside what it is made of. (The logs' place is in what is mounted at /alloc.)
@@ -85,6 +76,7 @@ bool has_all_places(const HostView& view, const std::vector<BindMount>& mounts) 
         for (const HostView::Entry& entry : view.entries) {
             if (mount.destination == entry.destination) return true;
             if (starts_with(mount.destination, entry.destination + "/"))
+                // trusted path: configured
                 return path_exists(entry.source + mount.destination.substr(entry.destination.size()));
         }
         return false;
@@ -95,13 +87,11 @@ bool has_all_places(const HostView& view, const std::vector<BindMount>& mounts) 
 // The runtime makes what is missing, but not with a user namespace: the root is another user's then. Below
 // what the root has already it is what is mounted there that must have the place.
 Status make_place(const std::string& root, const BindMount& mount) {
+    // trusted path: no file access
     const std::string path = std::filesystem::path(mount.destination).lexically_normal();
-    if (path_exists(root + path.substr(0, path.find('/', 1)))) return {};
-    struct stat info {};
-    if (::stat(mount.source.c_str(), &info) != 0) return Error::from_errno(mount.source);
-    if (S_ISDIR(info.st_mode)) return make_dirs(root + path, 0755);
-    DROVER_CHECK(make_dirs(root + path.substr(0, path.rfind('/')), 0755));
-    return write_file(root + path, "", 0644);
+    DROVER_TRY(const auto dir, Directory::open(root));
+    if (dir.exists(path.substr(0, path.find('/', 1)))) return {};
+    return make_mount_point(dir, path, Directory::open(mount.source + "/").has_value());
 }
 
 // The read-only roots of one view are all the same: one for all tasks, which stays. Making and removing its directories
@@ -119,17 +109,6 @@ std::string shared_root(const std::string& roots, const HostView& view) {
 // cgroup v2 the copy in memory that runc runs itself from counts as well: 14.5 MB for one of its processes, and 16 MB
 // were not enough.
 int64_t runtime_memory_bytes() { return (cgroup::mounted().version == cgroup::Version::V2 ? 24 : 16) << 20; }
-
-// The kernel's own answer would be "invalid argument".
-Status check_layers(const std::string& dir) {
-    constexpr long kOverlayFs = 0x794c7630;
-    struct statfs info {};
-    if (::statfs(dir.c_str(), &info) != 0) return Error::from_errno(dir);
-    if (info.f_type != kOverlayFs) return {};
-    return make_error(Code::FailedPrecondition,
-                      "readonly_rootfs = false: the layers of a root cannot be in {}, which is in an overlay itself",
-                      dir);
-}
 
 std::string hosts_file(const sdk::HostsConfig& hosts) {
     return fmt::format("127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n{} {}\n", hosts.address,
@@ -218,6 +197,7 @@ sdk::Fingerprint ContainerDriver::fingerprint() {
     std::string identity = join(*command, " ");
     for (const std::string& file : {*path, command->empty() ? *path : host_path(command->front(), view)}) {
         struct stat info {};
+        // trusted path: configured
         if (::stat(file.c_str(), &info) != 0) return undetected(file + ": " + std::strerror(errno));
         identity += fmt::format(" {} {} {}", file, info.st_ino, info.st_mtime);
     }
@@ -275,9 +255,9 @@ Result<std::string> ContainerDriver::try_command(const std::vector<std::string>&
     };
     const auto run = [&]() -> Result<std::string> {
         DROVER_CHECK(clean_up());
-        DROVER_CHECK(make_dirs(task.shared_alloc_dir(), 0755));
+        DROVER_CHECK(make_dirs(task.shared_alloc_dir(), 0755));  // trusted path: driver state
         for (const char* dir : {"local", "secrets", "tmp"})
-            DROVER_CHECK(make_dirs(join_path(task.task_dir(), dir), 0755));
+            DROVER_CHECK(make_dirs(join_path(task.task_dir(), dir), 0755));  // trusted path: driver state
         DROVER_TRY(sdk::ProcessSpec spec,
                    prepare(task, group_path, [&](const auto&, auto&) { return command; }));
         DROVER_CHECK(cgroup::Cgroup::create(spec.cgroup, spec.limits));
@@ -299,6 +279,23 @@ std::string ContainerDriver::bundle_dir(const std::string& task_id) const {
     return join_path(state_dir(), "." + name() + "/" + sdk::task_dir_name(task_id));
 }
 
+Result<std::vector<std::string>> ContainerDriver::hidden_paths(const sdk::TaskConfig& task) const {
+    // Only drover's agent lists its files.
+    std::vector<std::string> paths = {"/etc/nomad.d", task.alloc_dir + "/.."};
+    if (!context().task_state_dir.empty()) {
+        DROVER_TRY(paths, read_hidden_paths(context().task_state_dir));
+    }
+    paths.push_back(state_dir());
+    return paths;
+}
+
+Result<sdk::StartedTask> ContainerDriver::start_task(const sdk::TaskConfig& task) {
+    DROVER_TRY(auto started, ProcessDriver::start_task(task));
+    // The container has its own mounts now. After a failure here, cleanup() tries again.
+    static_cast<void>(sdk::unmount_memory_dir(join_path(bundle_dir(task.id), kPinnedImage)));
+    return started;
+}
+
 Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task) {
     return prepare(task, task_cgroup(task.id),
                    [&](const auto& view, Bundle& bundle) { return command_line(task, view, bundle); });
@@ -315,6 +312,8 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     const std::vector<ViewEntry> view = view_of(bundle, host);
     DROVER_CHECK(check_work_dir(bundle.work_dir, view));
     DROVER_TRY(bundle.args, command_line(view, bundle));
+    DROVER_TRY(const auto hidden, hidden_paths(task));
+    bundle.masked_paths = paths_to_mask(bundle, host, hidden);
 
     sdk::ProcessSpec spec;
     spec.task_id = task.id;
@@ -329,14 +328,16 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
         limit = runtime_memory_bytes();
     }
 
-    DROVER_CHECK(make_dirs(dir, 0700));
+    DROVER_CHECK(make_dirs(dir, 0700));  // trusted path: driver state
+    DROVER_CHECK(pin_task_image(host, join_path(dir, kPinnedImage), bundle).context("image_dir"));
     if (bundle.id_map) {
         bundle.root = walkable_root(dir);
         DROVER_CHECK(make_run_dir(bundle.root, 0755, dir));
         // Closed to others, and the agent gave it to the user's number on this machine.
-        const std::string secrets = join_path(task.task_dir(), "secrets");
-        if (::lchown(secrets.c_str(), bundle.id_map->first + bundle.uid, bundle.id_map->first + bundle.gid) != 0)
-            return Error::from_errno("chown " + secrets);
+        DROVER_TRY(const auto alloc, Directory::open(task.alloc_dir + "/"));
+        DROVER_TRY(const auto secrets, alloc.subdir(task.name + "/secrets"));
+        DROVER_CHECK(
+            secrets.self().set_owner({bundle.id_map->first + bundle.uid, bundle.id_map->first + bundle.gid}));
     }
     if (!bundle.overlays.empty()) {
         DROVER_CHECK(make_layers(bundle.overlays));
@@ -347,13 +348,10 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     if (own_network) spec.network_namespace = network->path;
     if (auto text = resolv_conf(task.dns, own_network ? Loopback::Own : Loopback::Machines);
         text && (task.dns || sees_resolv_conf(view))) {
-        DROVER_CHECK(write_file(join_path(dir, "resolv.conf"), *text, 0644));
-        bundle.mounts.push_back(
-            {join_path(dir, "resolv.conf"), "/etc/resolv.conf", {"ro", "nosuid", "nodev", "rprivate"}});
+        DROVER_CHECK(add_etc_file(dir, "resolv.conf", *text, bundle));
     }
     if (network && network->hosts && !network->hosts->address.empty()) {
-        DROVER_CHECK(write_file(join_path(dir, "hosts"), hosts_file(*network->hosts), 0644));
-        bundle.mounts.push_back({join_path(dir, "hosts"), "/etc/hosts", {"ro", "nosuid", "nodev", "rprivate"}});
+        DROVER_CHECK(add_etc_file(dir, "hosts", hosts_file(*network->hosts), bundle));
     }
     if (!bundle.id_map && isolation.readonly_rootfs && isolation.image_dir.empty() &&
         has_all_places(host, bundle.mounts))
@@ -362,15 +360,8 @@ Result<sdk::ProcessSpec> ContainerDriver::prepare(const sdk::TaskConfig& task, c
     if (bundle.id_map)
         for (const BindMount& mount : bundle.mounts) DROVER_CHECK(make_place(bundle.root, mount));
     DROVER_TRY(bundle.root, real_path(bundle.root));  // runc takes no symlinks in it
-    // Renamed into place: when a plugin died in the middle of this very start, its runtime may be reading the file.
-    const std::string linked = join_path(dir, "config.json"), secret = sdk::secret_file(task, "config.json");
-    const std::string config_file = secret.empty() ? linked : secret, fresh = config_file + ".new";
-    DROVER_CHECK(write_file(fresh, config_json(bundle)));
-    if (::rename(fresh.c_str(), config_file.c_str()) != 0)
-        return Error::from_errno(fmt::format("rename to {}", config_file));
-    // It tells the task's environment. The runtime looks in the bundle for it, also for each exec.
-    if (!secret.empty() && ::symlink(secret.c_str(), linked.c_str()) != 0 && errno != EEXIST)
-        return Error::from_errno(fmt::format("symlink {}", linked));
+    DROVER_TRY(const std::string secret, memory_file(task, "config.json"));
+    DROVER_CHECK(write_config(dir, secret, bundle));
 
     // The runtime's own working directory: "/", where nothing can be in the way.
     spec.command = runtime_path;
@@ -406,6 +397,7 @@ Result<sdk::ExecProgram> ContainerDriver::exec_program(const sdk::ProcessTask& t
         return make_error(Code::FailedPrecondition, "task {} is not running", task.id());
     if (request.command.empty()) return make_error(Code::InvalidArgument, "command: must not be empty");
     const std::string dir = bundle_dir(task.id());
+    // trusted path: driver state
     DROVER_TRY(const std::string config, read_file(join_path(dir, "config.json"), 8 << 20));
     const auto bundle = nlohmann::json::parse(config, nullptr, false);
     if (!bundle.is_object() || !bundle.contains("process") || !bundle["process"].is_object())
@@ -439,7 +431,7 @@ Status ContainerDriver::cleanup(const std::string& task_id) {
     // Where the task's group is gone, so are its processes and the container's group, and with them its mounts: all
     // that the runtime's own delete would see to, which costs as much as half a start.
     auto group = cgroup::Cgroup::open(task_cgroup(task_id));
-    if (path_exists(join_path(dir, "state")) && (!group || group->exists())) {
+    if (path_exists(join_path(dir, "state")) && (!group || group->exists())) {  // trusted path: driver state
         DROVER_TRY(std::string runtime_path, runtime());
         // Takes the container's process, its cgroups in every hierarchy and its state. "Does not exist" is fine too.
         DROVER_TRY(auto deleted, run_command({runtime_path, "--root", join_path(dir, "state"), "delete", "--force",
@@ -448,11 +440,12 @@ Status ContainerDriver::cleanup(const std::string& task_id) {
         if (deleted.exit_code != 0)
             log::warn(name(), "the runtime's delete failed", {{"task", task_id}, {"output", trim(deleted.both())}});
     }
+    DROVER_CHECK(sdk::unmount_memory_dir(join_path(dir, kPinnedImage)));
     DROVER_CHECK(remove_run_dir(walkable_root(dir)));
     // The runtime of an exec that was cut off ends with the container, and may write its pid file until then.
-    Status removed = remove_tree(dir);
+    Status removed = remove_tree(dir);  // trusted path: driver state
     for (const int64_t deadline = mono_now() + kExecEndsNs; !removed && mono_now() < deadline; ::usleep(10'000))
-        removed = remove_tree(dir);
+        removed = remove_tree(dir);  // trusted path: driver state
     return removed;
 }
 

@@ -30,6 +30,7 @@ class ContainerDriver : public ProcessDriver {
     // Healthy: a trial command has run to its end as a task's would. Each runtime and program is tried until
     // it does.
     sdk::Fingerprint fingerprint() final;
+    Result<sdk::StartedTask> start_task(const sdk::TaskConfig& task) final;
 
  protected:
     // The keys of a task's config beside the isolation's, as an object.
@@ -56,6 +57,7 @@ class ContainerDriver : public ProcessDriver {
     Result<sdk::ExecProgram> exec_program(const sdk::ProcessTask& task, const sdk::ExecRequest& request) final;
 
     IsolationPluginConfig config() const;
+    Result<std::vector<std::string>> hidden_paths(const sdk::TaskConfig& task) const;
     Result<std::string> runtime() const;  // the absolute path
     std::string bundle_dir(const std::string& task_id) const;
 

@@ -10,6 +10,7 @@
 
 #include "base/files.h"
 #include "base/strings.h"
+#include "drivers/common/alloc_files.h"
 #include "drivers/common/command_path.h"
 #include "drivers/common/limits.h"
 #include "drivers/common/users.h"
@@ -50,6 +51,7 @@ Result<std::vector<std::string>> propagation(const std::string& mode) {
 
 Result<Device> device_node(const sdk::DeviceNode& node) {
     struct stat info {};
+    // trusted path: from the agent
     if (::stat(node.host_path.c_str(), &info) != 0) return Error::from_errno("device " + node.host_path);
     if (!S_ISCHR(info.st_mode) && !S_ISBLK(info.st_mode))
         return make_error(Code::InvalidArgument, "device {}: is no device node", node.host_path);
@@ -79,9 +81,6 @@ void add_root(const HostView& host, bool writable, const std::string& layers, Bu
 // The task's own directories, then what the agent adds (volumes, devices' files).
 Status add_mounts(const sdk::TaskConfig& task, std::vector<BindMount>& mounts) {
     mounts.push_back({task.shared_alloc_dir(), "/alloc", {"nosuid", "nodev", "rprivate"}});
-    const std::string logs = join_path(task.shared_alloc_dir(), "logs");  // a task could put links in their place
-    DROVER_CHECK(check_directory(logs));
-    if (path_exists(logs)) mounts.push_back({logs, "/alloc/logs", {"ro", "nosuid", "nodev", "rprivate"}});
     for (const char* name : {"local", "tmp"})
         mounts.push_back({join_path(task.task_dir(), name), std::string("/") + name, {"nosuid", "nodev", "rprivate"}});
     // In memory, and mounted with the same options: in a user namespace nobody may take one away.
@@ -91,7 +90,7 @@ Status add_mounts(const sdk::TaskConfig& task, std::vector<BindMount>& mounts) {
     for (const sdk::Mount& mount : task.mounts) {
         if (mount.task_path.empty() || mount.task_path[0] != '/')
             return make_error(Code::InvalidArgument, "mount: \"{}\" is no absolute path", mount.task_path);
-        if (!path_exists(mount.host_path))
+        if (!path_exists(mount.host_path))  // trusted path: from the agent
             return make_error(Code::NotFound, "mount {}: \"{}\" does not exist", mount.task_path, mount.host_path);
         DROVER_TRY(auto options, propagation(mount.propagation_mode));
         if (mount.read_only) options.push_back("ro");
@@ -145,9 +144,13 @@ Result<HostView> task_root(const sdk::TaskConfig& task, const IsolationTaskConfi
         config.image_dir[0] == '/' ? config.image_dir : join_path(task.task_dir(), config.image_dir);
     auto path = real_path(wanted);
     if (!path) return std::move(path).error().context("image_dir");
-    std::vector<std::string> allowed = plugin.image_paths;
-    allowed.push_back(join_path(task.task_dir(), "local"));
-    for (const std::string& base : allowed)
+    if (auto alloc = real_path(task.alloc_dir);
+        alloc && starts_with(*path + "/", join_path(*alloc, task.name + "/local/"))) {
+        DROVER_TRY(HostView view, image_view(*path));
+        view.task_image = *path;
+        return view;
+    }
+    for (const std::string& base : plugin.image_paths)
         if (auto real = real_path(base); real && starts_with(*path + "/", *real + "/")) return image_view(*path);
     return make_error(Code::PermissionDenied,
                       "image_dir: \"{}\" is neither in the task's local directory nor below one of the agent's "
@@ -181,10 +184,18 @@ Result<Bundle> task_bundle(const sdk::TaskConfig& task, const IsolationTaskConfi
     bundle.uid = user.uid;
     bundle.gid = user.gid;
     bundle.groups = user.groups;
+    bundle.held_capabilities = bundle.capabilities;
+    if (bundle.uid != 0) {
+        DROVER_TRY(bundle.held_capabilities, non_root_capabilities(bundle.capabilities, config.cap_add));
+    }
     add_root(host, !config.readonly_rootfs, dir + "/layers", bundle);
+    DROVER_CHECK(check_task_dirs(task));
     DROVER_CHECK(add_mounts(task, bundle.mounts));
+    // Not a bind mount, whose source another task could replace with a link to a host directory.
+    bundle.readonly_paths = {"/alloc/logs"};
     for (const sdk::DeviceNode& node : task.devices) {
         DROVER_TRY(auto device, device_node(node));
+        device.uid = bundle.uid;  // of the container's own node, so that the task can open it
         bundle.devices.push_back(std::move(device));
     }
     if (!config.work_dir.empty()) bundle.work_dir = config.work_dir;
@@ -208,6 +219,7 @@ std::vector<ViewEntry> view_of(const Bundle& bundle, const HostView& host) {
     for (auto it = bundle.overlays.rbegin(); it != bundle.overlays.rend(); ++it)
         view.push_back({it->destination, it->lower});
     for (const HostView::Symlink& link : host.symlinks) view.push_back({link.destination, link.source});
+    for (ViewEntry& entry : view) entry.untrusted_parents = host.in_task_image(entry.host_path);
     return view;
 }
 

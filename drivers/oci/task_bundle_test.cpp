@@ -60,6 +60,21 @@ TEST(TaskBundle, MountsNoLinkThatATaskPutInPlaceOfTheLogs) {
     ASSERT_TRUE(remove_tree(dir));
 }
 
+TEST(TaskBundle, OnlyRootHoldsTheDefaultCapabilities) {
+    using Names = std::vector<std::string>;
+    IsolationTaskConfig config;
+    config.cap_add = {"CAP_chown"};
+    EXPECT_EQ(make(task(), config)->held_capabilities, (Names{"CAP_CHOWN", "CAP_NET_BIND_SERVICE"}));
+    config.cap_drop = {"all"};
+    EXPECT_EQ(make(task(), config)->held_capabilities, Names{"CAP_CHOWN"});
+    IsolationPluginConfig plugin;
+    plugin.allow_caps = {"net_bind_service"};
+    EXPECT_FALSE(make(task(), config, plugin));
+    sdk::TaskConfig root = task();
+    root.user = "root";
+    EXPECT_EQ(make(root)->held_capabilities.size(), 13u);
+}
+
 TEST(TaskBundle, FollowsTheJob) {
     sdk::TaskConfig t = task();
     t.user = "root";

@@ -4,11 +4,13 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cstdlib>
 #include <set>
 
 #include "base/files.h"
 #include "base/search_path.h"
 #include "base/strings.h"
+#include "drivers/common/command_path.h"
 #include "drivers/qemu/qemu_image.h"
 
 namespace drover::drivers {
@@ -97,8 +99,28 @@ Result<std::vector<std::string>> network_arguments(const sdk::TaskConfig& task,
     return out;
 }
 
+// The path by which qemu opens a checked file.
+Result<std::string> emulator_path(const sdk::TaskConfig& task, std::string_view field, Directory::Entry file,
+                                  PinnedFiles* pins) {
+    DROVER_CHECK(check_not_private(task, file.path, field));
+    DROVER_TRY(const std::string alloc, real_path(task.alloc_dir));
+    if (!pins || !file.path.starts_with(alloc + "/")) return file.path;
+    return pins->add(std::move(file));
+}
+
+// qemu looks for firmware in its working directory first, and maps what it finds into the guest.
+Status check_no_firmware_links(const sdk::TaskConfig& task) {
+    DROVER_TRY(const auto dir, Directory::open(task.task_dir()));
+    DROVER_TRY(const auto names, dir.list());
+    for (const std::string& name : names)
+        if (const auto file = dir.find(name); file && S_ISLNK(file->mode))
+            return make_error(Code::PermissionDenied,
+                              "{:?} is a symbolic link in qemu's working directory; move it to local/", name);
+    return {};
+}
+
 Result<std::vector<std::string>> boot_arguments(const sdk::TaskConfig& task, const QemuTaskConfig& config,
-                                                const QemuPluginConfig& plugin) {
+                                                const QemuPluginConfig& plugin, PinnedFiles* pins) {
     if (config.image_path.empty() && config.kernel.empty())
         return make_error(Code::InvalidArgument, "image_path: is required when no kernel is given");
     if (config.kernel.empty() && !(config.initrd.empty() && config.append.empty()))
@@ -113,9 +135,12 @@ Result<std::vector<std::string>> boot_arguments(const sdk::TaskConfig& task, con
             return make_error(Code::InvalidArgument, "drive_interface: expected one of {}, found \"{}\"",
                               fmt::join(interfaces, ", "), config.drive_interface);
         DROVER_TRY(GuestFile image, find_image("image_path", config.image_path, task.task_dir(), allowed));
-        std::string drive = fmt::format("file={},if={},id=image0", value(image.path), config.drive_interface), level;
-        for (const std::string& format : image.formats) {
-            drive += fmt::format(",{}driver={}", level, format);
+        std::string drive, level;
+        for (size_t i = 0; i < image.files.size(); ++i) {
+            DROVER_TRY(const auto path, emulator_path(task, "image_path", std::move(image.files[i]), pins));
+            drive += i == 0 ? fmt::format("file={},if={},id=image0", value(path), config.drive_interface)
+                            : fmt::format(",{}file.filename={}", level, value(path));
+            drive += fmt::format(",{}driver={}", level, image.formats[i]);
             level += "backing.";
         }
         out.insert(out.end(), {"-drive", drive});
@@ -125,7 +150,8 @@ Result<std::vector<std::string>> boot_arguments(const sdk::TaskConfig& task, con
     for (const auto& [field, path] : files) {
         if (path->empty()) continue;
         DROVER_TRY(GuestFile file, find_guest_file(field, *path, task.task_dir(), allowed));
-        out.insert(out.end(), {std::string("-") + field, file.path});
+        DROVER_TRY(const auto given, emulator_path(task, field, std::move(file.files[0]), pins));
+        out.insert(out.end(), {std::string("-") + field, given});
     }
     if (!config.append.empty()) out.insert(out.end(), {"-append", config.append});
     return out;
@@ -164,8 +190,8 @@ bool qemu_flag_takes_value(const std::string& flag) {
 }
 
 Result<std::vector<std::string>> qemu_arguments(const sdk::TaskConfig& task, const QemuTaskConfig& config,
-                                                const QemuPluginConfig& plugin,
-                                                const std::string& socket_dir) {
+                                                const QemuPluginConfig& plugin, const std::string& socket_dir,
+                                                PinnedFiles* pins) {
     if (task.resources.memory_mb < kQemuMemoryMinMb) {
         return make_error(Code::InvalidArgument,
                           "memory: a virtual machine needs at least {} MB, found {} MB", kQemuMemoryMinMb,
@@ -175,6 +201,7 @@ Result<std::vector<std::string>> qemu_arguments(const sdk::TaskConfig& task, con
         return make_error(Code::InvalidArgument, "accelerator: expected \"tcg\" or \"kvm\", found \"{}\"",
                           config.accelerator);
     DROVER_CHECK(check_args(config.args, plugin.args_allowlist));
+    if (!plugin.args_allowlist.empty()) DROVER_CHECK(check_no_firmware_links(task));
     std::vector<std::string> out = {"-name", "guest=" + value(task.id), "-m",
                                     std::to_string(task.resources.memory_mb) + "M"};
     // A guest that breaks out of its devices' emulation finds a process that may start no other and change no
@@ -190,7 +217,7 @@ Result<std::vector<std::string>> qemu_arguments(const sdk::TaskConfig& task, con
     }
     if (int64_t cores = count_cpus(task.resources.linux_resources.cpuset_cpus); cores > 0)
         out.insert(out.end(), {"-smp", std::to_string(cores)});
-    DROVER_TRY(auto boot, boot_arguments(task, config, plugin));
+    DROVER_TRY(auto boot, boot_arguments(task, config, plugin, pins));
     out.insert(out.end(), boot.begin(), boot.end());
     DROVER_TRY(auto network, network_arguments(task, config));
     out.insert(out.end(), network.begin(), network.end());
@@ -209,6 +236,17 @@ Result<std::vector<std::string>> qemu_arguments(const sdk::TaskConfig& task, con
     return out;
 }
 
+std::vector<std::string> qemu_environment(const sdk::TaskConfig& task, const QemuPluginConfig& plugin) {
+    std::vector<std::string> env;
+    for (const auto& [key, text] : task.env) {
+        if (plugin.args_allowlist.empty() || key.starts_with("NOMAD_"))
+            env.push_back(key + "=" + text);
+        else if (const char* inherited = std::getenv(key.c_str()))
+            env.push_back(key + "=" + inherited);
+    }
+    return env;
+}
+
 Result<std::string> find_emulator(const std::string& given, const QemuPluginConfig& plugin,
                                   const std::string& search_path) {
     const std::string name = program_of(given);
@@ -221,7 +259,7 @@ Result<std::string> find_emulator(const std::string& given, const QemuPluginConf
                           allowed.empty() ? "qemu-system-*" : join(allowed, ", "));
     }
     if (!plain) {
-        if (name[0] == '/' && ::access(name.c_str(), X_OK) == 0) return name;
+        if (name[0] == '/' && ::access(name.c_str(), X_OK) == 0) return name;  // trusted path: configured
         return make_error(Code::NotFound, "emulator: \"{}\" is no program of this machine", name);
     }
     if (auto found = find_program(name, search_path)) return *found;

@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "drivers/common/alloc_files.h"
 #include "drivers/qemu/qemu_config.h"
 #include "drover/types.h"
 
@@ -19,10 +20,15 @@ constexpr char kQmpSocket[] = "qmp";
 constexpr char kGuestAgentSocket[] = "agent";
 
 // Everything but argv[0]. `socket_dir` is where the sockets will be: no commas, and short (108 bytes with the
-// name). Errors name the field of the job that is wrong.
+// name). Errors name the field of the job that is wrong. `pins`, if set, receives the files in the
+// allocation.
 Result<std::vector<std::string>> qemu_arguments(const sdk::TaskConfig& task, const QemuTaskConfig& config,
-                                                const QemuPluginConfig& plugin,
-                                                const std::string& socket_dir);
+                                                const QemuPluginConfig& plugin, const std::string& socket_dir,
+                                                PinnedFiles* pins = nullptr);
+
+// The emulator's environment, as "K=V". With an args_allowlist it has none of the job's own variables,
+// since LD_PRELOAD and others would run the job's code on the host.
+std::vector<std::string> qemu_environment(const sdk::TaskConfig& task, const QemuPluginConfig& plugin);
 
 // Whether qemu takes the next argument as the value of `flag`, whatever it looks like.
 bool qemu_flag_takes_value(const std::string& flag);

@@ -144,6 +144,16 @@ TEST_F(QemuCommand, RefusesNamingTheField) {
     }
 }
 
+TEST_F(QemuCommand, NeitherEnvironmentNorFirmwareBypassesTheAllowlist) {
+    task_.env = {{"LD_AUDIT", "local/mine.so"}, {"NOMAD_TASK_NAME", "vm"}};
+    ASSERT_EQ(::symlink("local/initrd", (dir_ + "/vm/kvmvapic.bin").c_str()), 0);
+    EXPECT_EQ(qemu_environment(task_, plugin_).size(), 2u);
+    expect_has(" -drive ");
+    plugin_.args_allowlist = {"-smp"};
+    EXPECT_EQ(qemu_environment(task_, plugin_), std::vector<std::string>{"NOMAD_TASK_NAME=vm"});
+    expect_has("\"kvmvapic.bin\" is a symbolic link");
+}
+
 // qemu is asked about each flag that it names; "-version" keeps it from starting anything.
 TEST(QemuFlags, WhichTakeAValueIsTrueOfTheInstalledOne) {
     auto run = [](const std::vector<std::string>& args) {

@@ -24,6 +24,7 @@
 #include "drivers/qemu/qemu_kvm.h"
 #include "drivers/qemu/qmp.h"
 #include "drover/signals.h"
+#include "plugin-sdk/process/memory_dir.h"
 
 namespace drover::drivers {
 namespace {
@@ -137,6 +138,10 @@ std::string QemuDriver::task_dir(const std::string& task_id) const {
     return join_path(state_dir(), sdk::task_dir_name(task_id));
 }
 
+std::string QemuDriver::pin_dir(const std::string& task_id) const {
+    return join_path(state_dir(), ".qemu/" + sdk::task_dir_name(task_id));
+}
+
 std::string QemuDriver::record_path(const std::string& task_id) const {
     return join_path(task_dir(task_id), "vm");
 }
@@ -183,18 +188,22 @@ Result<sdk::ProcessSpec> QemuDriver::prepare(const sdk::TaskConfig& task) {
     if (!task.user.empty()) {
         DROVER_TRY(spec.user, find_user(task.user));
     }
-    // Everything the job may have wrong is said before the check of kvm, which may take its time.
-    DROVER_TRY(spec.args, qemu_arguments(task, task_config, plugin, sockets));
     if (task_config.accelerator == "kvm") {
+        // Everything the job may have wrong is said before the check of kvm, which may take its time.
+        DROVER_CHECK(qemu_arguments(task, task_config, plugin, sockets));
         task_config.accelerator = usable_accelerator(task, emulator, spec.user);
-        DROVER_TRY(spec.args, qemu_arguments(task, task_config, plugin, sockets));
     }
+    // Another user cannot enter the state directory, and opens files with that user's own permissions.
+    const bool as_root = !spec.user || spec.user->uid == 0;
+    PinnedFiles pins(pin_dir(task.id));
+    DROVER_TRY(spec.args, qemu_arguments(task, task_config, plugin, sockets, as_root ? &pins : nullptr));
+    DROVER_CHECK(pins.mount());
     spec.task_id = task.id;
     spec.command = emulator;
     if (task.network_isolation && task.network_isolation->mode == sdk::NetworkMode::Group)
         spec.network_namespace = task.network_isolation->path;
     spec.work_dir = task.task_dir();
-    for (const auto& [key, value] : task.env) spec.env.push_back(key + "=" + value);
+    spec.env = qemu_environment(task, plugin);
     spec.stdout_path = task.stdout_path;
     spec.stderr_path = task.stderr_path;
     spec.cgroup = task_cgroup(task.id);
@@ -219,6 +228,7 @@ Status QemuDriver::cleanup(const std::string& task_id) {
         std::lock_guard lock(mutex_);
         samples_.erase(task_id);
     }
+    DROVER_CHECK(sdk::remove_memory_dir(pin_dir(task_id)));
     DROVER_CHECK(remove_run_dir(socket_dir(task_id)));
     // A start that got nowhere may have left these.
     ::unlink(record_path(task_id).c_str());

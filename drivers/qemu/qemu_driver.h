@@ -54,6 +54,7 @@ class QemuDriver final : public ProcessDriver {
     QemuPluginConfig config() const;
     std::string socket_dir(const std::string& task_id) const;
     std::string task_dir(const std::string& task_id) const;
+    std::string pin_dir(const std::string& task_id) const;
     std::string record_path(const std::string& task_id) const;
     Result<QemuRecord> record(const std::string& task_id) const;
     // kvm, or tcg with an event that says why.

@@ -8,6 +8,7 @@
 #include "base/fd.h"
 #include "base/files.h"
 #include "base/strings.h"
+#include "drivers/common/alloc_files.h"
 #include "drivers/common/command_path.h"
 
 namespace drover::drivers {
@@ -61,9 +62,9 @@ struct Header {
     std::string backing;
 };
 
-Result<Header> read_header(const std::string& field, const std::string& path) {
-    UniqueFd fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
-    if (!fd) return Error::from_errno(fmt::format("{}: \"{}\"", field, path));
+Result<Header> read_header(const std::string& field, const Directory::Entry& file) {
+    const std::string& path = file.path;
+    DROVER_TRY(const UniqueFd fd, file.open(O_RDONLY).context(field));
     DROVER_TRY(std::string head, read_at(fd.get(), 0, 512));
     if (const char* other = foreign_format(head))
         return make_error(Code::InvalidArgument,
@@ -108,20 +109,22 @@ Result<GuestFile> find_guest_file(const std::string& field, const std::string& p
             "image_paths",
             field, full, *real == full ? "" : fmt::format(" (which is \"{}\")", *real));
     }
-    struct stat info {};
-    if (::stat(real->c_str(), &info) != 0) return Error::from_errno(fmt::format("{}: \"{}\"", field, full));
-    if (!S_ISREG(info.st_mode))
+    DROVER_TRY(auto file, find_resolved(*real).context(field));
+    if (!S_ISREG(file.mode))
         return make_error(Code::InvalidArgument, "{}: \"{}\" is not a regular file", field, full);
-    return GuestFile{*real, {}};
+    GuestFile found{*real, {}, {}};
+    found.files.push_back(std::move(file));
+    return found;
 }
 
 Result<GuestFile> find_image(const std::string& field, const std::string& path, const std::string& task_dir,
                              const std::vector<std::string>& allowed) {
     DROVER_TRY(GuestFile image, find_guest_file(field, path, task_dir, allowed));
-    DROVER_TRY(Header header, read_header(field, image.path));
+    DROVER_TRY(Header header, read_header(field, image.files[0]));
     image.formats.push_back(header.format);
     // Where the file system has no such attributes, or for a plugin that is not root's, nobody remembers.
-    if (header.format == "raw") static_cast<void>(::setxattr(image.path.c_str(), kFormatAttribute, "raw", 3, 0));
+    if (header.format == "raw")
+        static_cast<void>(::setxattr(image.files[0].proc_path().c_str(), kFormatAttribute, "raw", 3, 0));
     std::string below = image.path;
     for (int depth = 0; !header.backing.empty(); ++depth) {
         const std::string name = fmt::format("{}: the image behind \"{}\"", field, below);
@@ -134,7 +137,8 @@ Result<GuestFile> find_image(const std::string& field, const std::string& path, 
         DROVER_TRY(GuestFile next,
                    find_guest_file(name, header.backing, below.substr(0, below.rfind('/')), allowed));
         below = next.path;
-        DROVER_TRY(header, read_header(name, below));
+        image.files.push_back(std::move(next.files[0]));
+        DROVER_TRY(header, read_header(name, image.files.back()));
         image.formats.push_back(header.format);
     }
     return image;

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "base/result.h"
+#include "base/directory.h"
 
 namespace drover::drivers {
 
@@ -14,6 +14,7 @@ struct GuestFile {
     std::string path;  // without symlinks
     std::vector<std::string>
         formats;  // of images: "raw" or "qcow2", its own and those of the images behind it
+    std::vector<Directory::Entry> files;  // the file itself, then its backing images
 };
 
 // `path` (relative to task_dir) as a regular file inside one of `allowed` (directories), all symlinks

@@ -21,7 +21,7 @@ std::string below(std::string base, const std::string& mount_point, const std::s
 // The group that the job names must be there: nobody would remove what was made for it.
 Status check_parent(const std::string& group_dir) {
     const std::string parent = group_dir.substr(0, group_dir.rfind('/'));
-    if (path_exists(parent)) return {};
+    if (path_exists(parent)) return {};  // trusted path: existence check only
     return make_error(Code::NotFound, "the cgroup {} does not exist", parent);
 }
 
@@ -106,7 +106,7 @@ Result<sdk::ProcessSpec> RawExecDriver::prepare(const sdk::TaskConfig& task) {
     spec.work_dir = config.work_dir.empty() ? task.task_dir() : config.work_dir;
     if (spec.work_dir[0] != '/')
         return make_error(Code::InvalidArgument, "work_dir: must be an absolute path, found \"{}\"", spec.work_dir);
-    if (!path_exists(spec.work_dir))
+    if (!path_exists(spec.work_dir))  // trusted path: existence check only
         return make_error(Code::NotFound, "work_dir: \"{}\" does not exist", spec.work_dir);
     spec.args = config.args;
     for (const auto& [key, value] : task.env)

@@ -280,10 +280,11 @@ struct NodePools : TableOf<model::NodePool, TableId::NodePools, 31> {
 };
 
 // In the order of their ids.
-using Tables = std::tuple<Jobs, Versions, Submissions, Summaries, Evals, Nodes, Allocs, Deployments, Config,
-                          Services, Variables, RootKeys, Requests, Autopilot, AccessPolicies, AccessTokens,
-                          AccessRoles, AccessBootstrap, SigningKeys, Namespaces, Quotas, AuthMethods,
-                          BindingRules, OneTimeTokens, PeriodicLaunches, Scaling, Volumes, CsiVolumes, NodePools>;
+using Tables =
+    std::tuple<Jobs, Versions, Submissions, Summaries, Evals, Nodes, Allocs, Deployments, Config, Services,
+               Variables, RootKeys, Requests, Autopilot, AccessPolicies, AccessTokens, AccessRoles,
+               AccessBootstrap, SigningKeys, Namespaces, Quotas, AuthMethods, BindingRules, OneTimeTokens,
+               PeriodicLaunches, Scaling, Volumes, CsiVolumes, NodePools>;
 inline constexpr size_t kTables = std::tuple_size_v<Tables>;
 
 // Calls fn(T()) for the description T of each table.

@@ -129,7 +129,7 @@ TEST_P(ExecTest, IsolatesTheTask) {
     EXPECT_EQ(lines[3], "sesame");
     EXPECT_EQ(lines[4], "devices") << out();
     EXPECT_LE(parse_int(lines[5]).value_or(99), 4);
-    EXPECT_EQ(lines[6], "CapEff:\t00000000a80405fb") << out();  // the 13 of the default set
+    EXPECT_EQ(lines[6], "CapEff:\t0000000000000400") << out();  // net_bind_service
     EXPECT_NE(out().find("hello up"), std::string::npos);
     EXPECT_TRUE(path_exists(alloc_ + "/web/local/x"));
     EXPECT_TRUE(path_exists(alloc_ + "/web/tmp/x"));

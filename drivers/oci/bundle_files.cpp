@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "drivers/oci/bundle_files.h"
+
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#include <nlohmann/json.hpp>
+
+#include "base/files.h"
+#include "base/strings.h"
+
+namespace drover::drivers::oci {
+
+Status write_config(const std::string& dir, const std::string& secret, const Bundle& bundle) {
+    // Renamed into place: when a plugin died in the middle of this very start, its runtime may be reading the
+    // file.
+    const std::string linked = join_path(dir, "config.json");
+    const std::string config_file = secret.empty() ? linked : secret, fresh = config_file + ".new";
+    DROVER_CHECK(write_file(fresh, config_json(bundle)));
+    if (::rename(fresh.c_str(), config_file.c_str()) != 0)
+        return Error::from_errno(fmt::format("rename to {}", config_file));
+    // It tells the task's environment. The runtime looks in the bundle for it, also for each exec.
+    if (!secret.empty() && ::symlink(secret.c_str(), linked.c_str()) != 0 && errno != EEXIST)
+        return Error::from_errno(fmt::format("symlink {}", linked));
+    return {};
+}
+
+Status add_etc_file(const std::string& dir, const std::string& name, const std::string& text,
+                    Bundle& bundle) {
+    const ExactModes exact;  // the task's user reads it, whatever the agent's umask
+    DROVER_CHECK(write_file(join_path(dir, name), text, 0644));
+    bundle.mounts.push_back({join_path(dir, name), "/etc/" + name, {"ro", "nosuid", "nodev", "rprivate"}});
+    return {};
+}
+
+// The kernel's own answer would be "invalid argument".
+Status check_layers(const std::string& dir) {
+    constexpr long kOverlayFs = 0x794c7630;
+    struct statfs info {};
+    if (::statfs(dir.c_str(), &info) != 0) return Error::from_errno(dir);
+    if (info.f_type != kOverlayFs) return {};
+    return make_error(
+        Code::FailedPrecondition,
+        "readonly_rootfs = false: the layers of a root cannot be in {}, which is in an overlay itself", dir);
+}
+
+std::string last_error(const std::string& path) {
+    auto text = read_file(path, 1 << 20);
+    if (!text) return "";
+    std::string found;
+    for (const std::string& line : split(*text, '\n')) {
+        auto entry = nlohmann::json::parse(line, nullptr, false);
+        if (!entry.is_object() || !entry.contains("msg") || !entry["msg"].is_string()) continue;
+        if (entry.value("level", "") == "error" || entry.value("level", "") == "fatal") found = entry["msg"];
+    }
+    return found;
+}
+
+}  // namespace drover::drivers::oci

@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "drivers/oci/root_guards.h"
+
+#include <algorithm>
+
+#include "base/files.h"
+#include "base/hidden_paths.h"
+#include "drivers/common/alloc_files.h"
+
+namespace drover::drivers::oci {
+namespace {
+
+// In a user namespace, the runtime cannot reach a path below a directory that is closed to others. Returns
+// the first such directory on the way, or else the whole suffix.
+std::string reachable_suffix(const std::string& source, const std::string& suffix) {
+    for (size_t end = suffix.find('/'); end != std::string::npos; end = suffix.find('/', end + 1))
+        if (const auto dir = Directory::open(source + suffix.substr(0, end));
+            dir && !(dir->self().mode & S_IXOTH))
+            return suffix.substr(0, end);
+    return suffix;
+}
+
+// Whether another mount replaces `path`, which `entry` would provide. A mask would hide that mount's files.
+bool is_covered(const std::string& path, const HostView::Entry& entry, const Bundle& bundle) {
+    return std::ranges::any_of(bundle.mounts, [&](const BindMount& mount) {
+        return path_depth(mount.destination) > path_depth(entry.destination) &&
+               (path + "/").starts_with(mount.destination + "/");
+    });
+}
+
+}  // namespace
+
+std::vector<std::string> paths_to_mask(const Bundle& bundle, const HostView& host,
+                                       const std::vector<std::string>& hidden) {
+    std::vector<std::string> paths;
+    for (const HostView::Entry& entry : host.entries) {
+        if (host.in_task_image(entry.source)) continue;
+        for (std::string suffix : hidden_below(entry.source, hidden)) {
+            if (bundle.id_map) suffix = reachable_suffix(entry.source, suffix);
+            const std::string path =
+                suffix.empty() ? entry.destination : join_path(entry.destination, suffix);
+            if (!is_covered(path, entry, bundle)) paths.push_back(path);
+        }
+    }
+    return paths;
+}
+
+Status pin_task_image(const HostView& host, const std::string& dir, Bundle& bundle) {
+    PinnedFiles pins(dir);
+    const auto pin = [&](std::string& source) -> Status {
+        if (!host.in_task_image(source)) return {};
+        DROVER_TRY(auto file, find_resolved(source));
+        DROVER_TRY(source, pins.add(std::move(file)));
+        return {};
+    };
+    for (BindMount& mount : bundle.mounts) DROVER_CHECK(pin(mount.source));
+    for (Overlay& overlay : bundle.overlays) DROVER_CHECK(pin(overlay.lower));
+    return pins.mount();
+}
+
+}  // namespace drover::drivers::oci
