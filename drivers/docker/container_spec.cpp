@@ -85,7 +85,7 @@ Status check_host_access(const DockerTaskConfig& config, const DockerAllowedMode
                           "the agent's docker plugin does not allow {:?}: {} in allowed_modes is [{}]", value,
                           list, join(*patterns, ", "));
     };
-    if (!in({"", "default", "bridge", "none"}, config.network_mode))
+    if (!matches_any({"", "default", "bridge", "none"}, config.network_mode))
         DROVER_CHECK(check("network", allowed.network, config.network_mode));
     for (const auto& device : config.devices)
         DROVER_CHECK(check("devices", allowed.devices, device.host_path));
