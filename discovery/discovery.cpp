@@ -4,6 +4,8 @@
 #include <random>
 #include <thread>
 
+#include "api/exchange.h"
+#include "api/host_check.h"
 #include "api/http_server.h"
 #include "discovery/dns/resolve.h"
 #include "discovery/dns/server.h"
@@ -52,7 +54,11 @@ class Discovery::Impl {
             options.cluster = &cluster;
             options.limits.connections_per_client_max =
                 0;  // each watched service is one, mostly from this machine
-            options.handler = [this](const auto& exchange) { api_->handle(exchange); };
+            options.handler = [this, loopback_only = !http_->beyond_this_machine()](const auto& exchange) {
+                if (loopback_only && !api::check_browser_host(exchange->request, {}))
+                    return exchange->fail(403, "browsers must use localhost or an IP address");
+                api_->handle(exchange);
+            };
             http_->serve(std::move(options));
         }
         for (int i = 0; i < kThreads; ++i)

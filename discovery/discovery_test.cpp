@@ -108,6 +108,16 @@ TEST_F(DiscoveryTest, NamespacesAreNeverMerged) {
     EXPECT_EQ(index_of(get("/v1/catalog/service/web?ns=red")), index);
 }
 
+TEST_F(DiscoveryTest, RefusesAPageWhoseNameResolvesToTheLoopback) {
+    serve();
+    for (const auto& [host, status] : {std::pair{"page.example", "HTTP/1.1 403 "}, {"localhost", "HTTP/1.1 200 "}}) {
+        Wire wire(discovery_->consul_port());
+        wire.send(fmt::format("GET /v1/catalog/services HTTP/1.1\r\nHost: {}\r\nUser-Agent: Mozilla/5.0\r\n"
+                              "Connection: close\r\n\r\n", host));
+        EXPECT_HAS(wire.receive(), status);
+    }
+}
+
 TEST_F(DiscoveryTest, WhatItDoesNotHaveItSays) {
     serve();
     EXPECT_HAS(get("/v1/kv/a/b"), "HTTP/1.1 501 ");
