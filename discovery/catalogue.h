@@ -79,7 +79,7 @@ class Catalogue {
 
     Services source_;
     uint64_t index_ = 1;
-    uint64_t gone_index_ = 1;  // when a service last ceased to be
+    uint64_t gone_index_ = 1;                             // when a service last ceased to be
     std::map<std::string, ServicesByName> by_namespace_;  // "" holds the unqualified names
     std::multimap<std::string, NodePtr> nodes_;
     std::map<std::string, NodePtr, std::less<>> nodes_by_id_;

@@ -110,10 +110,13 @@ TEST_F(DiscoveryTest, NamespacesAreNeverMerged) {
 
 TEST_F(DiscoveryTest, RefusesAPageWhoseNameResolvesToTheLoopback) {
     serve();
-    for (const auto& [host, status] : {std::pair{"page.example", "HTTP/1.1 403 "}, {"localhost", "HTTP/1.1 200 "}}) {
+    for (const auto& [host, status] :
+         {std::pair{"page.example", "HTTP/1.1 403 "}, {"localhost", "HTTP/1.1 200 "}}) {
         Wire wire(discovery_->consul_port());
-        wire.send(fmt::format("GET /v1/catalog/services HTTP/1.1\r\nHost: {}\r\nUser-Agent: Mozilla/5.0\r\n"
-                              "Connection: close\r\n\r\n", host));
+        wire.send(
+            fmt::format("GET /v1/catalog/services HTTP/1.1\r\nHost: {}\r\nUser-Agent: Mozilla/5.0\r\n"
+                        "Connection: close\r\n\r\n",
+                        host));
         EXPECT_HAS(wire.receive(), status);
     }
 }

@@ -10,7 +10,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     std::string dir = "/tmp/drover-fuzz-XXXXXX";
     DROVER_ASSERT(::mkdtemp(dir.data()) != nullptr);
     DROVER_ASSERT(write_file(dir + "/disk", {reinterpret_cast<const char*>(data), size}));
-    if (const auto image = drivers::find_image("image_path", "disk", dir, {dir})) DROVER_ASSERT(image->files.size() == 1);
+    if (const auto image = drivers::find_image("image_path", "disk", dir, {dir}))
+        DROVER_ASSERT(image->files.size() == 1);
     DROVER_ASSERT(remove_tree(dir));
     return 0;
 }
