@@ -34,10 +34,11 @@ AMBIENT = re.compile(r"(?<!runtime\.)(?<!runtime_\.)\b(unix_now|mono_now|new_uui
 # Modules that work as root where tasks can write. They reach files through Directory (lib/base/directory.h).
 CONFINED = ("agent/alloc/", "agent/allocdir/", "agent/artifacts/", "agent/logs/follow", "agent/node_service",
             "agent/reach/", "agent/task/", "agent/templates/", "agent/volumes/disk", "agent/volumes/volume_access",
-            "drivers/common/alloc_files", "drivers/common/command_path", "drivers/docker/container_mounts",
-            "drivers/exec/", "drivers/java/", "drivers/oci/bundle.", "drivers/oci/container_driver",
-            "drivers/oci/root_guards", "drivers/oci/task_bundle", "drivers/qemu/qemu_command", "drivers/qemu/qemu_image",
-            "drivers/raw_exec/", "plugin-sdk/process/process_driver")
+            "drivers/common/alloc_files", "drivers/common/command_path", "drivers/docker/container_",
+            "drivers/docker/log_collector", "drivers/exec/", "drivers/java/", "drivers/oci/bundle.",
+            "drivers/oci/container_driver", "drivers/oci/root_guards", "drivers/oci/task_bundle",
+            "drivers/qemu/qemu_command", "drivers/qemu/qemu_image", "drivers/raw_exec/",
+            "plugin-sdk/process/process_driver")
 PATH_CALL = re.compile(
     r"(?:(?<![\w>])::(?:open|openat|creat|fopen|opendir|l?stat|statx|fstatat|statv?fs|access|faccessat|realpath|"
     r"(?:mkdir|mkfifo|mknod|unlink|rename|link|symlink|readlink)(?:at2?)?|rmdir|remove|l?chown|fchownat|chmod|fchmodat|"

@@ -51,14 +51,16 @@ class Team:
         self.token: str = agent.put("/v1/acl/token", {"Type": "client", "Policies": [name]})["SecretID"]
 
     def request(self, method: str, path: str, body: Any = None) -> Any:
-        return self.agent.request(method, f"{path}{'&' if '?' in path else '?'}namespace={self.name}", body, token=self.token)
+        separator = "&" if "?" in path else "?"
+        return self.agent.request(method, f"{path}{separator}namespace={self.name}", body, token=self.token)
 
     def run(self, job_id: str, only_task: dict[str, Any], **group: Any) -> str:
         """Submits a job that is never retried, and returns its allocation's ID."""
         self.request("PUT", "/v1/jobs", {"Job": job(
             job_id, [only_task], RestartPolicy={"Attempts": 0, "Mode": "fail"},
             ReschedulePolicy={"Attempts": 0, "Unlimited": False}, **group)})
-        return str(wait_for(f"an allocation of {job_id}", lambda: self.request("GET", f"/v1/job/{job_id}/allocations"))[0]["ID"])
+        allocs = wait_for(f"an allocation of {job_id}", lambda: self.request("GET", f"/v1/job/{job_id}/allocations"))
+        return str(allocs[0]["ID"])
 
     def task_state(self, alloc_id: str) -> Any:
         return (self.request("GET", f"/v1/allocation/{alloc_id}").get("TaskStates") or {}).get("t") or {}
@@ -72,8 +74,8 @@ class Team:
         assert self.task_state(alloc_id)["State"] == "running", self.events(alloc_id)
 
         def finished() -> str:
-            text = self.request("GET", f"/v1/client/fs/cat/{alloc_id}?path=alloc/logs/t.stdout.0").decode(errors="replace")
-            return str(text) if "script finished" in text else ""
+            text = self.request("GET", f"/v1/client/fs/cat/{alloc_id}?path=alloc/logs/t.stdout.0")
+            return str(text.decode(errors="replace")) if b"script finished" in text else ""
         return str(wait_for("the task's output", finished, 300, every=0.2))
 
 
@@ -101,6 +103,9 @@ discovery {{
   dns        = "{self.dns_port}"
   consul_api = "{self.consul_port}"
 }}
+plugin "java" {{
+  config {{ allow_caps = ["net_bind_service"] }}
+}}
 plugin "docker" {{
   config {{
     endpoint   = "unix://{docker.socket}"
@@ -122,7 +127,8 @@ plugin "qemu" {{
         wait_for("a leader", lambda: agent.get("/v1/status/leader"))
         agent.token = agent.put("/v1/acl/bootstrap")["SecretID"]
         wait_for("healthy drivers", lambda: any(
-            all(agent.driver_healthy(node, driver) for driver in DRIVERS) for node in agent.get("/v1/nodes")), every=0.2)
+            all(agent.driver_healthy(node, driver) for driver in DRIVERS)
+            for node in agent.get("/v1/nodes")), every=0.2)
         self.red, self.blue = Team(agent, "red"), Team(agent, "blue")
 
     def script_task(self, driver: str, script: str, *templates: dict[str, Any], **config: Any) -> dict[str, Any]:
@@ -132,10 +138,12 @@ plugin "qemu" {{
             "exec": {"command": "/bin/sh", "args": ["-c", script]},
             "java": {"class": "Shell", "class_path": "local", "args": ["/bin/sh", "-c", script]},
             "docker": {"image": dockerd.IMAGE, "network_mode": "none", "command": "/bin/sh", "args": ["-c", script]},
-            "qemu": {"kernel": f"{self.guest}/vmlinuz", "initrd": f"{self.guest}/initrd", "append": driver_guest.append(script)},
+            "qemu": {"kernel": f"{self.guest}/vmlinuz", "initrd": f"{self.guest}/initrd",
+                     "append": driver_guest.append(script)},
         }
         return dict(task(driver=driver, Config=defaults[driver] | config, Resources={"CPU": 1000, "MemoryMB": 256},
-                         Templates=[*templates, *([self.java_shell] if driver == "java" else [])], Identity={"File": True}))
+                         Templates=[*templates, *([self.java_shell] if driver == "java" else [])],
+                         Identity={"File": True}))
 
 
 @contextlib.contextmanager

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What docs/operating/security-model.md says that tasks, job submitters and tokens cannot do, for each isolating driver."""
+"""What tasks, job submitters and tokens cannot do (docs/operating/security-model.md), for each isolating driver."""
 import json
 import os
 import pathlib
@@ -44,11 +44,13 @@ class TwoTeams(unittest.TestCase):
         node.blue.request("PUT", "/v1/var/nomad/jobs", {"Items": {"password": BLUE_SECRET}})
         node.red.request("PUT", "/v1/var/nomad/jobs", {"Items": {"password": "red's own"}})
         cls.blue_alloc = node.blue.run("vault-of-blue", node.script_task(
-            "exec", "cat local/password; sleep 7654 &", template("local/password", READ_SECRET)), Services=db_service("192.0.2.1"))
+            "exec", "cat local/password; sleep 7654 &", template("local/password", READ_SECRET)),
+            Services=db_service("192.0.2.1"))
         assert BLUE_SECRET in node.blue.wait_output(cls.blue_alloc)
         cls.blue_file = f"{node.agent.alloc_dir(cls.blue_alloc)}/t/local/password"
 
-        files = ["public", "root-only", "key.pem", "agent.hcl", "data/client/secret-id", os.path.relpath(cls.blue_file, host)]
+        files = ["public", "root-only", "key.pem", "agent.hcl", "data/client/secret-id",
+                 os.path.relpath(cls.blue_file, host)]
         assert all((host / name).stat().st_size for name in files)
         script = f"""
 for root in /host {host} /proc/1/root{host}; do
@@ -73,7 +75,7 @@ grep CapEff /proc/self/status
         except ApiError as error:
             self.assertRegex(error.body, reason)
             return
-        wait_for("the task to end or start", lambda: red.task_state(alloc_id).get("State") in ("running", "dead"), every=0.1)
+        wait_for("a start or failure", lambda: red.task_state(alloc_id).get("State") in ("running", "dead"), every=0.1)
         self.assertNotIn("Started", [event["Type"] for event in red.task_state(alloc_id)["Events"]])
         self.assertRegex(red.events(alloc_id), reason)
 
@@ -125,10 +127,11 @@ grep CapEff /proc/self/status
 
     def test_template_cannot_leave_its_allocation(self) -> None:
         outside = "escapes|outside|out of"
+        path = f"../../{self.blue_alloc}/t/local/password"
         for driver in DRIVERS:
             for name, attempt, reason in (
-                    ("write", template(f"../../{self.blue_alloc}/t/local/password", "changed"), outside),
-                    ("read", template("local/copy", "", SourcePath=f"../../{self.blue_alloc}/t/local/password"), outside),
+                    ("write", template(path, "changed"), outside),
+                    ("read", template("local/copy", "", SourcePath=path), outside),
                     ("private", template("private/config.json", "{}"), "private")):
                 with self.subTest(driver, attempt=name):
                     self.assert_refused(f"{name}-{driver}", self.node.script_task(driver, "", attempt), reason)
@@ -138,6 +141,7 @@ grep CapEff /proc/self/status
         attempts: list[tuple[str, dict[str, Any], str]] = [
             *((driver, {"cap_add": ["sys_admin"]}, "(?i)sys_admin") for driver in ("exec", "java", "docker")),
             *((driver, {"pid_mode": "host"}, "pid") for driver in ("exec", "java", "docker")),
+            ("java", {"cap_add": ["dac_override"]}, "dac_override"),
             ("docker", {"devices": [{"host_path": "/dev/null"}]}, "devices in allowed_modes"),
             ("docker", {"devices": [{"host_path": "/dev/pts/../null"}]}, "devices in allowed_modes"),
             ("docker", {"network_mode": "host"}, "network in allowed_modes"),
@@ -156,8 +160,10 @@ grep CapEff /proc/self/status
         agent, blue = self.node.agent, self.node.blue
         for driver, alloc_id in self.allocs.items():
             reads = [f"job/{driver}?", f"allocation/{alloc_id}?", f"client/fs/ls/{alloc_id}?path=/&",
-                     f"client/fs/logs/{alloc_id}?task=t&type=stdout&plain=true&", f"client/allocation/{alloc_id}/stats?"]
-            writes = [f"allocation/{alloc_id}/stop?", f"client/allocation/{alloc_id}/restart?", f"job/{driver}/evaluate?"]
+                     f"client/fs/logs/{alloc_id}?task=t&type=stdout&plain=true&",
+                     f"client/allocation/{alloc_id}/stats?"]
+            writes = [f"allocation/{alloc_id}/stop?", f"client/allocation/{alloc_id}/restart?",
+                      f"job/{driver}/evaluate?"]
             for path in reads:
                 self.assertEqual(agent.status("GET", f"/v1/{path}namespace=red", token=self.node.red.token), 200, path)
             for path in reads + writes:
@@ -174,19 +180,21 @@ grep CapEff /proc/self/status
         labels = b"".join(bytes([len(label)]) + label.encode() for label in f"{name}.consul.".split("."))
         with socket.socket(type=socket.SOCK_DGRAM) as client:
             client.settimeout(60)
-            client.sendto(struct.pack(">6H", 1, 0, 1, 0, 0, 0) + labels + b"\0\1\0\1", ("127.0.0.1", self.node.dns_port))
+            query = struct.pack(">6H", 1, 0, 1, 0, 0, 0) + labels + b"\0\1\0\1"
+            client.sendto(query, ("127.0.0.1", self.node.dns_port))
             response = client.recv(512)
         return {address for address in ("192.0.2.1", "192.0.2.2") if socket.inet_aton(address) in response}
 
     def catalog_addresses(self, query: str) -> set[str]:
-        with urllib.request.urlopen(f"http://127.0.0.1:{self.node.consul_port}/v1/catalog/service/db{query}") as response:
+        url = f"http://127.0.0.1:{self.node.consul_port}/v1/catalog/service/db{query}"
+        with urllib.request.urlopen(url) as response:
             return {instance["ServiceAddress"] for instance in json.load(response)}
 
     def test_service_cannot_receive_another_namespaces_traffic(self) -> None:
         wait_for("both services", lambda: self.catalog_addresses("?ns=red") and self.catalog_addresses("?ns=blue"))
         for namespace, address in (("blue", "192.0.2.1"), ("red", "192.0.2.2")):
             self.assertEqual(self.catalog_addresses(f"?ns={namespace}"), {address})
-            self.assertEqual(wait_for("a DNS answer", lambda: self.dns_addresses(f"db.service.{namespace}.ns")), {address})
+            self.assertEqual(wait_for("DNS", lambda: self.dns_addresses(f"db.service.{namespace}.ns")), {address})
         self.assertEqual(self.catalog_addresses(""), set())
         self.assertEqual(self.dns_addresses("db.service"), set())
 
