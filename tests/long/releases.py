@@ -13,7 +13,7 @@ from steps import SOURCE, announce, launch, run
 
 CACHE = SOURCE / "build/releases"
 FAULTS_TEST = str(SOURCE / "tests/cluster/faults_test.py")
-TARGETS = ("drover", "drover-driver-raw_exec", "drover-logd", "drover-shim")
+TARGETS = ("drover", "drover-driver-exec", "drover-driver-raw_exec", "drover-logd", "drover-shim")
 SCENARIOS: dict[str, tuple[list[str], list[str]]] = {  # name: the arguments before and after the released binary
     "upgrade": ([str(SOURCE / "tests/long/upgrade_test.py")], []),
     "linearizable": ([FAULTS_TEST, "--servers"], ["test_each_is_restarted_in_turn"]),

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Iterator
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
-from drover import DROVER, ApiError, job, task, wait_for  # noqa: E402
+from drover import DROVER, Agent, ApiError, job, task, wait_for  # noqa: E402
 from etcd_server import Etcd  # noqa: E402
 from secure_cluster import SecureAgent, SecureCluster, SecureServer, secure_cluster  # noqa: E402
 
@@ -91,6 +91,37 @@ class Upgrade(unittest.TestCase):
 
     def test_under_load_with_etcd(self) -> None:
         self.upgrade_under_load(self.cluster("etcd"))
+
+    def test_an_exec_task_is_recovered_and_keeps_its_files(self) -> None:
+        agent = Agent()
+        agent.program = self.old
+        self.enterContext(agent)
+        files = ("local/conf/x", "secrets/x", "../alloc/x")
+        # With an identity in the environment, 0.1.0 keeps the runtime's files in the task's private/.
+        agent.run_job(job("app", [task(driver="exec", Identity={"Env": True}, KillSignal="SIGKILL", Templates=[
+            {"EmbeddedTmpl": "text", "DestPath": path, "Perms": "0600"} for path in files])]))
+        alloc = agent.wait_running("app", 1)[0]["ID"]
+        pids = agent.wait_processes("^/bin/sleep 3600", 1)
+        old_plugin = f"^{Path(self.old).parents[1]}/.*drover-driver-exec"
+        self.assertTrue(agent.find_processes(old_plugin))
+
+        def capabilities_after_using_files() -> str:
+            script = f"cd /; for f in {' '.join(files)}; do cat $f; echo >> $f; done; grep CapEff /proc/1/status"
+            done = agent.cli("alloc", "exec", "-i=false", alloc, "/bin/sh", "-ec", script, ok=False)
+            return str(done.stdout.split()[-1]) if done.returncode == 0 else ""
+
+        before = capabilities_after_using_files()
+        agent.stop()
+        agent.program = DROVER
+        agent.start()
+        wait_for("the plugin is replaced", lambda: not agent.find_processes(old_plugin))
+        self.assertEqual(wait_for("the task is recovered", capabilities_after_using_files), before)
+        self.assertEqual(agent.find_processes("^/bin/sleep 3600"), pids)
+
+        agent.cli("alloc", "restart", alloc)
+        wait_for("only net_bind_service is left", lambda: capabilities_after_using_files() == "0000000000000400")
+        agent.delete("/v1/job/app?purge=true")
+        agent.wait_nothing_left()
 
     def test_a_released_client_works_with_new_servers(self) -> None:
         cluster = self.cluster("raft")
