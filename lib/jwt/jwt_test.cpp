@@ -33,6 +33,16 @@ std::string url64(std::string_view bytes) {
     return text.substr(0, text.find('='));
 }
 
+TEST(Jwt, MisplacedPaddingIsRefused) {
+    const auto keys = *PublicKeys::from_jwks(own_key().public_key());
+    for (const char* token :
+         {"e=JhbGci.e30.AAAA", "eyJhbGciOiJFUzI1NiJ9.e=30.AAAA", "eyJhbGciOiJFUzI1NiJ9.e30.A==="}) {
+        EXPECT_EQ(key_id_of(token), "");
+        EXPECT_FALSE(verify(keys, token, {}, kNow));
+    }
+    EXPECT_FALSE(PublicKeys::from_jwks(R"({"keys": [{"kty": "RSA", "n": "A===", "e": "AQAB"}]})"));
+}
+
 TEST(Jwt, WhatAKeySignedIsBelievedAndNothingElse) {
     const auto keys = *PublicKeys::from_jwks(own_key().public_key());
     const auto token = *sign(own_key(), {{"sub", "web"}, {"exp", kNow / kSecond + 10}});

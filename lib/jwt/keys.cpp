@@ -11,6 +11,7 @@
 #include <nlohmann/json.hpp>
 
 #include "base/escape.h"
+#include "jwt/base64url.h"
 
 namespace drover::jwt {
 namespace {
@@ -149,6 +150,8 @@ Result<PublicKeys> PublicKeys::from_jwks(std::string_view json) {
         const auto kind = text_of(key, "kty"), use = text_of(key, "use");
         // A shared secret signs nothing here: whoever checks by it could sign as well.
         if ((kind != "RSA" && kind != "EC") || (!use.empty() && use != "sig")) continue;
+        const auto truncated = [&](const char* name) { return is_truncated_base64(text_of(key, name)); };
+        if (truncated("n") || truncated("e") || truncated("x") || truncated("y")) continue;
         // Only what it takes: the library reads all that it knows.
         Json needed;
         for (const char* name : {"kty", "kid", "n", "e", "crv", "x", "y"})

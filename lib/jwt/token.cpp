@@ -9,6 +9,7 @@
 
 #include "base/escape.h"
 #include "base/strings.h"
+#include "jwt/base64url.h"
 
 namespace drover::jwt {
 namespace {
@@ -37,7 +38,8 @@ using Jws = std::unique_ptr<cjose_jws_t, decltype(&cjose_jws_release)>;
 
 Jws parse(std::string_view token) {
     cjose_err error{};
-    const bool fits = token.size() <= kTokenBytesMax;
+    const bool fits = token.size() <= kTokenBytesMax && std::ranges::count(token, '.') == 2 &&
+                      std::ranges::none_of(split(token, '.'), is_truncated_base64);
     return {fits ? cjose_jws_import(token.data(), token.size(), &error) : nullptr, cjose_jws_release};
 }
 
