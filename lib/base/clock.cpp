@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "base/clock.h"
 
+#include <algorithm>
 #include <chrono>
 #include <ctime>
 
@@ -181,7 +182,9 @@ Result<int64_t> parse_rfc3339(std::string_view text) {
         offset = (h * 60 + m) * 60;
         if (zone[0] == '-') offset = -offset;
     }
-    return (static_cast<int64_t>(::timegm(&tm)) - offset) * kSecond + nanos;
+    // Nanoseconds span the years 1677 to 2262. Go's zero time and "never expires" dates saturate.
+    constexpr int64_t kSecondsLimit = INT64_MAX / kSecond - 1;
+    return std::clamp<int64_t>(::timegm(&tm) - offset, -kSecondsLimit, kSecondsLimit) * kSecond + nanos;
 }
 
 }  // namespace drover

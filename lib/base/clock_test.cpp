@@ -35,6 +35,8 @@ TEST(Rfc3339, RoundTrips) {
     EXPECT_EQ(format_rfc3339(INT64_MIN), "1677-09-21T00:12:43.145224192Z");
     EXPECT_EQ(format_rfc3339(INT64_MAX), "2262-04-11T23:47:16.854775807Z");
     EXPECT_EQ(*parse_rfc3339("1970-01-01T01:00:00+01:00"), 0);
+    EXPECT_GT(*parse_rfc3339("9999-12-31T23:59:59.9Z"), *parse_rfc3339("2262-01-01T00:00:00Z"));
+    EXPECT_LT(*parse_rfc3339("0001-01-01T00:00:00Z"), *parse_rfc3339("1678-01-01T00:00:00Z"));
     EXPECT_FALSE(parse_rfc3339("yesterday"));
 }
 
