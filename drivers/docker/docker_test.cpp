@@ -40,6 +40,7 @@ TEST(ImageRef, IsReadAsDockerReadsIt) {
     }
     for (const char* bad : {"", "a:", "a@sha256:1", "a b", "a/", ":1", "a?x=1"})
         EXPECT_FALSE(parse_image(bad)) << bad;
+    EXPECT_FALSE(parse_image("docker://docker://host.example/app"));
 }
 
 TEST(Engine, SpeaksWhatTheDaemonKnows) {

@@ -13,6 +13,7 @@ Result<ImageRef> parse_image(const std::string& text) {
     for (const char* scheme : {"https://", "http://", "docker://"})
         if (starts_with(rest, scheme)) rest.erase(0, std::string_view(scheme).size());
     if (rest.empty()) return bad("must not be empty");
+    if (rest.find("://") != std::string::npos) return bad("has an unknown or repeated scheme");
     ImageRef image;
     if (size_t at = rest.find('@'); at != std::string::npos) {
         image.digest = rest.substr(at + 1);
