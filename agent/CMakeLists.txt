@@ -7,7 +7,7 @@ foreach(part IN ITEMS store logs allocdir host devices link stats redaction neig
   endif()
 endforeach()
 
-# The room as a whole: what cli/agent_main.cpp links.
+# The room as a whole: what daemon/agent_main.cpp links.
 drover_room(NAME agent PCH FULL SRCS agent.cpp agent_files.cpp identity.cpp neighbours.cpp node_service.cpp
   metrics/node_metrics.cpp metrics/task_counts.cpp DEPS base model oneshot ports fingerprint
   SUBS agent_alloc agent_consul agent_devices agent_follow agent_host agent_link agent_logs agent_neighbour agent_network agent_reach agent_services agent_stats agent_vault)

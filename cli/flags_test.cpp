@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Flags as Go reads them, columns as people see them, and what main does with words it does not know.
-#include "cli/flags.h"
+#include "cli/framework/flags.h"
 
 #include <fcntl.h>
 #include <gtest/gtest.h>
@@ -9,10 +9,10 @@
 
 #include "base/fd.h"
 #include "base/strings.h"
-#include "cli/format.h"
-#include "cli/frames.h"
-#include "cli/go_template.h"
-#include "cli/support.h"
+#include "cli/output/format.h"
+#include "cli/alloc/frames.h"
+#include "cli/output/go_template.h"
+#include "cli/framework/support.h"
 #include "cli/testing/console.h"
 #include "model/json/json.h"
 #include "proto/model/model.pb.h"

@@ -8,7 +8,7 @@
 #include "base/files.h"
 #include "base/strings.h"
 #include "cli/testing/console.h"
-#include "cli/testing/world.h"
+#include "cli/testing/fake_cluster.h"
 
 namespace drover::cli {
 namespace {

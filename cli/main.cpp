@@ -6,7 +6,7 @@
 
 #include "base/sys/standard_fds.h"
 #include "base/version.h"
-#include "cli/command.h"
+#include "cli/framework/command.h"
 
 // Before what other libraries open when they are loaded: it would get these numbers.
 __attribute__((constructor(101))) static void open_standard_fds() {

@@ -9,8 +9,8 @@
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
-#include "cli/flags.h"
-#include "cli/job_file.h"
+#include "cli/framework/flags.h"
+#include "cli/job/job_file.h"
 #include "cli/testing/console.h"
 #include "proto/model/model.pb.h"
 

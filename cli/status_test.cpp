@@ -4,7 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "base/clock.h"
-#include "cli/show.h"
+#include "cli/output/show.h"
 #include "cli/testing/fake_agent.h"
 
 namespace drover::cli {

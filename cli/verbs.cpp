@@ -3,10 +3,10 @@
 // spellings.
 #include "cli/verbs.h"
 
-#include "cli/agent_main.h"
-#include "cli/command.h"
-#include "cli/node_pool_verbs.h"
-#include "cli/verb_flags.h"
+#include "daemon/agent_main.h"
+#include "cli/framework/command.h"
+#include "cli/node/node_pool_commands.h"
+#include "cli/framework/verb_flags.h"
 
 namespace drover::cli {
 namespace {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The functions behind the rows of verbs.cpp; each returns the exit code and has said what went wrong.
 #pragma once
-#include "cli/command.h"
+#include "cli/framework/command.h"
 
 namespace drover::cli {
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Rows of the verb table: who may do what.
-#include "cli/verb_flags.h"
+#include "cli/framework/verb_flags.h"
 #include "cli/verbs.h"
 
 namespace drover::cli {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The part of the verb table about what jobs find by name: services.
-#include "cli/verb_flags.h"
+#include "cli/framework/verb_flags.h"
 #include "cli/verbs.h"
 
 namespace drover::cli {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The part of the verb table that makes an operator's day easier: ports and files of allocations, top, fmt,
 // completion and man pages.
-#include "cli/verbs_comfort.h"
+#include "cli/framework/verbs_comfort.h"
 
-#include "cli/verb_flags.h"
+#include "cli/framework/verb_flags.h"
 
 namespace drover::cli {
 namespace {

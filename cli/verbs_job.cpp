@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The rows of the verb table under `job`.
-#include "cli/job_file.h"
-#include "cli/verb_flags.h"
+#include "cli/job/job_file.h"
+#include "cli/framework/verb_flags.h"
 #include "cli/verbs.h"
 
 namespace drover::cli {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Rows of the verb table: namespaces, and quotas of what their jobs use.
-#include "cli/verb_flags.h"
+#include "cli/framework/verb_flags.h"
 #include "cli/verbs.h"
 
 namespace drover::cli {

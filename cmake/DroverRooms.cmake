@@ -40,7 +40,8 @@ set(DROVER_ALLOWED_server-lite base proto model acl http jwt ports sqlite)
 set(DROVER_ALLOWED_api base proto model jobspec ports http)
 set(DROVER_ALLOWED_ui api)
 set(DROVER_ALLOWED_discovery base proto model ports api)
-set(DROVER_ALLOWED_cli base tls http proto template model hcl jobspec ports fingerprint plugin-sdk agent server-lite api discovery ui)
+set(DROVER_ALLOWED_daemon base tls http proto template model hcl jobspec ports fingerprint plugin-sdk agent server-lite api discovery ui cli)
+set(DROVER_ALLOWED_cli base tls http proto template model hcl jobspec ports fingerprint plugin-sdk agent server-lite api discovery ui daemon)
 
 # The precompiled headers. STD for pure rooms; FULL adds Asio, protobuf and the model's messages. The generated code has
 # its own: FULL contains what is made there.

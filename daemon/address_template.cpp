@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/address_template.h"
+#include "daemon/address_template.h"
 
 #include "template/sockaddr.h"
 

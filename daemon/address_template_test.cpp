@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Templates of agent configurations choose the address that go-sockaddr would.
-#include "cli/address_template.h"
+#include "daemon/address_template.h"
 
 #include <gtest/gtest.h>
 

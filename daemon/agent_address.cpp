@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/agent_address.h"
+#include "daemon/agent_address.h"
 
 #include "base/host_port.h"
 #include "base/strings.h"
-#include "cli/address_template.h"
+#include "daemon/address_template.h"
 #include "proto/agent/config.pb.h"
 
 namespace drover::cli {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/agent_flags.h"
+#include "daemon/agent_flags.h"
 
 #include <functional>
 #include <optional>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/agent_leave.h"
+#include "daemon/agent_leave.h"
 
 #include "base/clock.h"
 #include "base/log.h"

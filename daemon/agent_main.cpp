@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/agent_main.h"
+#include "daemon/agent_main.h"
 
 #include <fcntl.h>
 #include <sys/socket.h>
@@ -23,12 +23,12 @@
 #include "base/subprocess.h"
 #include "base/sys/journal.h"
 #include "base/version.h"
-#include "cli/agent_address.h"
-#include "cli/agent_flags.h"
-#include "cli/agent_nomad_state.h"
-#include "cli/agent_process.h"
-#include "cli/agent_protection.h"
-#include "cli/command.h"
+#include "daemon/agent_address.h"
+#include "daemon/agent_flags.h"
+#include "daemon/agent_nomad_state.h"
+#include "daemon/agent_process.h"
+#include "daemon/agent_protection.h"
+#include "cli/framework/command.h"
 #include "jobspec/agent_config.h"
 #include "jobspec/client_options.h"
 

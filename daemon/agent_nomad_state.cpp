@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/agent_nomad_state.h"
+#include "daemon/agent_nomad_state.h"
 
 #include <fcntl.h>
 #include <unistd.h>

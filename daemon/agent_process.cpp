@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/agent_process.h"
+#include "daemon/agent_process.h"
 
 #include <csignal>
 
@@ -17,10 +17,10 @@
 #include "base/host_port.h"
 #include "base/log.h"
 #include "base/strings.h"
-#include "cli/agent_address.h"
-#include "cli/agent_leave.h"
-#include "cli/agent_protection.h"
-#include "cli/agent_self.h"
+#include "daemon/agent_address.h"
+#include "daemon/agent_leave.h"
+#include "daemon/agent_protection.h"
+#include "daemon/agent_self.h"
 #include "discovery/discovery.h"
 #include "fingerprint/fingerprint.h"
 #include "http/client.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/agent_protection.h"
+#include "daemon/agent_protection.h"
 
 #include <algorithm>
 

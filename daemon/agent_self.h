@@ -2,7 +2,7 @@
 // What an agent says of itself over HTTP: the configuration in /v1/agent/self and its part of agent-info.
 #pragma once
 #include "api/http_server.h"
-#include "cli/agent_process.h"
+#include "daemon/agent_process.h"
 
 namespace drover::cli {
 

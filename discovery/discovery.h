@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Discovery: one agent's answers to those who look for services, by DNS and by the reads of Consul's API.
-// Started by cli/agent_process.cpp when the configuration has a `discovery` block.
+// Started by daemon/agent_process.cpp when the configuration has a `discovery` block.
 #pragma once
 #include <cstdint>
 #include <memory>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // ConsulAdvert: this agent itself in Consul's catalogue, as Nomad's agents stand there: `nomad` for a
-// server, `nomad-client` for a client. Made by cli/agent_process.cpp.
+// server, `nomad-client` for a client. Made by daemon/agent_process.cpp.
 #pragma once
 #include <memory>
 #include <string>

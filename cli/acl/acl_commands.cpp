@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // acl bootstrap, policy, token and role.
 #include "base/strings.h"
-#include "cli/acl_parts.h"
-#include "cli/spec_file.h"
+#include "cli/acl/acl_common.h"
+#include "cli/framework/spec_file.h"
 #include "cli/verbs.h"
 
 namespace drover::cli {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the verbs of access control share.
 #pragma once
-#include "cli/support.h"
+#include "cli/framework/support.h"
 #include "proto/model/access.pb.h"
 
 namespace drover::cli {

@@ -3,9 +3,9 @@
 #include "api/request.h"
 #include "base/strings.h"
 #include "base/uuid.h"
-#include "cli/acl_parts.h"
-#include "cli/login_callback.h"
-#include "cli/spec_file.h"
+#include "cli/acl/acl_common.h"
+#include "cli/acl/login_callback.h"
+#include "cli/framework/spec_file.h"
 #include "cli/verbs.h"
 #include "proto/cluster/login.pb.h"
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/login_callback.h"
+#include "cli/acl/login_callback.h"
 
 #include <netdb.h>
 #include <poll.h>

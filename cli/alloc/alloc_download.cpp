@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/alloc_download.h"
+#include "cli/alloc/alloc_download.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>

@@ -5,8 +5,8 @@
 
 #include "base/clock.h"
 #include "base/strings.h"
-#include "cli/alloc_pick.h"
-#include "cli/frames.h"
+#include "cli/alloc/alloc_pick.h"
+#include "cli/alloc/frames.h"
 #include "cli/verbs.h"
 #include "proto/model/model.pb.h"
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/alloc_pick.h"
+#include "cli/alloc/alloc_pick.h"
 
 #include "base/strings.h"
 #include "model/status.h"

@@ -5,7 +5,7 @@
 #include <optional>
 #include <string>
 
-#include "cli/support.h"
+#include "cli/framework/support.h"
 
 namespace drover::model {
 class Allocation;

@@ -13,9 +13,9 @@
 #include "api/exec_frames.h"
 #include "base/fd.h"
 #include "base/strings.h"
-#include "cli/alloc_call.h"
-#include "cli/alloc_pick.h"
-#include "cli/verbs_comfort.h"
+#include "cli/alloc/alloc_stream.h"
+#include "cli/alloc/alloc_pick.h"
+#include "cli/framework/verbs_comfort.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // alloc status: one allocation with its tasks, their resources and their recent events.
 #include "base/clock.h"
-#include "cli/hardware_text.h"
-#include "cli/show.h"
-#include "cli/support.h"
+#include "cli/output/hardware_text.h"
+#include "cli/output/show.h"
+#include "cli/framework/support.h"
 #include "cli/verbs.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"

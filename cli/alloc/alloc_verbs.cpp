@@ -2,8 +2,8 @@
 // alloc checks, stop, restart, pause, signal.
 #include "base/clock.h"
 #include "base/strings.h"
-#include "cli/alloc_pick.h"
-#include "cli/monitor.h"
+#include "cli/alloc/alloc_pick.h"
+#include "cli/job/monitor.h"
 #include "cli/verbs.h"
 #include "proto/model/model.pb.h"
 

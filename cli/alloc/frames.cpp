@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/frames.h"
+#include "cli/alloc/frames.h"
 
 #include "base/strings.h"
 #include "model/json/json.h"

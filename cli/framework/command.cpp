@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/command.h"
+#include "cli/framework/command.h"
 
 #include <unistd.h>
 
@@ -7,10 +7,10 @@
 
 #include "base/files.h"
 #include "base/strings.h"
-#include "cli/exec_terminal.h"
-#include "cli/flags.h"
-#include "cli/format.h"
-#include "cli/support.h"
+#include "cli/framework/exec_terminal.h"
+#include "cli/framework/flags.h"
+#include "cli/output/format.h"
+#include "cli/framework/support.h"
 
 namespace drover::cli {
 namespace {

@@ -6,9 +6,9 @@
 #include <set>
 
 #include "base/strings.h"
-#include "cli/flags.h"
-#include "cli/support.h"
-#include "cli/verbs_comfort.h"
+#include "cli/framework/flags.h"
+#include "cli/framework/support.h"
+#include "cli/framework/verbs_comfort.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {

@@ -2,8 +2,8 @@
 // completion: the scripts for the shells. They know nothing but how to ask `drover __complete`
 // (complete.cpp), so they never grow old. Names of jobs are other people's text: no script lets the shell
 // evaluate an answer.
-#include "cli/support.h"
-#include "cli/verbs_comfort.h"
+#include "cli/framework/support.h"
+#include "cli/framework/verbs_comfort.h"
 
 namespace drover::cli {
 namespace {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/exec_terminal.h"
+#include "cli/framework/exec_terminal.h"
 
 #include <poll.h>
 #include <signal.h>

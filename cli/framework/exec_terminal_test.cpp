@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The escape character, and a reader of stdin that can be ended while it waits.
-#include "cli/exec_terminal.h"
+#include "cli/framework/exec_terminal.h"
 
 #include <fcntl.h>
 #include <gtest/gtest.h>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/flags.h"
+#include "cli/framework/flags.h"
 
 #include "api/request.h"
 #include "base/clock.h"

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/follow.h"
+#include "cli/framework/follow.h"
 
-#include "cli/format.h"
+#include "cli/output/format.h"
 
 namespace drover::cli {
 

@@ -8,7 +8,7 @@
 
 #include "base/clock.h"
 #include "base/result.h"
-#include "cli/command.h"
+#include "cli/framework/command.h"
 
 namespace drover::cli {
 

@@ -3,8 +3,8 @@
 #include "base/files.h"
 #include "base/strings.h"
 #include "base/version.h"
-#include "cli/support.h"
-#include "cli/verbs_comfort.h"
+#include "cli/framework/support.h"
+#include "cli/framework/verbs_comfort.h"
 
 namespace drover::cli {
 namespace {

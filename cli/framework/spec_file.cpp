@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/spec_file.h"
+#include "cli/framework/spec_file.h"
 
 #include <istream>
 #include <iterator>

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/support.h"
+#include "cli/framework/support.h"
 
 #include <istream>
 
 #include "base/escape.h"
 #include "base/strings.h"
-#include "cli/flags.h"
-#include "cli/go_template.h"
+#include "cli/framework/flags.h"
+#include "cli/output/go_template.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {

@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "api/client/client.h"
-#include "cli/command.h"
-#include "cli/format.h"
+#include "cli/framework/command.h"
+#include "cli/output/format.h"
 
 namespace google::protobuf {
 class Message;
@@ -97,4 +97,4 @@ std::optional<std::vector<T>> find_by_id(Invocation& in, api::Client& client, st
 
 }  // namespace drover::cli
 
-#include "cli/support_list.h"
+#include "cli/framework/support_list.h"

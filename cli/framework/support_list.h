@@ -3,7 +3,7 @@
 #pragma once
 #include <deque>
 
-#include "cli/support.h"
+#include "cli/framework/support.h"
 #include "model/json/json.h"
 
 namespace drover::cli {

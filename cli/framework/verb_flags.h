@@ -5,7 +5,7 @@
 #include <initializer_list>
 #include <vector>
 
-#include "cli/command.h"
+#include "cli/framework/command.h"
 
 namespace drover::cli {
 

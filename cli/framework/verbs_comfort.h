@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The functions of the rows in verbs_comfort.cpp.
 #pragma once
-#include "cli/command.h"
+#include "cli/framework/command.h"
 
 namespace drover::cli {
 

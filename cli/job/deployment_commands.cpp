@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // deployment list, status, promote, pause, resume, fail, unblock; job promote.
-#include "cli/monitor.h"
-#include "cli/show.h"
+#include "cli/job/monitor.h"
+#include "cli/output/show.h"
 #include "cli/verbs.h"
 #include "model/status.h"
 #include "proto/cluster/rollouts.pb.h"

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // eval list, status, delete.
 #include "base/clock.h"
-#include "cli/monitor.h"
-#include "cli/show.h"
+#include "cli/job/monitor.h"
+#include "cli/output/show.h"
 #include "cli/verbs.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/first_failure.h"
+#include "cli/job/first_failure.h"
 
 #include "base/strings.h"
 #include "model/status.h"

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "cli/support.h"
+#include "cli/framework/support.h"
 
 namespace drover::cli {
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // job dispatch, job periodic force: run a job that others are made of.
 #include "base/clock.h"
-#include "cli/monitor.h"
-#include "cli/spec_file.h"
+#include "cli/job/monitor.h"
+#include "cli/framework/spec_file.h"
 #include "cli/verbs.h"
 #include "model/json/json.h"
 #include "proto/cluster/dispatch.pb.h"

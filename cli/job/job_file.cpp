@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/job_file.h"
+#include "cli/job/job_file.h"
 
 #include <sys/stat.h>
 

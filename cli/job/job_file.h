@@ -7,7 +7,7 @@
 
 #include <google/protobuf/map.h>
 
-#include "cli/support.h"
+#include "cli/framework/support.h"
 
 namespace drover::model {
 class Job;

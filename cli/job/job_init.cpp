@@ -2,8 +2,8 @@
 // job init: an example job file to start from. The short one runs as it is on any Linux agent with the exec
 // driver. A team's own templates are variables of the cluster.
 #include "base/files.h"
-#include "cli/job_examples.h"
-#include "cli/support.h"
+#include "cli/job/job_examples.h"
+#include "cli/framework/support.h"
 #include "cli/verbs.h"
 #include "proto/model/model.pb.h"
 

@@ -4,8 +4,8 @@
 #include <thread>
 
 #include "base/strings.h"
-#include "cli/follow.h"
-#include "cli/support.h"
+#include "cli/framework/follow.h"
+#include "cli/framework/support.h"
 #include "cli/verbs.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/job_run_wait.h"
+#include "cli/job/job_run_wait.h"
 
 #include <thread>
 
 #include "base/strings.h"
-#include "cli/first_failure.h"
-#include "cli/follow.h"
+#include "cli/job/first_failure.h"
+#include "cli/framework/follow.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
 

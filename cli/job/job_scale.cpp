@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // job scale, job scaling-events, scaling policy: the counts of a job's groups.
 #include "base/strings.h"
-#include "cli/monitor.h"
+#include "cli/job/monitor.h"
 #include "cli/verbs.h"
 #include "model/json/json.h"
 #include "proto/cluster/scaling.pb.h"

@@ -2,9 +2,9 @@
 // job status (and `status` without an id): the list of jobs, or all about one.
 #include "base/clock.h"
 #include "base/strings.h"
-#include "cli/format.h"
-#include "cli/show.h"
-#include "cli/support.h"
+#include "cli/output/format.h"
+#include "cli/output/show.h"
+#include "cli/framework/support.h"
 #include "cli/verbs.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"

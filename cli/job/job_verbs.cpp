@@ -2,9 +2,9 @@
 // The smaller job verbs: stop, eval, revert, inspect, history, allocs, deployments.
 #include "base/clock.h"
 #include "base/strings.h"
-#include "cli/diff_text.h"
-#include "cli/monitor.h"
-#include "cli/show.h"
+#include "cli/output/diff_text.h"
+#include "cli/job/monitor.h"
+#include "cli/output/show.h"
 #include "cli/verbs.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"

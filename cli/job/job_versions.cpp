@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // job start, job tag apply, job tag unset.
-#include "cli/monitor.h"
+#include "cli/job/monitor.h"
 #include "cli/verbs.h"
 #include "proto/cluster/job_versions.pb.h"
 

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/monitor.h"
+#include "cli/job/monitor.h"
 
 #include <thread>
 
 #include "base/clock.h"
 #include "base/escape.h"
 #include "base/strings.h"
-#include "cli/first_failure.h"
-#include "cli/follow.h"
-#include "cli/show.h"
+#include "cli/job/first_failure.h"
+#include "cli/framework/follow.h"
+#include "cli/output/show.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
 

@@ -4,7 +4,7 @@
 #pragma once
 #include <string>
 
-#include "cli/support.h"
+#include "cli/framework/support.h"
 
 namespace drover::cli {
 

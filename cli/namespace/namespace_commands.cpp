@@ -2,9 +2,9 @@
 // namespace apply, delete, inspect, list, status.
 #include "base/files.h"
 #include "base/strings.h"
-#include "cli/quota_text.h"
-#include "cli/spec_file.h"
-#include "cli/support.h"
+#include "cli/namespace/quota_text.h"
+#include "cli/framework/spec_file.h"
+#include "cli/framework/support.h"
 #include "cli/verbs.h"
 #include "proto/model/model.pb.h"
 #include "proto/model/namespace_file.pb.h"

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // quota apply, delete, init, inspect, list, status.
 #include "base/files.h"
-#include "cli/quota_text.h"
-#include "cli/spec_file.h"
-#include "cli/support.h"
+#include "cli/namespace/quota_text.h"
+#include "cli/framework/spec_file.h"
+#include "cli/framework/support.h"
 #include "cli/verbs.h"
 
 namespace drover::cli {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/quota_text.h"
+#include "cli/namespace/quota_text.h"
 
 #include "base/strings.h"
 

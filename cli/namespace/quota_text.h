@@ -4,7 +4,7 @@
 #include <map>
 #include <string>
 
-#include "cli/support.h"
+#include "cli/framework/support.h"
 #include "proto/model/quota.pb.h"
 
 namespace drover::cli {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // node intro create, node identity get and renew, node pool apply and delete.
-#include "cli/node_pool_verbs.h"
-#include "cli/spec_file.h"
-#include "cli/verb_flags.h"
+#include "cli/node/node_pool_commands.h"
+#include "cli/framework/spec_file.h"
+#include "cli/framework/verb_flags.h"
 #include "model/json/json.h"
 #include "proto/cluster/node_identities.pb.h"
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The verbs that show and control who is in a node pool.
 #pragma once
-#include "cli/command.h"
+#include "cli/framework/command.h"
 
 namespace drover::cli {
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // -self: the node of the agent that is asked.
 #pragma once
-#include "cli/support.h"
+#include "cli/framework/support.h"
 
 namespace drover::cli {
 

@@ -2,7 +2,7 @@
 // node shutdown.
 #include <thread>
 
-#include "cli/support.h"
+#include "cli/framework/support.h"
 #include "cli/verbs.h"
 
 namespace drover::cli {

@@ -3,8 +3,8 @@
 #include <thread>
 
 #include "base/clock.h"
-#include "cli/node_pool_verbs.h"
-#include "cli/node_self.h"
+#include "cli/node/node_pool_commands.h"
+#include "cli/node/node_self.h"
 #include "cli/verbs.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"

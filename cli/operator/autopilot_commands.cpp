@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // operator autopilot: what the leader does about servers, and how they are.
 #include "base/clock.h"
-#include "cli/support.h"
+#include "cli/framework/support.h"
 #include "cli/verbs.h"
 #include "proto/cluster/operator.pb.h"
 

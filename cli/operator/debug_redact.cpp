@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/debug_redact.h"
+#include "cli/operator/debug_redact.h"
 
 #include <set>
 

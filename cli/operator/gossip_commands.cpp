@@ -3,7 +3,7 @@
 #include <sys/random.h>
 
 #include "base/strings.h"
-#include "cli/support.h"
+#include "cli/framework/support.h"
 #include "cli/verbs.h"
 #include "proto/model/model.pb.h"
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // operator root keyring list, rotate, remove.
-#include "cli/support.h"
+#include "cli/framework/support.h"
 #include "cli/verbs.h"
 #include "proto/model/model.pb.h"
 

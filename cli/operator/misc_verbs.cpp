@@ -7,9 +7,9 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "base/version.h"
-#include "cli/format.h"
-#include "cli/frames.h"
-#include "cli/support.h"
+#include "cli/output/format.h"
+#include "cli/alloc/frames.h"
+#include "cli/framework/support.h"
 #include "cli/verbs.h"
 #include "proto/model/model.pb.h"
 

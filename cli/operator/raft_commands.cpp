@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // operator raft: who keeps the state of a region together, and what a server has on its disk.
-#include "cli/support.h"
+#include "cli/framework/support.h"
 #include "cli/verbs.h"
 #include "proto/cluster/operator.pb.h"
 #include "server-lite/backup/offline.h"

@@ -7,7 +7,7 @@
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/strings.h"
-#include "cli/support.h"
+#include "cli/framework/support.h"
 #include "cli/verbs.h"
 #include "proto/raft/snapshot.pb.h"
 #include "server-lite/backup/data_key.h"

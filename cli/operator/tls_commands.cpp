@@ -6,8 +6,8 @@
 
 #include "base/files.h"
 #include "base/strings.h"
-#include "cli/support.h"
-#include "cli/verb_flags.h"
+#include "cli/framework/support.h"
+#include "cli/framework/verb_flags.h"
 #include "tls/authority.h"
 
 namespace drover::cli {

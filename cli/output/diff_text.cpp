@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/diff_text.h"
+#include "cli/output/diff_text.h"
 
 #include "base/escape.h"
-#include "cli/format.h"
+#include "cli/output/format.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/go_template.h"
+#include "cli/output/go_template.h"
 
 #include "proto/model/model.pb.h"
 #include "template/json.h"

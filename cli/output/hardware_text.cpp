@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/hardware_text.h"
+#include "cli/output/hardware_text.h"
 
 #include "base/pci_address.h"
 #include "base/strings.h"
-#include "cli/format.h"
+#include "cli/output/format.h"
 #include "fingerprint/detector.h"
 #include "model/devices.h"
 #include "model/status.h"

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/show.h"
+#include "cli/output/show.h"
 
 #include "base/clock.h"
 #include "base/strings.h"
-#include "cli/format.h"
+#include "cli/output/format.h"
 #include "model/next_launch.h"
 #include "proto/model/model.pb.h"
 

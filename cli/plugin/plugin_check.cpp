@@ -6,8 +6,8 @@
 #include <atomic>
 
 #include "base/strings.h"
-#include "cli/plugin_check_config.h"
-#include "cli/support.h"
+#include "cli/plugin/plugin_check_config.h"
+#include "cli/framework/support.h"
 #include "cli/verbs.h"
 #include "model/json/json.h"
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/plugin_check_config.h"
+#include "cli/plugin/plugin_check_config.h"
 
 #include "agent/host/config_schema.h"
 #include "base/files.h"

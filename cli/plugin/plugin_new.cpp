@@ -4,8 +4,8 @@
 
 #include "base/files.h"
 #include "base/strings.h"
-#include "cli/plugin_templates.h"
-#include "cli/support.h"
+#include "cli/plugin/plugin_templates.h"
+#include "cli/framework/support.h"
 #include "cli/verbs.h"
 
 namespace drover::cli {

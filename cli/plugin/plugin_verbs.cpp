@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // plugin status, plugin restart: the driver and device plugins of the agent that is asked, drover's own.
 // Those of CSI are in csi_verbs.cpp.
-#include "cli/plugin_verbs.h"
+#include "cli/plugin/plugin_verbs.h"
 
 #include "api/client/client.h"
 #include "base/clock.h"
 #include "base/strings.h"
-#include "cli/csi_verbs.h"
-#include "cli/support.h"
+#include "cli/volume/csi_commands.h"
+#include "cli/framework/support.h"
 #include "cli/verbs.h"
 #include "proto/model/model.pb.h"
 

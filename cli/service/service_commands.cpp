@@ -2,7 +2,7 @@
 // service list, service info, service delete.
 #include "base/host_port.h"
 #include "base/strings.h"
-#include "cli/support.h"
+#include "cli/framework/support.h"
 #include "cli/verbs.h"
 #include "proto/model/model.pb.h"
 

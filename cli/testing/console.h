@@ -4,7 +4,7 @@
 #include <sstream>
 #include <string>
 
-#include "cli/command.h"
+#include "cli/framework/command.h"
 
 namespace drover::cli::testing {
 

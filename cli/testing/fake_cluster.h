@@ -8,7 +8,7 @@
 #include "api/testing/fake_ports.h"
 #include "base/log.h"
 #include "cli/testing/namespaces.h"
-#include "cli/testing/rollouts.h"
+#include "cli/testing/deployments.h"
 #include "cli/testing/samples.h"
 #include "proto/cluster/csi.pb.h"
 #include "proto/cluster/dispatch.pb.h"

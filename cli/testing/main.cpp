@@ -5,8 +5,8 @@
 
 #include <cstdlib>
 
-#include "cli/agent_main.h"
-#include "cli/command.h"
+#include "daemon/agent_main.h"
+#include "cli/framework/command.h"
 
 namespace drover::cli {
 int run_agent(const std::vector<std::string>&, Streams&) {

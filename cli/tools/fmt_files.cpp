@@ -7,8 +7,8 @@
 #include <istream>
 
 #include "base/files.h"
-#include "cli/support.h"
-#include "cli/verbs_comfort.h"
+#include "cli/framework/support.h"
+#include "cli/framework/verbs_comfort.h"
 #include "hcl/layout.h"
 #include "hcl/limits.h"
 

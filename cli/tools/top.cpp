@@ -8,10 +8,10 @@
 #include <set>
 #include <thread>
 
-#include "cli/exec_terminal.h"
-#include "cli/follow.h"
-#include "cli/support.h"
-#include "cli/verbs_comfort.h"
+#include "cli/framework/exec_terminal.h"
+#include "cli/framework/follow.h"
+#include "cli/framework/support.h"
+#include "cli/framework/verbs_comfort.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {

@@ -2,9 +2,9 @@
 // var put, get, list, purge, init.
 #include "base/files.h"
 #include "base/strings.h"
-#include "cli/go_template.h"
-#include "cli/var_answer.h"
-#include "cli/var_spec.h"
+#include "cli/output/go_template.h"
+#include "cli/var/var_response.h"
+#include "cli/var/var_spec.h"
 #include "cli/verbs.h"
 #include "proto/model/model.pb.h"
 

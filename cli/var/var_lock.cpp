@@ -10,8 +10,8 @@
 
 #include "base/launch.h"
 #include "base/strings.h"
-#include "cli/var_answer.h"
-#include "cli/var_spec.h"
+#include "cli/var/var_response.h"
+#include "cli/var/var_spec.h"
 #include "cli/verbs.h"
 #include "proto/model/model.pb.h"
 

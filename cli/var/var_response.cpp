@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/var_answer.h"
+#include "cli/var/var_response.h"
 
 #include "base/escape.h"
 #include "base/strings.h"
-#include "cli/go_template.h"
+#include "cli/output/go_template.h"
 #include "hcl/parser.h"
 #include "proto/model/model.pb.h"
 

@@ -4,7 +4,7 @@
 #include <string>
 #include <string_view>
 
-#include "cli/support.h"
+#include "cli/framework/support.h"
 
 namespace drover::model {
 class Variable;

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/var_spec.h"
+#include "cli/var/var_spec.h"
 
 #include "base/strings.h"
-#include "cli/spec_file.h"
+#include "cli/framework/spec_file.h"
 #include "model/json/json.h"
 #include "proto/model/model.pb.h"
 

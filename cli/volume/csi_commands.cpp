@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Volumes of storage plugins: their files, tables and snapshots; and the plugins.
-#include "cli/csi_verbs.h"
+#include "cli/volume/csi_commands.h"
 
 #include "base/bytes.h"
 #include "base/strings.h"
-#include "cli/show.h"
-#include "cli/spec_file.h"
+#include "cli/output/show.h"
+#include "cli/framework/spec_file.h"
 #include "cli/verbs.h"
 #include "proto/cluster/csi.pb.h"
 

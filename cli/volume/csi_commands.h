@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the verbs that serve every kind of volume or plugin do for those of CSI. Each returns the exit code.
 #pragma once
-#include "cli/support.h"
+#include "cli/framework/support.h"
 #include "proto/model/csi.pb.h"
 
 namespace drover::cli {

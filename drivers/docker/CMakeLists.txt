@@ -11,7 +11,7 @@ set_source_files_properties(pause_image.cpp PROPERTIES
 
 drover_room(NAME drivers_docker ROOM drivers
   SRCS container_mounts.cpp container_spec.cpp docker_config.cpp docker_driver.cpp docker_exec.cpp docker_network.cpp
-       docker_start.cpp docker_task.cpp docker_trial.cpp docker_upkeep.cpp docker_watch.cpp engine.cpp image_ref.cpp
+       docker_start.cpp docker_task.cpp docker_probe.cpp docker_upkeep.cpp docker_watch.cpp engine.cpp image_ref.cpp
        image_store.cpp log_collector.cpp log_parser.cpp log_spool.cpp pause_image.cpp registry_auth.cpp
   DEPS base cgroup http plugin-sdk
   LIBS drover_drivers_common drover_drivers_oci)

@@ -72,7 +72,7 @@ class DockerDriver final : public sdk::Driver {
     std::vector<TaskPtr> all_tasks() const;
     bool knows(const std::string& task_id) const;  // also one that is being started
 
-    Status check_daemon();  // docker_trial.cpp
+    Status check_daemon();  // docker_probe.cpp
 
     // docker_start.cpp
     // The host that asked for a start has died, and its successor asks about the task: what is to come of the start
