@@ -9,7 +9,7 @@
     bench/first_light.py since OTHER/build/release   the same with another build of drover: the ratio of their CPU
 
 Figures are medians of the runs given. The peer's column holds what Nomad v2.0.6-dev measured on a machine of the same
-size (2 vCPU, 24 GiB, cgroup v1; docs/numbers.md says how). Nothing here is a test: it never fails on a slow machine.
+size (2 vCPU, 24 GiB, cgroup v1; docs/reference/performance.md says how). It is no test, and never fails for speed.
 """
 import os
 import statistics
@@ -179,7 +179,7 @@ def templates():
         agent.wait_running("load", 100, 60)
         files = [f"{agent.data_dir}/alloc/{a['ID']}/t/secrets/value" for a in agent.allocs("load")]
         for value in ("second", "third", "fourth"):
-            time.sleep(5)  # a change soon after another waits on purpose (docs/templates.md)
+            time.sleep(5)  # a change soon after another waits on purpose (docs/jobs/templates.md)
             start = time.monotonic()
             agent.put("/v1/var/nomad/jobs/load", {"Path": "nomad/jobs/load", "Items": {"value": value}})
             for file in files:

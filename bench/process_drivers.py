@@ -6,8 +6,9 @@ what the docker plugin keeps.
     bench/process_drivers.py            all of it, as a table (uses build/release)
     bench/process_drivers.py logs       one or more of: exec_start hundred_exec idle logs stats docker
 
-The peer's column is Nomad v2.0.6-dev on a machine of the same size (docs/numbers.md). Where its binary is at hand, the
-same code measures it: DROVER_BIN=/usr/bin/nomad bench/process_drivers.py logs. Nothing here is a test.
+The peer's column is Nomad v2.0.6-dev on a machine of the same size (docs/reference/performance.md). Where its
+binary is at hand, the same code measures it: DROVER_BIN=/usr/bin/nomad bench/process_drivers.py logs. Nothing here
+is a test.
 """
 import concurrent.futures
 import os

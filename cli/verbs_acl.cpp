@@ -167,7 +167,7 @@ void add_acl_verbs(std::vector<Command>& all) {
          .usage = "[options] [<path>]",
          .description =
              "Works once for a cluster. The secret is made by the servers, or read from a file (\"-\": "
-             "standard input): a UUID. docs/operating/security.md says what to do when it is lost.",
+             "standard input): a UUID. docs/operating/acls.md says what to do when it is lost.",
          .flags = {kJson, kTemplate},
          .args_max = 1,
          .args_error = "This command takes no argument or one: <path>",

@@ -52,7 +52,7 @@ void add_method_verbs(std::vector<Command>& all) {
     all.push_back({.name = "acl auth-method create",
                    .synopsis = "Makes an auth method: whom to believe, and how",
                    .usage = "[options]",
-                   .description = "docs/operating/login.md has examples.",
+                   .description = "docs/operating/oidc-and-jwt.md has examples.",
                    .flags = after({"name", kText, "What it is called."}, kMethodFlags),
                    .args_error = kNothing,
                    .run = acl_auth_method_create});

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # ctest entries. Every entry runs under tests/launcher, and takes these options:
-#   LABEL       selects its stage of ./run-tests (docs/testing.md); unit by default
+#   LABEL       selects its stage of ./run-tests (docs/internals/testing.md); unit by default
 #   TIMEOUT     in seconds; 300 by default
 #   PROCESSORS  how many of ctest's four slots it takes: 1 (default) if it mostly waits, 2 if it keeps a core busy
 #   ENV, ARGS   additional environment variables and arguments

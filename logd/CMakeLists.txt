@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Static and without exceptions, built the same way in every preset: its memory is a promise (docs/numbers.md).
+# Static and without exceptions, in every preset: its memory is a promise (docs/reference/performance.md).
 add_executable(drover-logd main.cpp common.cpp keeper.cpp stream.cpp worker.cpp)
 target_include_directories(drover-logd PRIVATE ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/lib)
 target_compile_options(drover-logd PRIVATE -Wall -Wextra -Wconversion -Wno-sign-conversion -Werror -Os -g1

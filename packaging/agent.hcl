@@ -3,7 +3,7 @@
 data_dir = "/var/lib/drover"
 
 # Whoever reaches port 4646 or 4647 of this address runs programs on the machine, as root, until the cluster has
-# certificates and tokens: ten commands, in docs/operating/security.md. Before that, let only machines that you trust
+# certificates and tokens: ten commands, in docs/operating/acls.md. Before that, let only machines that you trust
 # reach them, by a firewall or by binding the address of a private network.
 bind_addr = "0.0.0.0"
 

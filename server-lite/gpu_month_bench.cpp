@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A simulated month of GPU requests on 32 machines of eight, placed by drover's scheduler, by Nomad's rule
-// and by first fit. Prints the table of docs/numbers.md, and draws how long requests for eight GPUs wait.
+// and by first fit. Prints the table of docs/reference/performance.md, and draws how long requests for eight
+// GPUs wait.
 //
 //     drover-bench-gpu-month [MONTHS [LOAD [PICTURE.svg]]]
 //

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The scheduler alone, on one core: one evaluation of a service job on empty nodes, from the snapshot to the
-// plan. docs/numbers.md has the workload and the figures.
+// plan. docs/reference/performance.md has the workload and the figures.
 //
 //     drover-bench-scheduler [--nodes N] [--count N] [--groups N] [--gpus N] [--algorithm binpack|spread]
 //                            [--spread rack]

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # One static program without the C++ runtime, built the same way in every preset: a sanitizer would not fit into it, and
-# its size is a promise (docs/numbers.md). Linked with musl: before main, glibc asks the processor for all its features,
+# its size is a promise (docs/reference/performance.md).
+# Linked with musl: before main, glibc asks the processor for all its features,
 # each question an exit to the hypervisor of a virtual machine, which cost more than all else in the start of a shim.
 # Only functions whose types are the same in both (the headers stay glibc's); what musl lacks does not link.
 string(REPLACE "-gnu" "-musl" musl_arch "${CMAKE_LIBRARY_ARCHITECTURE}")

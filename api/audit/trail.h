@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // AuditTrail: who did what to which object, one JSON object a line, in the form that Nomad gives to its own
-// (docs/operating/security.md). The router begins a record for each request, and the exchange ends it.
+// (docs/operating/acls.md). The router begins a record for each request, and the exchange ends it.
 //
 //     who asks? (asked of the servers, kept for a while)
 //     a change:  "OperationReceived" is written, then it is done, then "OperationComplete" is written and it

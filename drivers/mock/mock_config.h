@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a job file may script of a mock task, and an agent's plugin block of the plugin. Field names are those
-// of Nomad's mock_driver where it has them. docs/drivers/mock.md explains each one.
+// of Nomad's mock_driver where it has them. docs/reference/drivers/mock.md explains each one.
 #pragma once
 #include <chrono>
 #include <string>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // RestartTurns: the allocations of a group whose tasks all have a reason to restart do it one after another,
-// as their update block says (docs/decisions/0017-restarts-in-turns.md). Whose turn it is is read off the
+// as their update block says (docs/decisions/0017-rolling-restarts.md). Whose turn it is is read off the
 // state.
 #pragma once
 #include <functional>

@@ -77,7 +77,7 @@ void RaftLog::report_unreachable() {
             log::warn(kRaftComponent, "there is no leader, and a voter does not respond",
                       {{"id", member.id},
                        {"address", peer(member.id).address},
-                       {"see", "docs/operating/repair.md"}});
+                       {"see", "docs/operating/recovery.md"}});
 }
 
 }  // namespace drover::server::raft

@@ -185,7 +185,7 @@ void RaftLog::report_recovery() {
         log::warn(kRaftComponent,
                   "the log was copied or rolled back; this server does not count for a majority until it has "
                   "recovered",
-                  {{"dir", options_.dir}, {"see", "docs/operating/repair.md"}});
+                  {{"dir", options_.dir}, {"see", "docs/operating/recovery.md"}});
     else
         log::info(kRaftComponent, "the log has recovered", {{"index", core_->log().last_index()}});
 }

@@ -61,7 +61,7 @@ Error with_repair_advice(Error error) {
     if (error.code() != Code::DataLoss) return error;
     return make_error(Code::DataLoss,
                       "{}. If the other servers have a leader, move this directory aside and start again; "
-                      "otherwise see docs/operating/repair.md",
+                      "otherwise see docs/operating/recovery.md",
                       error.message());
 }
 

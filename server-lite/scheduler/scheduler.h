@@ -16,7 +16,7 @@ namespace detail {
 struct Work;
 }
 
-// A row of the table in schedulers.cpp; docs/writing-a-scheduler.md tells how to add one.
+// A row of the table in schedulers.cpp; docs/extending/scheduler.md tells how to add one.
 struct Scheduler {
     std::string_view name;
     bool every_node;  // for system and sysbatch jobs, else for service and batch jobs

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the tables of the state are, each said once. All that is alike for them follows from it: secondary
 // indexes (rows.h), records of snapshots (fsm/snapshot.cpp), whom a change wakes (state_store.h), and what
-// the event stream tells of it (rpc/event_endpoint.cpp). docs/contributing.md has the steps for a new one.
+// the event stream tells of it (rpc/event_endpoint.cpp). docs/internals/contributing.md has the steps for a
+// new one.
 //
 //     Row            a value; never changed once it is in a table
 //     kId            the table's place in State::table_index, which snapshots have

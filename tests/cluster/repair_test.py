@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the procedures of docs/operating/repair.md with ACLs, TLS, variables and a running task."""
+"""Runs the procedures of docs/operating/recovery.md with ACLs, TLS, variables and a running task."""
 import json
 import os
 import re
@@ -67,7 +67,7 @@ class Repair(unittest.TestCase):
     def assert_refuses_to_start(self, server: SecureServer, reason: str) -> None:
         server.launch()
         self.assertEqual(wait_for("the server exits", server.process.poll), 1)
-        self.assertRegex(server.log(), f"{reason}.*repair.md")
+        self.assertRegex(server.log(), f"{reason}.*recovery.md")
 
     def assert_can_lead(self, server: SecureServer) -> None:
         def leads() -> bool:

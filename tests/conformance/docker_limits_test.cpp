@@ -57,8 +57,8 @@ TEST_P(DockerLimitsTest, AForkBombStaysWithinItsLimit) {
     EXPECT_TRUE(eventually([&] { return read_file(group + "/cgroup.procs").value_or("").empty(); }));
 }
 
-// The daemon keeps 64 MB of such a line in pieces and hands on what it can (docs/drivers/docker.md); but nobody grows,
-// and the end is told as it was.
+// The daemon keeps 64 MB of such a line in pieces and hands on what it can
+// (docs/reference/drivers/docker.md); but nobody grows, and the end is told as it was.
 TEST_P(DockerLimitsTest, OutputMayBeOneLineOfAGigabyteOrNone) {
     sdk::TaskConfig config = shell("head -c 1000000000 /dev/zero | tr '\\0' x; exec >&-; echo closed >&2; exit 5");
     ASSERT_EQ(::unlink(out_path().c_str()), 0);

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What docs/operating/backup.md and repair.md say: saved states come back, and who is left of a cluster goes on. Tasks
+"""Checks docs/operating/backup.md and recovery.md: snapshots restore, and the surviving servers recover. Tasks
 run through all of it."""
 import contextlib
 import json

@@ -18,7 +18,7 @@ from go_host import run_go_host  # noqa: E402
 
 SOURCE = os.path.normpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", ".."))
 BUILD_DIR = os.path.abspath(BUILD)
-with open(os.path.join(SOURCE, "docs", "writing-a-driver.md"), encoding="utf-8") as page:
+with open(os.path.join(SOURCE, "docs", "extending", "task-driver.md"), encoding="utf-8") as page:
     DOCS = page.read()
 
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""docs/operating/security.md, command by command as it stands there, on a machine with the package's configuration."""
+"""docs/operating/acls.md, command by command as it stands there, on a machine with the package's configuration."""
 import os
 import re
 import sys
@@ -29,7 +29,7 @@ class SecurityPage(unittest.TestCase):
         self.addCleanup(self.checkout.remove)
 
     def test_each_command_works(self) -> None:
-        with open(f"{SOURCE}/docs/operating/security.md", encoding="utf-8") as file:
+        with open(f"{SOURCE}/docs/operating/acls.md", encoding="utf-8") as file:
             page = file.read()
         secure, people, *_ = re.findall(r"```hcl\n(.*?)```", page, re.DOTALL)
         *commands, stranger = "".join(re.findall(r"```sh\n(.*?)```", page, re.DOTALL)).splitlines()

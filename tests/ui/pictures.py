@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Takes the pictures of docs/ui.md anew, of a cluster of real agents on this machine. As root, after a build.
+"""Takes the screenshots of docs/operating/web-ui.md from a local cluster of real agents. As root, after a build.
 
     tests/ui/pictures.py [FOLDER]
 """
@@ -13,7 +13,7 @@ from typing import Any
 from browser import Browser
 from scene import EIGHT_GPUS, client_of, job, node, shell, start, wait_for, wait_nodes
 
-FOLDER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs", "ui")
+FOLDER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs", "images")
 SERVER = 'name = "server-1"\nserver {\n default_scheduler_config {\n scheduler_algorithm = "spread"\n }\n}'
 NODES = ["ams-a1", "ams-a2", "ams-a3", "ams-b1", "ams-b2", "ams-g1", "ams-g2", "fra-c1", "fra-c2", "fra-g1"]
 CARD = "nvidia/gpu/NVIDIA H200"
