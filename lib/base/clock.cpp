@@ -187,4 +187,41 @@ Result<int64_t> parse_rfc3339(std::string_view text) {
     return std::clamp<int64_t>(::timegm(&tm) - offset, -kSecondsLimit, kSecondsLimit) * kSecond + nanos;
 }
 
+CivilTime to_civil(int64_t unix_seconds) {
+    const std::time_t seconds = unix_seconds;
+    std::tm tm{};
+    ::gmtime_r(&seconds, &tm);
+    return {tm.tm_year + 1900, tm.tm_mon + 1, tm.tm_mday, tm.tm_hour,
+            tm.tm_min,         tm.tm_sec,     tm.tm_wday, tm.tm_yday + 1};
+}
+
+std::optional<int64_t> to_unix_seconds(const CivilTime& time) {
+    using namespace std::chrono;
+    const auto within = [](int value, int max) { return value >= 0 && value <= max; };
+    const year_month_day date = year(time.year) / time.month / time.day;
+    // The chrono types truncate their arguments, so ok() alone would accept month 257.
+    if (!date.ok() || !within(time.year, 9999) || !within(time.month, 12) || !within(time.day, 31) ||
+        !within(time.hour, 23) || !within(time.minute, 59) || !within(time.second, 59))
+        return std::nullopt;
+    return sys_seconds(sys_days(date)).time_since_epoch().count() + time.hour * 3600 + time.minute * 60 +
+           time.second;
+}
+
+std::string format_utc(int64_t unix_ns, const char* format) {
+    const std::time_t seconds = unix_ns / kSecond - (unix_ns % kSecond < 0 ? 1 : 0);
+    std::tm tm{};
+    ::gmtime_r(&seconds, &tm);
+    char text[128];
+    return {text, std::strftime(text, sizeof text, format, &tm)};
+}
+
+std::string format_local_rfc3339(int64_t unix_ns) {
+    const std::time_t seconds = unix_ns / kSecond;
+    std::tm tm{};
+    ::localtime_r(&seconds, &tm);
+    char text[64];
+    std::string out(text, std::strftime(text, sizeof text, "%FT%T%z", &tm));  // ends in "+0100"
+    return tm.tm_gmtoff == 0 ? out.replace(out.size() - 5, 5, "Z") : out.insert(out.size() - 2, ":");
+}
+
 }  // namespace drover

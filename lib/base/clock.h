@@ -3,6 +3,7 @@
 // times as input and never call unix_now()/mono_now().
 #pragma once
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -30,5 +31,19 @@ std::string format_duration(int64_t ns);
 // encoding/json).
 std::string format_rfc3339(int64_t unix_ns);
 Result<int64_t> parse_rfc3339(std::string_view text);
+
+// A date and time of day in the Gregorian calendar, without a time zone.
+struct CivilTime {
+    int year = 1970, month = 1, day = 1, hour = 0, minute = 0, second = 0;
+    int weekday = 0, year_day = 0;  // set by to_civil(): Sunday is 0, 1 January is 1
+};
+// Convert in UTC. They use seconds, because nanoseconds only span the years 1677 to 2262.
+CivilTime to_civil(int64_t unix_seconds);
+std::optional<int64_t> to_unix_seconds(const CivilTime& time);  // nullopt if a field is out of range
+
+// Formats a time in UTC with a strftime(3) format. The result must be shorter than 128 bytes.
+std::string format_utc(int64_t unix_ns, const char* format);
+// RFC 3339 in whole seconds, in the local time zone: "2026-11-21T11:00:00+01:00", or with "Z" at offset 0.
+std::string format_local_rfc3339(int64_t unix_ns);
 
 }  // namespace drover

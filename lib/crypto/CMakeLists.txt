@@ -1,0 +1,10 @@
+# SPDX-License-Identifier: Apache-2.0
+drover_room(NAME crypto
+  SRCS
+    digest.cpp
+  DEPS base
+  LIBS PkgConfig::OPENSSL)
+drover_test(NAME crypto
+  SRCS
+    digest_test.cpp
+  DEPS crypto)
