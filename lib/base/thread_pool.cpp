@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "base/thread_pool.h"
+
+#include <system_error>
+#include <thread>
+#include <utility>
+
+namespace drover {
+
+// Hands a job to one idle thread. It has its own mutex, so that a waking thread does not delay post().
+class ThreadPool::Mailbox {
+ public:
+    void put(Job job) {
+        {
+            const std::lock_guard lock(mutex_);
+            job_ = std::move(job);
+        }
+        filled_.notify_one();
+    }
+
+    // Returns nullopt on timeout. A timeout of 0 means none.
+    std::optional<Job> take(int64_t timeout_ns) {
+        std::unique_lock lock(mutex_);
+        const auto filled = [this] { return job_.has_value(); };
+        if (timeout_ns == 0)
+            filled_.wait(lock, filled);
+        else
+            filled_.wait_for(lock, std::chrono::nanoseconds(timeout_ns), filled);
+        return std::exchange(job_, std::nullopt);
+    }
+
+ private:
+    std::mutex mutex_;
+    std::condition_variable filled_;
+    std::optional<Job> job_;
+};
+
+bool ThreadPool::post(Job job) {
+    std::unique_lock lock(mutex_);
+    if (stopping_) return false;
+    if (options_.queue_max && unfinished_ >= options_.threads_max + *options_.queue_max) return false;
+    if (!idle_.empty()) {
+        const auto mailbox = std::move(idle_.back());
+        idle_.pop_back();
+        ++unfinished_;
+        lock.unlock();
+        mailbox->put(std::move(job));
+        return true;
+    }
+    if (threads_ < options_.threads_max) {
+        try {
+            std::thread([this] { work(); }).detach();
+            ++threads_;
+        } catch (const std::system_error&) {
+            if (threads_ == 0 && options_.queue_max) return false;
+            if (threads_ == 0) throw;
+        }
+    }
+    queue_.push_back(std::move(job));
+    ++unfinished_;
+    return true;
+}
+
+void ThreadPool::stop(Queued queued) {
+    std::deque<Job> dropped;  // destroyed after the lock is released
+    std::unique_lock lock(mutex_);
+    stopping_ = true;
+    if (queued == Queued::Drop) dropped.swap(queue_);
+    for (const auto& mailbox : std::exchange(idle_, {})) mailbox->put(nullptr);
+    exited_.wait(lock, [this] { return threads_ == 0; });
+}
+
+size_t ThreadPool::threads() const {
+    const std::lock_guard lock(mutex_);
+    return threads_;
+}
+
+// Releases the lock and returns a job, or null when the pool stops or the thread has been idle too long.
+ThreadPool::Job ThreadPool::next_job(std::unique_lock<std::mutex>& lock,
+                                     const std::shared_ptr<Mailbox>& mailbox) {
+    if (!queue_.empty()) {
+        Job job = std::move(queue_.front());
+        queue_.pop_front();
+        lock.unlock();
+        return job;
+    }
+    idle_.push_back(mailbox);
+    lock.unlock();
+    if (auto job = mailbox->take(options_.idle_ns)) return std::move(*job);
+    lock.lock();
+    const bool chosen = std::erase(idle_, mailbox) == 0;  // by post() or stop(), just as the wait timed out
+    lock.unlock();
+    return chosen ? *mailbox->take(0) : nullptr;
+}
+
+void ThreadPool::work() {
+    const auto mailbox = std::make_shared<Mailbox>();
+    std::unique_lock lock(mutex_);
+    while (!stopping_ || !queue_.empty()) {
+        if (Job job = next_job(lock, mailbox)) {
+            job();
+            job = nullptr;  // the destructors of its captures may call post()
+            lock.lock();
+            --unfinished_;
+            continue;
+        }
+        lock.lock();
+        if (threads_ == 1 && queue_.empty() && !stopping_ && options_.on_idle) {
+            lock.unlock();
+            options_.on_idle();
+            lock.lock();
+        }
+        if (queue_.empty()) break;
+    }
+    --threads_;
+    exited_.notify_all();
+}
+
+}  // namespace drover
