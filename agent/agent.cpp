@@ -117,8 +117,8 @@ class ClientAgent::Impl {
     std::unique_ptr<OpenCall> task_events_;
     std::unique_ptr<AllocNetworks> networks_;
     std::unique_ptr<Artifacts> artifacts_;
-    std::unique_ptr<Neighbours> neighbours_;
-    std::unique_ptr<Services> services_;
+    std::unique_ptr<Integrations> integrations_;
+    std::unique_ptr<NodeServices> services_;
     std::unique_ptr<Csi> csi_;
     std::unique_ptr<RunnerContext> context_;
     std::unique_ptr<AllocRegistry> registry_;
@@ -169,12 +169,12 @@ Status ClientAgent::Impl::start() {
     make_networks();
     artifacts_ =
         std::make_unique<Artifacts>(client_, *users_, options_.libexec_dir + "/drover-confined", boot_id_);
-    neighbours_ = std::make_unique<Neighbours>(io_, options_, client_.state_dir());
-    services_ = std::make_unique<Services>(
+    integrations_ = std::make_unique<Integrations>(io_, options_, client_.state_dir());
+    services_ = std::make_unique<NodeServices>(
         io_, [this](auto request, auto done) { link_->update_services(std::move(request), std::move(done)); },
-        options_.consuls, identity_.node_id, neighbours_->service_logins(cluster_, identity_));
+        options_.consuls, identity_.node_id, integrations_->service_logins(cluster_, identity_));
     const auto known = [this](const std::string& alloc) { return contents_.allocs.contains(alloc); };
-    neighbours_->tokens()->end_unknown(known);
+    integrations_->tokens()->end_unknown(known);
     csi_ = std::make_unique<Csi>(
         client_.state_dir(), boot_id_, CsiServers{cluster_, identity_.node_id, identity_.secret_id},
         [this] { change_node([this](model::Node& own) { csi_->plugins.apply(own); }); });
@@ -198,9 +198,9 @@ Status ClientAgent::Impl::start() {
                       .csi = csi_.get(),
                       .consuls = options_.consuls,
                       .vaults = options_.vaults,
-                      .tokens = neighbours_->tokens(),
+                      .tokens = integrations_->tokens(),
                       .peers = options_.peers,
-                      .turns = std::make_shared<StartTurns>(io_),
+                      .turns = std::make_shared<StartLimiter>(io_),
                       .driver = [this](const std::string& name) { return host_->driver(name); },
                       .node = [this] { return this->node(); },
                       .reserve = [this](const auto& given) { return devices_->reserve(given); },
@@ -338,7 +338,7 @@ void ClientAgent::Impl::make_link() {
     });
     device_changes_ = host_->on_device_change(
         [this] { change_node([this](model::Node& node) { devices_->apply(node); }); });
-    neighbours_->watch([this] { change_node([this](model::Node& node) { neighbours_->apply(node); }); });
+    integrations_->watch([this] { change_node([this](model::Node& node) { integrations_->apply(node); }); });
 }
 
 void ClientAgent::Impl::make_service() {
@@ -381,7 +381,7 @@ void ClientAgent::Impl::reload(std::shared_ptr<const model::Node> fresh, std::st
         node.set_secret_id(identity_.secret_id);
         for (const auto& status : host_->drivers()) PluginHost::apply(status, node);
         devices_->apply(node);
-        neighbours_->apply(node);
+        integrations_->apply(node);
         csi_->plugins.apply(node);
     });
 }
@@ -425,7 +425,7 @@ void ClientAgent::Impl::stop(StopKind kind) {
         !registry_->end_tasks(client_.max_kill_timeout() + kEndSlackNs))
         log::warn(kComponent, "not every task ended in time");
     if (services_ && kind != StopKind::Orderly) services_->settle(kFlushNs);
-    if (neighbours_ && kind == StopKind::Dev) neighbours_->tokens()->end_all(kFlushNs);
+    if (integrations_ && kind == StopKind::Dev) integrations_->tokens()->end_all(kFlushNs);
     if (link_) link_->stop();
     if (registry_) registry_->detach_all();
     driver_changes_.reset();

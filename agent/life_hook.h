@@ -13,16 +13,16 @@
 
 namespace drover::agent {
 
-class LifeHook {
+class LifecycleHook {
  public:
     using Done = std::function<void(Status)>;  // to be called once, from any thread
 
-    LifeHook() = default;
-    LifeHook(const LifeHook&) = delete;
-    LifeHook& operator=(const LifeHook&) = delete;
+    LifecycleHook() = default;
+    LifecycleHook(const LifecycleHook&) = delete;
+    LifecycleHook& operator=(const LifecycleHook&) = delete;
     // The agent ends, or all is over: work under way is given up, and what stands outside of this process
     // stays.
-    virtual ~LifeHook() = default;
+    virtual ~LifecycleHook() = default;
 
     // Before each start, once the hooks before this one are done.
     virtual void prestart(Done done) { done({}); }

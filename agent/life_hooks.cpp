@@ -7,7 +7,7 @@
 
 namespace drover::agent {
 
-LifeHooks::LifeHooks(Strand strand, std::vector<Row> rows, Steps steps)
+HookRunner::HookRunner(Strand strand, std::vector<Row> rows, Steps steps)
     : strand_(std::move(strand)),
       rows_(std::move(rows)),
       steps_(std::move(steps)),
@@ -16,19 +16,19 @@ LifeHooks::LifeHooks(Strand strand, std::vector<Row> rows, Steps steps)
 
 // ---- before the start
 
-void LifeHooks::prestart(Done done) {
+void HookRunner::prestart(Done done) {
     done_ = std::move(done);
     cancelled_ = false;
     ++run_;
     go_on(0);
 }
 
-void LifeHooks::cancel() {
+void HookRunner::cancel() {
     if (!done_ || std::exchange(cancelled_, true)) return;
     if (hooks_[row_]) hooks_[row_]->cancel();
 }
 
-void LifeHooks::go_on(size_t row) {
+void HookRunner::go_on(size_t row) {
     row_ = row;
     if (row == rows_.size()) return end(row, {});
     if (cancelled_) return end(row, make_error(Code::Aborted, "it is to end"));
@@ -42,7 +42,7 @@ void LifeHooks::go_on(size_t row) {
         });
     };
     if (!rows_[row].make) return steps_(row, answer);
-    LifeHook* hook = made(row);
+    LifecycleHook* hook = made(row);
     if (hook == nullptr) return go_on(row + 1);
     const char* name = rows_[row].name;
     failpoint("hook", name, "before prestart");
@@ -53,11 +53,11 @@ void LifeHooks::go_on(size_t row) {
     });
 }
 
-void LifeHooks::end(size_t row, Status status) {
+void HookRunner::end(size_t row, Status status) {
     std::exchange(done_, nullptr)(row, std::move(status));
 }
 
-LifeHook* LifeHooks::made(size_t row) {
+LifecycleHook* HookRunner::made(size_t row) {
     if (rows_[row].make && !asked_[row]) {
         asked_[row] = true;
         hooks_[row] = rows_[row].make();
@@ -65,16 +65,16 @@ LifeHook* LifeHooks::made(size_t row) {
     return hooks_[row].get();
 }
 
-void LifeHooks::make() {
+void HookRunner::make() {
     for (size_t row = 0; row < rows_.size(); ++row) made(row);
 }
 
-void LifeHooks::ask_again() {
+void HookRunner::ask_again() {
     for (size_t row = 0; row < rows_.size(); ++row) asked_[row] = hooks_[row] != nullptr;
     make();
 }
 
-bool LifeHooks::any() const {
+bool HookRunner::any() const {
     for (const auto& hook : hooks_)
         if (hook) return true;
     return false;
@@ -82,27 +82,27 @@ bool LifeHooks::any() const {
 
 // ---- later
 
-void LifeHooks::running() {
-    tell(&LifeHook::running, "running");
+void HookRunner::running() {
+    tell(&LifecycleHook::running, "running");
 }
 
-void LifeHooks::updated() {
-    tell(&LifeHook::updated, "updated");
+void HookRunner::updated() {
+    tell(&LifecycleHook::updated, "updated");
 }
 
-void LifeHooks::before_kill() {
-    tell(&LifeHook::before_kill, "before_kill");
+void HookRunner::before_kill() {
+    tell(&LifecycleHook::before_kill, "before_kill");
 }
 
-void LifeHooks::exited() {
-    tell(&LifeHook::exited, "exited");
+void HookRunner::exited() {
+    tell(&LifecycleHook::exited, "exited");
 }
 
-void LifeHooks::recovered() {
-    tell(&LifeHook::recovered, "recovered");
+void HookRunner::recovered() {
+    tell(&LifecycleHook::recovered, "recovered");
 }
 
-void LifeHooks::tell(void (LifeHook::*turn)(), const char* name) {
+void HookRunner::tell(void (LifecycleHook::*turn)(), const char* name) {
     for (size_t row = 0; row < hooks_.size(); ++row) {
         if (!hooks_[row]) continue;
         failpoint("hook", rows_[row].name, name);
@@ -110,18 +110,18 @@ void LifeHooks::tell(void (LifeHook::*turn)(), const char* name) {
     }
 }
 
-void LifeHooks::stop(Done done) {
-    ask(&LifeHook::stop, "stop", std::move(done));
+void HookRunner::stop(Done done) {
+    ask(&LifecycleHook::stop, "stop", std::move(done));
 }
 
-void LifeHooks::check(Done done) {
-    ask(&LifeHook::check, "check", [this, run = run_, done = std::move(done)](size_t row, Status there) {
+void HookRunner::check(Done done) {
+    ask(&LifecycleHook::check, "check", [this, run = run_, done = std::move(done)](size_t row, Status there) {
         if (!there && run != run_) return check(done);
         done(row, std::move(there));
     });
 }
 
-void LifeHooks::ask(void (LifeHook::*question)(LifeHook::Done), const char* name, Done done) {
+void HookRunner::ask(void (LifecycleHook::*question)(LifecycleHook::Done), const char* name, Done done) {
     struct All {
         size_t open = 1;  // one answer is ours: there may be no hooks
         size_t row = 0;

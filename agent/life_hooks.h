@@ -11,19 +11,19 @@
 
 namespace drover::agent {
 
-class LifeHooks : public std::enable_shared_from_this<LifeHooks> {
+class HookRunner : public std::enable_shared_from_this<HookRunner> {
  public:
     struct Row {
         const char* name;
         // Null when there is nothing for the hook to do here. Empty: the row is left to `steps`.
-        std::function<std::shared_ptr<LifeHook>()> make;
+        std::function<std::shared_ptr<LifecycleHook>()> make;
     };
     // Does the work of `row`, which has no hook, and of as many after it as it likes. Answers from any thread
     // with the row that comes next, or with the one that failed.
     using Answer = std::function<void(size_t row, Status)>;
     using Steps = std::function<void(size_t row, Answer answer)>;
 
-    LifeHooks(Strand strand, std::vector<Row> rows, Steps steps = nullptr);
+    HookRunner(Strand strand, std::vector<Row> rows, Steps steps = nullptr);
 
     // `done` is called once, on the strand, perhaps inside of the call, with the row that failed; not after
     // this object is gone.
@@ -49,14 +49,14 @@ class LifeHooks : public std::enable_shared_from_this<LifeHooks> {
  private:
     void go_on(size_t row);
     void end(size_t row, Status status);
-    void tell(void (LifeHook::*turn)(), const char* name);
-    void ask(void (LifeHook::*question)(LifeHook::Done), const char* name, Done done);
-    LifeHook* made(size_t row);
+    void tell(void (LifecycleHook::*turn)(), const char* name);
+    void ask(void (LifecycleHook::*question)(LifecycleHook::Done), const char* name, Done done);
+    LifecycleHook* made(size_t row);
 
     Strand strand_;
     std::vector<Row> rows_;
     Steps steps_;
-    std::vector<std::shared_ptr<LifeHook>> hooks_;  // by row
+    std::vector<std::shared_ptr<LifecycleHook>> hooks_;  // by row
     std::vector<bool> asked_;                       // whether that row's hook was to be made
     Done done_;                                     // of the prestart under way
     size_t row_ = 0;                                // where it is

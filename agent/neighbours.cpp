@@ -21,27 +21,27 @@ Tokens::Issuers issuers_of(const ClientOptions& options) {
 
 }  // namespace
 
-Neighbours::Neighbours(boost::asio::io_context& io, const ClientOptions& options,
+Integrations::Integrations(boost::asio::io_context& io, const ClientOptions& options,
                        const std::string& state_dir)
     : io_(io), tokens_(std::make_shared<Tokens>(io, state_dir, issuers_of(options))) {
     log::set_filter(std::bind_front(&Redactor::redact_log_line, tokens_->secrets().redactor()));
     for (const auto& [name, consul] : options.consuls)
         questions_.push_back(
-            {.neighbour = consul,
+            {.client = consul,
              .path = "/v1/agent/self",
              .read = [cluster = name](const std::string& said) { return consul_attributes(said, cluster); },
-             .without = "this node gets no job with services in Consul"});
+             .consequence = "this node gets no job with services in Consul"});
     for (const auto& [name, vault] : options.vaults)
         questions_.push_back(
-            {.neighbour = vault,
+            {.client = vault,
              .path = "/v1/sys/seal-status",
              .read = [cluster = name](const std::string& said) { return vault_attributes(cluster, said); },
-             .without = "this node gets no job that needs Vault"});
+             .consequence = "this node gets no job that needs Vault"});
 }
 
-ServiceLogins Neighbours::service_logins(ports::ClusterPort& cluster, const Identity& node) const {
+ServiceLogins Integrations::service_logins(ports::ClusterPort& cluster, const Identity& node) const {
     auto prove = [&cluster, &node](const std::string& alloc, const model::Service& service,
-                                   TokenLife::Identity done) {
+                                   TokenRenewer::Identity done) {
         agent::prove(cluster,
                      {.node_id = node.node_id,
                       .node_secret = node.secret_id,
@@ -57,12 +57,12 @@ ServiceLogins Neighbours::service_logins(ports::ClusterPort& cluster, const Iden
     return {.tokens = tokens_, .prove = std::move(prove)};
 }
 
-void Neighbours::watch(const std::function<void()>& changed) {
+void Integrations::watch(const std::function<void()>& changed) {
     const std::lock_guard lock(mutex_);
-    for (const auto& question : questions_) watches_.push_back(NeighbourWatch::start(io_, question, changed));
+    for (const auto& question : questions_) watches_.push_back(IntegrationFingerprinter::start(io_, question, changed));
 }
 
-void Neighbours::apply(model::Node& node) const {
+void Integrations::apply(model::Node& node) const {
     const std::lock_guard lock(mutex_);
     for (const auto& watch : watches_)
         for (const auto& [key, value] : watch->attributes()) (*node.mutable_attributes())[key] = value;

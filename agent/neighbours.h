@@ -24,9 +24,9 @@ namespace drover::agent {
 struct ClientOptions;
 struct Identity;
 
-class Neighbours {
+class Integrations {
  public:
-    Neighbours(boost::asio::io_context& io, const ClientOptions& options, const std::string& state_dir);
+    Integrations(boost::asio::io_context& io, const ClientOptions& options, const std::string& state_dir);
 
     const std::shared_ptr<Tokens>& tokens() const { return tokens_; }
     // For services in Consul, whose identities the servers sign.
@@ -37,10 +37,10 @@ class Neighbours {
 
  private:
     boost::asio::io_context& io_;
-    std::vector<NeighbourWatch::Question> questions_;
+    std::vector<IntegrationFingerprinter::Probe> questions_;
     const std::shared_ptr<Tokens> tokens_;
     mutable std::mutex mutex_;
-    std::vector<std::shared_ptr<NeighbourWatch>> watches_;
+    std::vector<std::shared_ptr<IntegrationFingerprinter>> watches_;
 };
 
 }  // namespace drover::agent

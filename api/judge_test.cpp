@@ -59,7 +59,7 @@ class AtItsSocket : public Judged {
         start();
     }
     void TearDown() override { EXPECT_TRUE(remove_tree(dir_)); }
-    ports::TaskSockets::Place listen(const std::string& name, const std::string& task) {
+    ports::TaskSockets::Registration listen(const std::string& name, const std::string& task) {
         UniqueFd fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
         sockaddr_un address{};
         address.sun_family = AF_UNIX;
@@ -76,7 +76,7 @@ class AtItsSocket : public Judged {
         return wire.receive();
     }
     std::string dir_ = "/tmp/api-test.XXXXXX";
-    ports::TaskSockets::Place place_;
+    ports::TaskSockets::Registration place_;
 };
 
 TEST_F(AtItsSocket, ATaskNeedsATokenWhateverItAsks) {

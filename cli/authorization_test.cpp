@@ -40,7 +40,7 @@ std::string methods_table() {
     Caller node;
     node.node = std::make_shared<const model::Node>();
     Caller management;
-    management.rights = acl::Rights(true);
+    management.rights = acl::Permissions(true);
     const std::pair<const char*, Caller> callers[] = {{"nobody", Caller()},
                                                       {"node", node},
                                                       {"reads", caller_with(kReads)},
@@ -62,7 +62,7 @@ std::string methods_table() {
                         ->New());
                 std::string may;
                 for (const auto& [who, caller] : callers)
-                    if (server::Judge(method).may(caller, server::State(), *request))
+                    if (server::Authorizer(method).may(caller, server::State(), *request))
                         may += fmt::format(" {}", who);
                 rows[fmt::format("{}.{}", file->service(s)->name(), method.name())] =
                     fmt::format("{} ->{}", method.options().GetExtension(cluster::policy).right(), may);

@@ -138,7 +138,7 @@ Result<std::unique_ptr<AgentProcess>> AgentProcess::start(AgentSettings settings
     if (process->settings_.config.client().enabled()) DROVER_CHECK(process->start_client().context("client"));
     process->serve_http();
     if (process->discovery_) process->serve_discovery();
-    process->advert_ = agent::ConsulAdvert::start(process->settings_.config,
+    process->advert_ = agent::ConsulAdvertiser::start(process->settings_.config,
                                                   agent::find_consul(process->consuls_, "default"));
     return process;
 }

@@ -22,7 +22,7 @@ class JoinableServer;
 }
 namespace drover::agent {
 class ClientAgent;
-class ConsulAdvert;
+class ConsulAdvertiser;
 class ConsulClient;
 class RemoteCluster;
 class VaultClient;
@@ -100,7 +100,7 @@ class AgentProcess {
     std::unique_ptr<discovery::Discovery> discovery_;  // null when the configuration has none
     std::map<std::string, std::shared_ptr<const agent::ConsulClient>> consuls_;  // the same
     std::map<std::string, std::shared_ptr<const agent::VaultClient>> vaults_;    // by name
-    std::unique_ptr<agent::ConsulAdvert> advert_;
+    std::unique_ptr<agent::ConsulAdvertiser> advert_;
 };
 
 }  // namespace drover::cli

@@ -37,7 +37,7 @@ Status check_server_certificate(const agentconfig::AgentConfig& config) {
     const auto& path = config.tls().cert_file();
     const auto chain = tls::read_certificates(read_file(path, kCertificateFileBytesMax).value_or(""));
     if (!chain) return {};  // the start reports this, and `config validate` may run on another machine
-    const auto facts = tls::facts_of(chain->front().get());
+    const auto facts = tls::certificate_info(chain->front().get());
     const auto expected = fmt::format("server.{}.nomad", config.region());
     if (facts.common_name == expected || std::ranges::count(facts.names, expected) > 0) return {};
     return make_error(Code::InvalidArgument,

@@ -45,7 +45,7 @@ std::string_view Instance::status() const {
     return service->status().empty() ? model::kServicePassing : std::string_view(service->status());
 }
 
-Catalogue::Catalogue(Services services, const Nodes& nodes, const Catalogue* before, const SearchPath& path)
+Catalog::Catalog(Services services, const Nodes& nodes, const Catalog* before, const SearchPath& path)
     : source_(std::move(services)) {
     index_ = std::max({index_, source_->meta().index(), nodes->meta().index()});
     const bool anew = before != nullptr && source_->meta().index() < before->source_->meta().index();
@@ -67,7 +67,7 @@ Catalogue::Catalogue(Services services, const Nodes& nodes, const Catalogue* bef
 }
 
 // The same object as before when nothing of it has changed: so a change is seen by its address.
-NodePtr Catalogue::keep(Node node, const Catalogue* before) {
+NodePtr Catalog::keep(Node node, const Catalog* before) {
     auto& kept = nodes_by_id_[node.id];
     if (before != nullptr)
         if (auto it = before->nodes_by_id_.find(node.id); it != before->nodes_by_id_.end()) kept = it->second;
@@ -75,7 +75,7 @@ NodePtr Catalogue::keep(Node node, const Catalogue* before) {
     return kept;
 }
 
-ServicesByName Catalogue::resolve_unqualified(const SearchPath& path) const {
+ServicesByName Catalog::resolve_unqualified(const SearchPath& path) const {
     ServicesByName resolved;
     for (const auto& ns : path.namespaces) resolved.insert(services(ns).begin(), services(ns).end());
     if (!path.namespaces.empty()) return resolved;
@@ -90,7 +90,7 @@ ServicesByName Catalogue::resolve_unqualified(const SearchPath& path) const {
     return resolved;
 }
 
-void Catalogue::date_services(const Catalogue* before) {
+void Catalog::date_services(const Catalog* before) {
     for (auto& [ns, named] : by_namespace_)
         for (auto& [name, service] : named) {
             const Service* old = before != nullptr ? before->find(ns, name) : nullptr;
@@ -104,24 +104,24 @@ void Catalogue::date_services(const Catalogue* before) {
     gone_index_ = before->gone_index_;
 }
 
-uint64_t Catalogue::index_of(const std::string& ns, std::string_view service) const {
+uint64_t Catalog::index_of(const std::string& ns, std::string_view service) const {
     const auto* found = find(ns, service);
     return found != nullptr ? found->index : gone_index_;
 }
 
-const Service* Catalogue::find(const std::string& ns, std::string_view service) const {
+const Service* Catalog::find(const std::string& ns, std::string_view service) const {
     const auto& named = services(ns);
     const auto it = named.find(to_lower(service));
     return it == named.end() ? nullptr : &it->second;
 }
 
-const ServicesByName& Catalogue::services(const std::string& ns) const {
+const ServicesByName& Catalog::services(const std::string& ns) const {
     static const ServicesByName kNone;
     const auto it = by_namespace_.find(ns);
     return it == by_namespace_.end() ? kNone : it->second;
 }
 
-std::string Catalogue::namespace_of_label(std::string_view label) const {
+std::string Catalog::namespace_of_label(std::string_view label) const {
     std::string lower = to_lower(label);
     if (by_namespace_.contains(lower)) return lower;
     std::vector<std::string> matches;

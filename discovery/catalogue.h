@@ -53,12 +53,12 @@ struct SearchPath {
     bool acl_enabled = false;  // in this agent's configuration; servers report their own setting
 };
 
-class Catalogue {
+class Catalog {
  public:
     using Services = std::shared_ptr<const cluster::ServiceInstancesResponse>;
     using Nodes = std::shared_ptr<const cluster::NodeListResponse>;
     // `before`: what was known until now, which tells what has changed; null at first.
-    Catalogue(Services services, const Nodes& nodes, const Catalogue* before, const SearchPath& path = {});
+    Catalog(Services services, const Nodes& nodes, const Catalog* before, const SearchPath& path = {});
 
     // Grows with every change; smaller than before only when the cluster began anew.
     uint64_t index() const { return index_; }
@@ -73,9 +73,9 @@ class Catalogue {
     const std::multimap<std::string, NodePtr>& nodes() const { return nodes_; }  // by lower-case name
 
  private:
-    NodePtr keep(Node node, const Catalogue* before);
+    NodePtr keep(Node node, const Catalog* before);
     ServicesByName resolve_unqualified(const SearchPath& path) const;
-    void date_services(const Catalogue* before);
+    void date_services(const Catalog* before);
 
     Services source_;
     uint64_t index_ = 1;

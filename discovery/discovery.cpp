@@ -21,8 +21,8 @@ std::string answer_dns(const Follower& follower, std::string_view bytes, dns::Tr
     thread_local std::minstd_rand random(std::random_device{}());
     const auto question = dns::read_question(bytes);
     if (!question) return {};
-    const auto catalogue = follower.now();
-    return dns::write_answer(*question, dns::resolve(*question, catalogue.get(), random),
+    const auto catalog = follower.now();
+    return dns::write_answer(*question, dns::resolve(*question, catalog.get(), random),
                              transport == dns::Transport::Tcp ? kTcpBytesMax : question->udp_bytes_max);
 }
 

@@ -152,7 +152,7 @@ void Follower::Impl::read_after(S& source, int64_t ns) {
 
 void Follower::Impl::publish() {
     const auto before = now();
-    const auto next = std::make_shared<const Catalogue>(services_.latest, nodes_.latest, before.get(), path_);
+    const auto next = std::make_shared<const Catalog>(services_.latest, nodes_.latest, before.get(), path_);
     {
         std::lock_guard lock(mutex_);
         current_ = next;

@@ -41,7 +41,7 @@ Core::Core(ServerOptions o)
       reads(*reads_),
       workers(*workers_),
       client_updates(std::make_unique<ClientUpdates>(*this)),
-      providers(std::make_unique<Providers>(runtime)),
+      providers(std::make_unique<IdentityProviders>(runtime)),
       traces(options.config->telemetry().otlp_endpoint().empty()
                  ? nullptr
                  : std::make_unique<TraceSender>(runtime, measures, *options.config)) {}
@@ -77,7 +77,7 @@ Status Core::start(std::unique_ptr<raft::Consensus> opened) {
 void Core::begin(uint64_t number) {
     auto next = std::make_shared<Term>(*this, number);
     next->begin();
-    measures.add(Measures::Count::Terms);
+    measures.add(ServerMetrics::Count::Terms);
     std::lock_guard lock(mutex_);
     term_ = std::move(next);
 }
@@ -115,7 +115,7 @@ void Core::propose(cmd::Command command, raft::Consensus::Done done, uint64_t te
     const int64_t began = runtime.mono_now();
     log->propose(std::move(*bytes), term, [=, this, done = std::move(done)](Result<uint64_t> index) {
         if (auto left = fsm.proposals().forget(ticket); large) pool.post([left = std::move(left)] {});
-        if (index) measures.since(Measures::Timer::Commit, began);
+        if (index) measures.since(ServerMetrics::Timer::Commit, began);
         if (index) *index += store.snapshot()->ahead;
         done(std::move(index));
     });

@@ -26,7 +26,7 @@ namespace drover::server {
 class ClientUpdates;
 class KeyExchange;
 class Keyring;
-class Providers;
+class IdentityProviders;
 class Term;
 class TraceSender;
 namespace gossip {
@@ -69,11 +69,11 @@ struct Core final : private raft::Leadership {
     Runtime& runtime;
     const unsigned scheduler_threads;
     StateStore store;
-    Fsm fsm{store, [this](size_t count, const auto& part) { in_parallel(pool, count, part); }};
-    mutable Callers callers;  // who may do what; remembers them
+    Fsm fsm{store, [this](size_t count, const auto& part) { run_in_parallel(pool, count, part); }};
+    mutable TokenResolver callers;  // who may do what; remembers them
     DriverConfigs driver_configs{options};
-    Awake awake{runtime};
-    Measures measures{runtime};
+    SuspendDetector awake{runtime};
+    ServerMetrics measures{runtime};
 
  private:
     const std::unique_ptr<TimerQueue> timers_;
@@ -88,7 +88,7 @@ struct Core final : private raft::Leadership {
     std::unique_ptr<ClientUpdates> client_updates;
     std::unique_ptr<Keyring> keyring;
     std::unique_ptr<KeyExchange> key_exchange;   // null: there are no other servers to share keys with
-    const std::unique_ptr<Providers> providers;  // of logins
+    const std::unique_ptr<IdentityProviders> providers;  // of logins
     const std::unique_ptr<TraceSender> traces;   // null: none are wanted
     std::atomic<ports::ClusterPort*> cluster =
         nullptr;  // all servers of all regions; null before the door opens

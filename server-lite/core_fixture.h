@@ -27,7 +27,7 @@ class CoreTest : public ::testing::Test {
         core_ = std::make_unique<Core>(std::move(options));
         auto opened = open_log(*core_);
         ASSERT_TRUE(opened) << opened.error().message();
-        auto log = std::make_unique<raft::ShakyLog>(std::move(*opened));
+        auto log = std::make_unique<raft::FaultyLog>(std::move(*opened));
         log_ = log.get();
         ASSERT_TRUE(core_->start(std::move(log)));
         if (testing::active_simulation) testing::run_until_idle();
@@ -41,7 +41,7 @@ class CoreTest : public ::testing::Test {
         });
     }
     // Until those that are due have fired.
-    void pass_timers() {
+    void run_due_timers() {
         std::promise<void> passed;
         core_->timers.schedule(runtime_.mono_now(), [&] { passed.set_value(); });
         testing::await(passed.get_future());
@@ -61,7 +61,7 @@ class CoreTest : public ::testing::Test {
         put(std::move(command));
     }
     // The job's evaluation waits, and nobody is about to look at it.
-    bool waits_for_room() const {
+    bool is_blocked() const {
         const auto stats = core_->term()->evaluations.broker.stats();
         return core_->term()->evaluations.blocked.size() == 1 &&
                !core_->term()->evaluations.blocked.has_room() && stats.ready + stats.unacked == 0;
@@ -74,12 +74,12 @@ class CoreTest : public ::testing::Test {
     bool lost() const { return alloc()->alloc->client_status() == model::kAllocClientLost; }
 
     // Nothing of these speaks of an evaluation.
-    cmd::Command job_comes() const {
+    cmd::Command register_job_command() const {
         cmd::Command command;
         *command.mutable_job_upsert()->mutable_job() = job_;
         return command;
     }
-    cmd::Command node_comes() const {
+    cmd::Command register_node_command() const {
         cmd::Command command;
         *command.mutable_node_upsert()->mutable_node() = node_;
         command.mutable_node_upsert()->mutable_node()->set_scheduling_eligibility("eligible");
@@ -113,18 +113,18 @@ class CoreTest : public ::testing::Test {
         return command;
     }
     std::string deployment_status() const { return core_->store.snapshot()->deployment("d")->status(); }
-    cmd::Command node_goes_down() const {
+    cmd::Command node_down_command() const {
         cmd::Command command;
         command.mutable_node_status()->set_node_id(node_.id());
         command.mutable_node_status()->set_status("down");
         return command;
     }
-    cmd::Command node_is_removed() const {
+    cmd::Command remove_node_command() const {
         cmd::Command command;
         command.mutable_node_remove()->add_node_ids(node_.id());
         return command;
     }
-    cmd::Command drain_begins() const {
+    cmd::Command drain_command() const {
         cmd::Command command;
         command.mutable_node_drain()->set_node_id(node_.id());
         command.mutable_node_drain()->mutable_strategy()->set_started_at(1);
@@ -136,7 +136,7 @@ class CoreTest : public ::testing::Test {
     model::Node node_;
     model::Job job_;
     std::unique_ptr<Core> core_;
-    raft::ShakyLog* log_ = nullptr;  // the core's
+    raft::FaultyLog* log_ = nullptr;  // the core's
 };
 
 }  // namespace drover::server

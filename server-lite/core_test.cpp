@@ -23,7 +23,7 @@ TEST_F(CoreTest, TakesTheSchedulerConfigurationOfANewClusterFromItsOptions) {
     };
     start(testing::options(dir.path, say));
     EXPECT_FALSE(core_->term()->evaluations.broker.enabled());
-    put(node_comes());  // behind what the start has proposed
+    put(register_node_command());  // behind what the start has proposed
     const auto config = core_->store.snapshot()->config();
     EXPECT_TRUE(config.reject_job_registration());
     EXPECT_TRUE(config.pause_eval_broker());
@@ -36,11 +36,11 @@ TEST_F(CoreTest, TakesTheSchedulerConfigurationOfANewClusterFromItsOptions) {
 
 TEST_F(CoreTest, EvaluatesWhatWasPlacedWhileItsNodeWasLost) {
     using Commands = std::vector<cmd::Command>;
-    for (const auto& crossing : {Commands{placement(), node_goes_down()}, Commands{node_goes_down(), placement()},
-                                 Commands{placement(), node_is_removed()}, Commands{node_is_removed(), placement()}}) {
+    for (const auto& crossing : {Commands{placement(), node_down_command()}, Commands{node_down_command(), placement()},
+                                 Commands{placement(), remove_node_command()}, Commands{remove_node_command(), placement()}}) {
         start();
-        put(job_comes());
-        put(node_comes());
+        put(register_job_command());
+        put(register_node_command());
         for (const auto& command : crossing) put(command);
         EXPECT_TRUE(eventually([&] { return lost(); })) << crossing[0].ShortDebugString();
     }
@@ -61,7 +61,7 @@ TEST_F(CoreTest, EvaluatesAtItsStartWhatWasPlacedOnALostNode) {
         auto log = raft::RaftLog::open(options, runtime_, nullptr, fsm);
         ASSERT_TRUE(log) << log.error().message();
         (*log)->start("", nobody);
-        for (const auto& command : {job_comes(), node_comes(), placement(), node_goes_down()}) {
+        for (const auto& command : {register_job_command(), register_node_command(), placement(), node_down_command()}) {
             std::promise<bool> written;
             (*log)->propose(command.SerializeAsString(), 0,
                             [&](Result<uint64_t> index) { written.set_value(index.has_value()); });
@@ -74,8 +74,8 @@ TEST_F(CoreTest, EvaluatesAtItsStartWhatWasPlacedOnALostNode) {
 
 TEST_F(CoreTest, PlacesNothingForAJobThatWasPurgedMeanwhile) {
     start();
-    put(node_comes());
-    put(job_comes());
+    put(register_node_command());
+    put(register_job_command());
     auto late = placement();
     late.mutable_plan()->set_job_create_index(came_at());
     cmd::Command purge;
@@ -83,7 +83,7 @@ TEST_F(CoreTest, PlacesNothingForAJobThatWasPurgedMeanwhile) {
     purge.mutable_job_deregister()->set_job_id(job_.id());
     purge.mutable_job_deregister()->set_purge(true);
     put(std::move(purge));
-    put(job_comes());  // again, with the same version
+    put(register_job_command());  // again, with the same version
     put(late);
     EXPECT_EQ(placed(), 0u);
     late.mutable_plan()->set_job_create_index(came_at());
@@ -93,8 +93,8 @@ TEST_F(CoreTest, PlacesNothingForAJobThatWasPurgedMeanwhile) {
 
 TEST_F(CoreTest, KeepsTheHistoryOfAJobThatCameBackBeforeItWasCollected) {
     start();
-    put(node_comes());
-    put(job_comes());
+    put(register_node_command());
+    put(register_job_command());
     put(placement());
     cmd::Command collect;
     auto& reap = *collect.mutable_reap();
@@ -115,8 +115,8 @@ TEST_F(CoreTest, KeepsTheHistoryOfAJobThatCameBackBeforeItWasCollected) {
 // `job stop`, then `job stop -no-shutdown-delay`.
 TEST_F(CoreTest, TellsAClientToHurryWithWhatItStopsAlready) {
     start();
-    put(node_comes());
-    put(job_comes());
+    put(register_node_command());
+    put(register_job_command());
     put(placement());
     cmd::Command stop;
     auto& deregister = *stop.mutable_job_deregister();
@@ -131,20 +131,20 @@ TEST_F(CoreTest, TellsAClientToHurryWithWhatItStopsAlready) {
 
 TEST_F(CoreTest, MovesWhatWasPlacedWhileADrainBegan) {
     start();
-    put(job_comes());
-    put(node_comes());
+    put(register_job_command());
+    put(register_node_command());
     auto other = placement();  // it keeps the drain from ending at once
     other.mutable_plan()->mutable_placements(0)->set_id(runtime_.new_uuid());
     put(std::move(other));
-    put(drain_begins());
+    put(drain_command());
     put(placement());
     EXPECT_TRUE(eventually([&] { return alloc()->alloc->desired_transition().migrate(); }));
 }
 
 TEST_F(CoreTest, MovesWhatWasPlacedWhileADrainEnded) {
     start();
-    put(job_comes());
-    put(node_comes());
+    put(register_job_command());
+    put(register_node_command());
     bool placed = false;
     refuse([&](const cmd::Command& c) {
         if (c.node_drain().completed() && !std::exchange(placed, true))
@@ -152,15 +152,15 @@ TEST_F(CoreTest, MovesWhatWasPlacedWhileADrainEnded) {
                           [](Result<uint64_t> index) { EXPECT_TRUE(index); });
         return false;
     });
-    put(drain_begins());
+    put(drain_command());
     EXPECT_TRUE(eventually([&] { return alloc() && alloc()->alloc->desired_transition().migrate(); }));
 }
 
 TEST_F(CoreTest, LetsWorkBeThatFinishedWhileItWasToMove) {
     job_.set_type("batch");
     start();
-    put(job_comes());
-    put(node_comes());
+    put(register_job_command());
+    put(register_node_command());
     put(placement());
     cmd::Command moves, finishes, stops;
     (*moves.mutable_alloc_transition()->mutable_transitions())[alloc_id_].set_migrate(true);
@@ -183,8 +183,8 @@ TEST_F(CoreTest, LetsWorkBeThatFinishedWhileItWasToMove) {
 
 TEST_F(CoreTest, MovesWhatWasToldToWhileItWasUpdatedInPlace) {
     start();
-    put(job_comes());
-    put(node_comes());
+    put(register_job_command());
+    put(register_node_command());
     put(placement());
     cmd::Command update, moves;
     update.mutable_plan()->set_namespace_(job_.namespace_());
@@ -198,13 +198,13 @@ TEST_F(CoreTest, MovesWhatWasToldToWhileItWasUpdatedInPlace) {
 
 TEST_F(CoreTest, KeepsANodeThatIsHeardOfWhileItIsBeingMarkedDown) {
     start();
-    put(node_comes());
+    put(register_node_command());
     core_->term()->heartbeats.start(node_.id(), 0);
-    pass_timers();  // the work that the expired heartbeat has posted is still queued
+    run_due_timers();  // the work that the expired heartbeat has posted is still queued
     ASSERT_EQ(core_->store.snapshot()->node(node_.id())->status(), "ready");
     core_->term()->heartbeats.reset(node_.id());
     core_->pool.stop();  // runs what waits
-    put(cmd::Command(drain_begins()));  // behind whatever that proposed
+    put(cmd::Command(drain_command()));  // behind whatever that proposed
     EXPECT_EQ(core_->store.snapshot()->node(node_.id())->status(), "ready");
     EXPECT_EQ(core_->term()->heartbeats.active(), 1u);
 }
@@ -213,8 +213,8 @@ TEST_F(CoreTest, LeavesAnEvaluationToItsWorkerWhileTheLogStalls) {
     ServerOptions options = testing::options();
     options.eval_nack_timeout_ns = 300 * kMillisecond;
     start(options);
-    put(job_comes());
-    put(node_comes());
+    put(register_job_command());
+    put(register_node_command());
     cmd::Command command;
     *command.mutable_eval_upsert()->add_evals() = core_->new_eval(job_, model::kTriggerJobRegister);
     std::promise<void> go_on;
@@ -233,50 +233,50 @@ TEST_F(CoreTest, WritesNothingOfAJobThatStillHasNoRoom) {
     const auto enough = memory.memory_mb();
     memory.set_memory_mb(1);
     start();
-    put(job_comes());
-    put(node_comes());
+    put(register_job_command());
+    put(register_node_command());
     evaluate();
-    ASSERT_TRUE(eventually([&] { return waits_for_room(); }));
-    put(node_comes());  // the first look at what waits is written
-    ASSERT_TRUE(eventually([&] { return waits_for_room(); }));
-    const auto before = put(node_comes());
-    ASSERT_TRUE(eventually([&] { return waits_for_room(); }));
+    ASSERT_TRUE(eventually([&] { return is_blocked(); }));
+    put(register_node_command());  // the first look at what waits is written
+    ASSERT_TRUE(eventually([&] { return is_blocked(); }));
+    const auto before = put(register_node_command());
+    ASSERT_TRUE(eventually([&] { return is_blocked(); }));
     EXPECT_EQ(core_->log->standing().last_index, before);
     memory.set_memory_mb(enough);
-    put(node_comes());
+    put(register_node_command());
     EXPECT_TRUE(eventually([&] { return placed() == 1; }));
 }
 
 TEST_F(CoreTest, UsesTheFirstRoomAtOnceAndWhatComesSoonAfterTogether) {
     job_.mutable_task_groups(0)->mutable_tasks(0)->mutable_resources()->set_memory_mb(1 << 30);
     start();
-    put(job_comes());
-    put(node_comes());
+    put(register_job_command());
+    put(register_node_command());
     evaluate();
-    ASSERT_TRUE(eventually([&] { return waits_for_room(); }));
-    put(node_comes());
+    ASSERT_TRUE(eventually([&] { return is_blocked(); }));
+    put(register_node_command());
     testing::run_until_idle();
-    ASSERT_TRUE(waits_for_room());
-    for (int i = 0; i < 3; ++i) put(node_comes());
+    ASSERT_TRUE(is_blocked());
+    for (int i = 0; i < 3; ++i) put(register_node_command());
     testing::run_until_idle();
     EXPECT_TRUE(core_->term()->evaluations.blocked.has_room());
     EXPECT_EQ(core_->term()->evaluations.blocked.size(), 1u);
-    EXPECT_TRUE(eventually([&] { return waits_for_room(); }));
+    EXPECT_TRUE(eventually([&] { return is_blocked(); }));
 }
 
 TEST_F(CoreTest, EndsADrainWhoseEndWasNotWritten) {
     start();
-    put(node_comes());
+    put(register_node_command());
     refuse([](const cmd::Command& c) { return c.node_drain().completed(); });
-    put(drain_begins());
+    put(drain_command());
     EXPECT_TRUE(eventually([&] { return !core_->store.snapshot()->node(node_.id())->has_drain_strategy(); }));
     EXPECT_TRUE(log_->hit());
 }
 
 TEST_F(CoreTest, FailsADeploymentWhoseEndWasNotWritten) {
     start();
-    put(job_comes());
-    put(node_comes());
+    put(register_job_command());
+    put(register_node_command());
     refuse([](const cmd::Command& c) { return c.has_deployment_update(); });
     auto command = rollout();
     auto& placed = *command.mutable_plan()->mutable_placements(0);
@@ -289,7 +289,7 @@ TEST_F(CoreTest, FailsADeploymentWhoseEndWasNotWritten) {
 
 TEST_F(CoreTest, CancelsADroppedEvaluationThoughThatWasNotWrittenAtOnce) {
     start();
-    put(job_comes());
+    put(register_job_command());
     refuse([](const cmd::Command& c) {
         return c.eval_upsert().evals_size() > 0 && c.eval_upsert().evals(0).status() == model::kEvalStatusCancelled;
     });

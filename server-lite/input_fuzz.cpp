@@ -25,7 +25,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     (void)read_peers(text, {});
 
     (void)Age::parse(text);
-    (void)check_blanks(text, true);
+    (void)check_placeholders(text, true);
     const size_t newline = text.find('\n');
     for (const auto rules : {VersionRules::Lenient, VersionRules::Semver})
         (void)version_matches(text.substr(0, newline), text.substr(newline + 1), rules);

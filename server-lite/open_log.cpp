@@ -23,7 +23,7 @@ Result<std::unique_ptr<raft::Consensus>> open_log(Core& core, raft::Network* net
     options.expects_peers = config.bootstrap_expect() != 1;
     if (config.raft_trailing_logs() > 0)
         options.trailing_entries = static_cast<uint64_t>(config.raft_trailing_logs());
-    options.founds = config.bootstrap_expect() == 1;
+    options.bootstraps = config.bootstrap_expect() == 1;
     DROVER_TRY(auto log, raft::RaftLog::open(std::move(options), core.runtime, network, core.fsm));
     return std::unique_ptr<raft::Consensus>(std::move(log));
 }

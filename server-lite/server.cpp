@@ -23,9 +23,9 @@ struct Server::Impl {
     explicit Impl(ServerOptions options) : core(std::move(options)) {}
 
     Core core;
-    Voters voters{core};
+    PeerManager voters{core};
     BackupSchedule backups{core};
-    std::unique_ptr<Door> door;
+    std::unique_ptr<RpcRouter> door;
     std::unique_ptr<GrpcListener> listener;
     std::unique_ptr<gossip::Gossip> gossip;
     std::mutex stop_mutex;
@@ -40,7 +40,7 @@ void warn_of_open_port(const Core& core, bool others_reach_it) {
     const auto warn = [&](std::string_view what) {
         log::warn("server", what, {{"address", core.bound_address()}, {"see", "docs/operating/tls.md"}});
     };
-    if (core.tls->takes_plaintext())
+    if (core.tls->accepts_plaintext())
         warn(
             "the cluster's port takes calls without TLS: whoever reaches it can act as a server or client, "
             "and read "
@@ -79,7 +79,7 @@ Result<std::unique_ptr<Server>> Server::start(ServerOptions options) {
         impl.core.set_bound_address(join_host_port(host, port->port()));
     }
     DROVER_CHECK(impl.core.start(std::move(log)));
-    impl.door = std::make_unique<Door>(impl.core, [&core = impl.core](const std::string& region) {
+    impl.door = std::make_unique<RpcRouter>(impl.core, [&core = impl.core](const std::string& region) {
         return servers_of_region(core, region);
     });
     impl.core.cluster = impl.door.get();

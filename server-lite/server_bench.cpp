@@ -197,7 +197,7 @@ void sleep_until(const Check& check) {
     auto& runtime = system_runtime();
     const auto timers = runtime.timers();
     std::atomic<size_t> started = 0;
-    const sim::Site site{.runtime = runtime,
+    const sim::Environment site{.runtime = runtime,
                          .timers = *timers,
                          .cluster = (*server)->port(),
                          .start_time = 0,
@@ -207,7 +207,7 @@ void sleep_until(const Check& check) {
         auto node = sim::simulated_node(runtime, fmt::format("node-{}", i), 2, 2500, 4096);
         sim::add_simulated_driver(node, "mock");
         timers->schedule(0,
-                         [&machine = machines.emplace_back(site, std::move(node))] { machine.switch_on(); });
+                         [&machine = machines.emplace_back(site, std::move(node))] { machine.power_on(); });
     }
     sleep_until([&] {
         const auto known = testing::ask<cluster::NodeListResponse>((*server)->port(), "Node.List",

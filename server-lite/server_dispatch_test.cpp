@@ -161,7 +161,7 @@ class Periodic : public CoreTest {
         put(periodic_comes());
     }
     cmd::Command periodic_comes() const {
-        auto command = job_comes();
+        auto command = register_job_command();
         command.mutable_job_upsert()->set_is_launched(true);
         return command;
     }
@@ -223,7 +223,7 @@ TEST_F(Periodic, OfAnOlderReleaseIsDueFromNowOn) {
     job_.mutable_periodic()->add_specs("0 0 1 1 *");
     model::canonicalize(job_, {});
     const int64_t before = runtime().unix_now();
-    put(job_comes());
+    put(register_job_command());
     const auto last = [&] { return core_->store.snapshot()->periodic_launches.get(Jobs::key(job_)); };
     ASSERT_TRUE(eventually([&] { return last() != nullptr; }));
     EXPECT_GE(last()->at(), before);

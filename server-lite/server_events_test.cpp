@@ -14,7 +14,7 @@ class EventsTest : public ::testing::Test {
  protected:
     void SetUp() override {
         ASSERT_TRUE(core_.start());
-        door_ = std::make_unique<Door>(core_, nullptr);
+        door_ = std::make_unique<RpcRouter>(core_, nullptr);
         // The name and the settings of a new cluster are written.
         ASSERT_TRUE(eventually([&] { return core_.store.snapshot()->index >= 2; }));
     }
@@ -66,7 +66,7 @@ class EventsTest : public ::testing::Test {
     }
 
     Core core_{testing::simulated(testing::options())};
-    std::unique_ptr<Door> door_;
+    std::unique_ptr<RpcRouter> door_;
 };
 
 TEST_F(EventsTest, TellWhatWasDoneToAJobInOrder) {

@@ -19,7 +19,7 @@ using testing::start;
 TEST(Reads, WritesAndNodesDoNotWaitForThem) {
     Core core{testing::options()};
     ASSERT_TRUE(core.start());
-    Door door(core, nullptr);
+    RpcRouter door(core, nullptr);
     // Everybody who answers questions is busy.
     std::promise<void> go_on;
     const auto held = go_on.get_future().share();

@@ -29,23 +29,23 @@ constexpr size_t kSaidMax = 1000;
 
 }  // namespace
 
-Voters::Voters(Core& core) : core_(core), network_(core.tls, core.region), thread_(core.runtime.pool(1)) {
+PeerManager::PeerManager(Core& core) : core_(core), network_(core.tls, core.region), thread_(core.runtime.pool(1)) {
     core.key_exchange = std::make_unique<KeyExchange>(core);
 }
 
-Voters::~Voters() {
+PeerManager::~PeerManager() {
     stop();
 }
 
-void Voters::start() {
+void PeerManager::start() {
     thread_->post([this] { look(); });
 }
 
-void Voters::leave() {
+void PeerManager::leave() {
     last_wish([this](auto done) { core_.log->remove_peer(core_.log->standing().id, std::move(done)); });
 }
 
-void Voters::stop() {
+void PeerManager::stop() {
     {
         const std::lock_guard lock(mutex_);
         if (std::exchange(stopped_, true)) return;
@@ -56,19 +56,19 @@ void Voters::stop() {
     last_wish([this](auto done) { core_.log->transfer("", std::move(done)); });
 }
 
-void Voters::last_wish(const std::function<void(raft::Consensus::Done)>& wish) {
+void PeerManager::last_wish(const std::function<void(raft::Consensus::Done)>& wish) {
     if (!core_.leader() || core_.log->peers().size() < 2) return;
     const auto done = std::make_shared<std::promise<void>>();
     wish([done](const Result<uint64_t>&) { done->set_value(); });
     done->get_future().wait_for(std::chrono::nanoseconds(kLastWishNs));
 }
 
-void Voters::look_later() {
+void PeerManager::look_later() {
     core_.timers.schedule(core_.runtime.mono_now() + kLookEveryNs,
                           [this] { thread_->post([this] { look(); }); });
 }
 
-Voters::Servers Voters::servers_in(const model::ServerMembers& members) const {
+PeerManager::Servers PeerManager::servers_in(const model::ServerMembers& members) const {
     Servers out;
     for (const auto& member : members.members()) {
         const auto tag = [&](const char* name) {
@@ -86,7 +86,7 @@ Voters::Servers Voters::servers_in(const model::ServerMembers& members) const {
     return out;
 }
 
-void Voters::look() {
+void PeerManager::look() {
     const auto known = servers_in(server_members(core_));
     for (const auto& [id, server] : known) seen_.insert(id);
     if (core_.leader())
@@ -101,7 +101,7 @@ void Voters::look() {
     look_later();
 }
 
-void Voters::found(Servers known) {
+void PeerManager::found(Servers known) {
     const auto expect = static_cast<size_t>(core_.config.bootstrap_expect());
     if (expect == 0) return say("a leader to add this server; to create a new cluster, set bootstrap_expect");
     const auto only_joins = [](const auto& entry) { return entry.second.expect == "0"; };
@@ -146,7 +146,7 @@ void Voters::found(Servers known) {
     });
 }
 
-void Voters::keep(const Servers& known) {
+void PeerManager::keep(const Servers& known) {
     const auto peers = core_.log->peers();
     const auto own = core_.log->standing().id;
     const auto voters =
@@ -188,7 +188,7 @@ void Voters::keep(const Servers& known) {
 }
 
 // Those that may be taken in: whose log is that of another cluster would lose it.
-std::set<std::string> Voters::newcomers(const Servers& known, const std::vector<raft::Peer>& peers) {
+std::set<std::string> PeerManager::newcomers(const Servers& known, const std::vector<raft::Peer>& peers) {
     std::set<std::string> found;
     bool others = false;
     for (const auto& [id, server] : known) {
@@ -218,7 +218,7 @@ std::set<std::string> Voters::newcomers(const Servers& known, const std::vector<
 }
 
 template <class Response>
-Result<Response> Voters::ask(const Server& server, std::string_view method) {
+Result<Response> PeerManager::ask(const Server& server, std::string_view method) {
     auto cancel = std::make_shared<ports::CancelToken>();
     {
         const std::lock_guard lock(mutex_);
@@ -243,7 +243,7 @@ Result<Response> Voters::ask(const Server& server, std::string_view method) {
 }
 
 // Why there is no cluster yet, or not with everybody: each reason once.
-void Voters::say(const std::string& why) {
+void PeerManager::say(const std::string& why) {
     if (said_.size() >= kSaidMax) said_.clear();
     if (said_.insert(why).second) log::info(kVotersComponent, "waiting", {{"for", why}});
 }

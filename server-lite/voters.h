@@ -31,10 +31,10 @@ namespace drover::server {
 struct Core;
 class WorkPool;
 
-class Voters {
+class PeerManager {
  public:
-    explicit Voters(Core& core);  // which stops before this goes
-    ~Voters();
+    explicit PeerManager(Core& core);  // which stops before this goes
+    ~PeerManager();
     raft::Network& network() { return network_; }  // by which the logs reach one another
     grpc::Service& service() { return network_.service(); }
 

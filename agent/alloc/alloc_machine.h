@@ -47,7 +47,7 @@ struct AllocSpec {
     std::optional<HealthRules> health;               // none: nobody asks
     // Of the tasks that have a schedule. An error: this node lacks its time zone, or the job is of a version
     // that did not check schedules.
-    std::map<std::string, Result<model::TaskHours>> hours;
+    std::map<std::string, Result<model::RunSchedule>> hours;
 };
 
 // ---- events

@@ -372,7 +372,7 @@ void schedule_web(Life& life, const std::string& start, const std::string& end) 
     cron.set_start(start);
     cron.set_end(end);
     cron.set_timezone("UTC");
-    life.spec.hours.insert_or_assign("web", model::TaskHours::of(task));
+    life.spec.hours.insert_or_assign("web", model::RunSchedule::of(task));
 }
 
 TEST(AllocMachine, ATaskRunsInItsHoursAndItsServicesEndBeforeIt) {

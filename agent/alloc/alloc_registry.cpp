@@ -65,7 +65,7 @@ void AllocRegistry::load(std::map<std::string, Store::StoredAlloc> stored) {
         entry.terminal = one.alloc->terminal_at_ns() != 0;
         entry.terminal_at_ns = one.alloc->terminal_at_ns();
         if (entry.terminal && one.alloc->acknowledged()) ended_.emplace(entry.terminal_at_ns, id);
-        entry.mounts_for_others = model::mounts_for_others(alloc->job(), alloc->task_group());
+        entry.mounts_for_others = model::runs_csi_node_plugin(alloc->job(), alloc->task_group());
         entry.runner = make(std::move(alloc));
         AllocRunner::Orphans orphans;
         if (auto found = orphans_.extract(id)) orphans = std::move(found.mapped());
@@ -184,7 +184,7 @@ void AllocRegistry::add(model::Allocation alloc, uint64_t index) {
         entry.orphans = std::move(found->second);
         orphans_.erase(found);
     }
-    entry.mounts_for_others = model::mounts_for_others(alloc.job(), alloc.task_group());
+    entry.mounts_for_others = model::runs_csi_node_plugin(alloc.job(), alloc.task_group());
     entry.runner = make(std::make_shared<const model::Allocation>(std::move(alloc)));
     if (follows) {
         for (const auto& other : before) waiters_.emplace(other, id);

@@ -58,10 +58,10 @@ void AllocRunner::begin_loaded(const Store::StoredAlloc& stored, const Orphans& 
 }
 
 void AllocRunner::make_tasks(const StoredTasks& stored, const Orphans& orphans, const std::string& boot_id) {
-    std::vector<LifeHooks::Row> rows;
+    std::vector<HookRunner::Row> rows;
     for (const auto& hook : hook_table_)
         rows.push_back({hook.name, [this, make = hook.make] { return make(*this); }});
-    hooks_ = std::make_shared<LifeHooks>(strand_, std::move(rows));
+    hooks_ = std::make_shared<HookRunner>(strand_, std::move(rows));
     const auto* group = model::find_group(alloc_->job(), alloc_->task_group());
     if (group == nullptr) return;
     for (const auto& task : group->tasks()) {

@@ -63,7 +63,7 @@ AllocSpec make_alloc_spec(const model::Allocation& alloc) {
     spec.max_run_duration_ns = group->max_run_duration();
     spec.health = health_rules(alloc, *group);
     for (const auto& task : group->tasks())
-        if (task.has_schedule()) spec.hours.emplace(task.name(), model::TaskHours::of(task));
+        if (task.has_schedule()) spec.hours.emplace(task.name(), model::RunSchedule::of(task));
     return spec;
 }
 

@@ -44,7 +44,7 @@ class CredentialsTest : public AgentTest {
         context.tokens->end_unknown([](const std::string&) { return true; });
         const ServiceLogins logins{
             context.tokens, [](const auto&, const auto&, const auto& done) { done(std::string("jwt")); }};
-        const auto services = std::make_shared<Services>(
+        const auto services = std::make_shared<NodeServices>(
             context.io, [](const auto&, const auto&) {}, context.consuls, "n1", logins);
         context.services = services.get();
         agent_->own(services);

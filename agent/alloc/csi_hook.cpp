@@ -15,7 +15,7 @@ constexpr int64_t kMountPauseNs = 50 * kMillisecond;
 constexpr int64_t kMountPauseNsMax = 2 * kSecond;
 constexpr int64_t kMountQuietNs = kSecond;  // a shorter wait is not worth an event
 
-class CsiHook final : public LifeHook, public std::enable_shared_from_this<CsiHook> {
+class CsiHook final : public LifecycleHook, public std::enable_shared_from_this<CsiHook> {
  public:
     CsiHook(AllocControl& control, std::vector<client::CSIMount> volumes)
         : control_(control),
@@ -102,7 +102,7 @@ class CsiHook final : public LifeHook, public std::enable_shared_from_this<CsiHo
 }  // namespace
 
 // By their ids: two allocations that want the same two volumes must not get one each.
-std::shared_ptr<LifeHook> make_csi_hook(AllocControl& control) {
+std::shared_ptr<LifecycleHook> make_csi_hook(AllocControl& control) {
     const auto& alloc = *control.alloc();
     std::map<std::string, client::CSIMount> by_id;
     for (const auto& [block, given] : alloc.volumes())

@@ -6,6 +6,6 @@
 
 namespace drover::agent {
 
-std::shared_ptr<LifeHook> make_csi_hook(AllocControl& control);
+std::shared_ptr<LifecycleHook> make_csi_hook(AllocControl& control);
 
 }  // namespace drover::agent

@@ -30,7 +30,7 @@ model::Handover with_direct_predecessor(const model::Allocation& alloc) {
     return handover;
 }
 
-class HandoverHook final : public LifeHook, public std::enable_shared_from_this<HandoverHook> {
+class HandoverHook final : public LifecycleHook, public std::enable_shared_from_this<HandoverHook> {
  public:
     explicit HandoverHook(AllocControl& control) : control_(control) {}
     ~HandoverHook() override {
@@ -137,7 +137,7 @@ bool has_sticky_disk(const model::Allocation& alloc) {
     return group && (group->ephemeral_disk().sticky() || group->ephemeral_disk().migrate());
 }
 
-std::shared_ptr<LifeHook> make_handover_hook(AllocControl& control) {
+std::shared_ptr<LifecycleHook> make_handover_hook(AllocControl& control) {
     const auto& alloc = *control.alloc();
     if (!model::find_group(alloc.job(), alloc.task_group())) return nullptr;
     if (!has_sticky_disk(alloc) && alloc.previous_allocation().empty()) return nullptr;

@@ -12,6 +12,6 @@ namespace drover::agent {
 
 bool has_sticky_disk(const model::Allocation& alloc);
 
-std::shared_ptr<LifeHook> make_handover_hook(AllocControl& control);
+std::shared_ptr<LifecycleHook> make_handover_hook(AllocControl& control);
 
 }  // namespace drover::agent

@@ -67,7 +67,7 @@ class AllocControl {
 
 struct AllocHook {
     const char* name;
-    std::shared_ptr<LifeHook> (*make)(AllocControl&);  // null when this allocation has nothing for it
+    std::shared_ptr<LifecycleHook> (*make)(AllocControl&);  // null when this allocation has nothing for it
 };
 
 std::span<const AllocHook> alloc_hooks();  // in order

@@ -28,7 +28,7 @@ struct Heard {
 };
 Heard* heard;
 
-class Writer final : public LifeHook {
+class Writer final : public LifecycleHook {
  public:
     void prestart(Done done) override {
         heard->gone = false;
@@ -52,9 +52,9 @@ class Writer final : public LifeHook {
 };
 
 constexpr AllocHook kNothing = {"nothing",
-                                [](AllocControl&) -> std::shared_ptr<LifeHook> { return nullptr; }};
+                                [](AllocControl&) -> std::shared_ptr<LifecycleHook> { return nullptr; }};
 constexpr AllocHook kWriter = {
-    "writer", [](AllocControl&) -> std::shared_ptr<LifeHook> { return std::make_shared<Writer>(); }};
+    "writer", [](AllocControl&) -> std::shared_ptr<LifecycleHook> { return std::make_shared<Writer>(); }};
 constexpr AllocHook kTable[] = {kNothing, kWriter};
 
 class AllocHooksTest : public AgentTest {

@@ -64,7 +64,7 @@ Result<std::shared_ptr<const model::Allocation>> with_names(const model::Allocat
     return std::shared_ptr<const model::Allocation>(std::move(out));
 }
 
-class NetworkHook final : public LifeHook, public std::enable_shared_from_this<NetworkHook> {
+class NetworkHook final : public LifecycleHook, public std::enable_shared_from_this<NetworkHook> {
  public:
     explicit NetworkHook(AllocControl& control)
         : control_(control),
@@ -228,7 +228,7 @@ void NetworkHook::set_up(std::optional<sdk::NetworkIsolation> made, Done done) {
 
 }  // namespace
 
-std::shared_ptr<LifeHook> make_network_hook(AllocControl& control) {
+std::shared_ptr<LifecycleHook> make_network_hook(AllocControl& control) {
     const auto& alloc = *control.alloc();
     const auto* group = model::find_group(alloc.job(), alloc.task_group());
     if (control.agent().networks == nullptr || group == nullptr || isolated_mode(*group).empty())

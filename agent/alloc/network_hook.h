@@ -15,7 +15,7 @@ class AllocControl;
 class AllocNetworks;
 class Driver;
 
-std::shared_ptr<LifeHook> make_network_hook(AllocControl& control);
+std::shared_ptr<LifecycleHook> make_network_hook(AllocControl& control);
 
 // Detached, destroyed by the driver that made it (if one did), its record removed. Again is fine; what a
 // crash left is found by the record. Also for what is left of an allocation that nobody knows any more.

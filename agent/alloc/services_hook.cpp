@@ -18,7 +18,7 @@ namespace {
 
 constexpr auto kRegistrationWaitMax = std::chrono::seconds(10);  // then the tasks start without it
 
-class GroupServicesHook final : public LifeHook, public std::enable_shared_from_this<GroupServicesHook> {
+class GroupServicesHook final : public LifecycleHook, public std::enable_shared_from_this<GroupServicesHook> {
  public:
     explicit GroupServicesHook(AllocControl& control) : control_(control), timer_(control.strand()) {
         services_ = std::make_shared<ServiceSet>(
@@ -93,7 +93,7 @@ class GroupServicesHook final : public LifeHook, public std::enable_shared_from_
         for (const auto& done : std::exchange(starts_, {})) done({});
     }
 
-    std::vector<Offer> offers() {
+    std::vector<ResolvedService> offers() {
         const auto alloc = control_.alloc();
         const auto node = control_.agent().node();
         const auto& group = *model::find_group(alloc->job(), alloc->task_group());
@@ -102,7 +102,7 @@ class GroupServicesHook final : public LifeHook, public std::enable_shared_from_
             .alloc = *alloc, .group = group, .node = *node, .fill = [&env](std::string_view text) {
                 return interpolate(text, env);
             }};
-        return make_offers(group.services(), workload, [this](const std::string& error) {
+        return resolve_services(group.services(), workload, [this](const std::string& error) {
             control_.show(events::hook_failed(unix_now(), error));
         });
     }
@@ -117,7 +117,7 @@ class GroupServicesHook final : public LifeHook, public std::enable_shared_from_
 }  // namespace
 
 // Also for a group without services: the job may get some while its tasks run.
-std::shared_ptr<LifeHook> make_group_services_hook(AllocControl& control) {
+std::shared_ptr<LifecycleHook> make_group_services_hook(AllocControl& control) {
     const auto& alloc = *control.alloc();
     if (control.agent().services == nullptr || !model::find_group(alloc.job(), alloc.task_group()))
         return nullptr;

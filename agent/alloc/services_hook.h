@@ -10,6 +10,6 @@ namespace drover::agent {
 
 class AllocControl;
 
-std::shared_ptr<LifeHook> make_group_services_hook(AllocControl& control);
+std::shared_ptr<LifecycleHook> make_group_services_hook(AllocControl& control);
 
 }  // namespace drover::agent

@@ -12,8 +12,8 @@
 namespace drover::agent {
 namespace {
 
-struct Table : Catalogue {
-    void put(std::shared_ptr<const Offer> service, Found) override {
+struct Table : Catalog {
+    void put(std::shared_ptr<const ResolvedService> service, Found) override {
         const std::lock_guard lock(mutex);
         const auto& row = service->row;
         rows[row.id()] = fmt::format("{}:{}", row.service_name(), row.port());
@@ -57,7 +57,7 @@ class ServicesHookTest : public AgentTest {
  protected:
     void SetUp() override {
         AgentTest::SetUp();
-        known_.catalogues["nomad"] = table_;
+        known_.catalogs["nomad"] = table_;
         services_ = &known_;
         auto& port = *alloc_.mutable_allocated_resources()->mutable_shared()->add_ports();
         port.set_label("http");
@@ -78,7 +78,7 @@ class ServicesHookTest : public AgentTest {
     }
 
     const std::shared_ptr<Table> table_ = std::make_shared<Table>();
-    Services known_;
+    NodeServices known_;
 };
 
 TEST_F(ServicesHookTest, AreKnownWhileTheirTasksRun) {

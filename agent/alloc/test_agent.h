@@ -27,7 +27,7 @@ class TestAgent {
  public:
     TestAgent(const std::string& dir, std::shared_ptr<FakeDriver> driver, CollectRules rules,
               LogdClient* logd, AllocNetworks* networks = nullptr, std::string boot_id = "b1",
-              Services* services = nullptr)
+              NodeServices* services = nullptr)
         : driver_(driver),
           networks_(networks),
           work_(boost::asio::make_work_guard(io_)),
@@ -193,7 +193,7 @@ class AgentTest : public testing::Test {
     CollectRules rules_{50, 101, 101};
     model::Allocation alloc_ = make_alloc();
     std::shared_ptr<FakeDriver> driver_ = std::make_shared<FakeDriver>();
-    Services* services_ = nullptr;
+    NodeServices* services_ = nullptr;
     std::function<void()> before_load_;  // the new agent is there, and has no allocations yet
     std::unique_ptr<TestAgent> agent_;
 };

@@ -50,7 +50,7 @@ Result<Redirect> redirect_of(const model::Allocation& alloc, const model::Node& 
     return out;
 }
 
-class TransparentHook final : public LifeHook {
+class TransparentHook final : public LifecycleHook {
  public:
     explicit TransparentHook(AllocControl& control) : control_(control) {}
 
@@ -73,7 +73,7 @@ class TransparentHook final : public LifeHook {
 
 }  // namespace
 
-std::shared_ptr<LifeHook> make_transparent_hook(AllocControl& control) {
+std::shared_ptr<LifecycleHook> make_transparent_hook(AllocControl& control) {
     const auto& alloc = *control.alloc();
     const auto* group = model::find_group(alloc.job(), alloc.task_group());
     if (control.agent().networks == nullptr || group == nullptr ||

@@ -6,8 +6,8 @@
 namespace drover::agent {
 
 class AllocControl;
-class LifeHook;
+class LifecycleHook;
 
-std::shared_ptr<LifeHook> make_transparent_hook(AllocControl& control);
+std::shared_ptr<LifecycleHook> make_transparent_hook(AllocControl& control);
 
 }  // namespace drover::agent

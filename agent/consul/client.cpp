@@ -143,7 +143,7 @@ void ConsulClient::renew(const Strand& strand, const client::Token&, Done done) 
     });
 }
 
-void ConsulClient::give_back(const Strand& strand, const client::Token& token,
+void ConsulClient::revoke(const Strand& strand, const client::Token& token,
                              std::function<void(Status)> done) const {
     call(strand, {.method = "POST", .path = "/v1/acl/logout", .token = token.secret()},
          [done = std::move(done)](const Result<http::Response>& answer) {
@@ -162,7 +162,7 @@ std::string or_usual(const std::string& method) {
 }  // namespace
 
 ConsulClient::ConsulClient(const Options& options, const agentconfig::Consul& block, std::string cluster)
-    : Neighbour(options),
+    : IntegrationClient(options),
       block_(std::make_shared<agentconfig::Consul>(block)),
       cluster_(std::move(cluster)),
       address_(options.http.unix_socket.empty() ? options.url

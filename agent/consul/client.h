@@ -16,7 +16,7 @@ class Consul;
 
 namespace drover::agent {
 
-class ConsulClient final : public Neighbour, public TokenIssuer {
+class ConsulClient final : public IntegrationClient, public TokenIssuer {
  public:
     // Null: the configuration has no `consul` block of that name. Without the default one, drover is the
     // catalogue itself. InvalidArgument: what the block says cannot be used.
@@ -38,7 +38,7 @@ class ConsulClient final : public Neighbour, public TokenIssuer {
     // Who comes with no role does so as a task.
     void login(const Strand& strand, const Login& login, Done done) const override;
     void renew(const Strand& strand, const client::Token& token, Done done) const override;
-    void give_back(const Strand& strand, const client::Token& token,
+    void revoke(const Strand& strand, const client::Token& token,
                    std::function<void(Status)> done) const override;
 
  private:

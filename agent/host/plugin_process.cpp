@@ -147,7 +147,7 @@ void PluginProcess::tell_exit() {
 
 void PluginProcess::served_by(pid_t peer) {
     if (peer <= 0 || peer == pid_) return;
-    auto server = watch_process_end(peer);
+    auto server = watch_process_exit(peer);
     // The socket tells who began to listen. When that one has ended and left the socket to a child, its number may be
     // a stranger's; spawn() gave the plugin a session of its own.
     if (!server || ::getsid(peer) != pid_) return;

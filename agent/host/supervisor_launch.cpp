@@ -82,7 +82,7 @@ void PluginSupervisor::begin() {
 Result<PluginSupervisor::Survivor> PluginSupervisor::find_survivor(const PluginRecord& record) {
     if (record.boot_id != boot_id_) return make_error(Code::NotFound, "it is from before the last boot");
     Survivor out;
-    DROVER_TRY(out.pidfd, watch_process_end(record.pid));
+    DROVER_TRY(out.pidfd, watch_process_exit(record.pid));
     // The pidfd first, then the comparison: the number cannot be given to another process between the two.
     DROVER_TRY(const uint64_t start_time, process_start_time(record.pid));
     if (start_time != record.start_time)

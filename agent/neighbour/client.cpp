@@ -10,7 +10,7 @@ namespace {
 
 constexpr size_t kSaidBytesMax = 500;
 
-Error refusal(const Neighbour::Options& who, const http::Response& answer) {
+Error refusal(const IntegrationClient::Options& who, const http::Response& answer) {
     const auto said = who.error_of ? who.error_of(answer.body) : answer.body;
     const auto words = valid_utf8(std::string(trim(said).substr(0, kSaidBytesMax)));
     return {classify_response(answer),
@@ -18,7 +18,7 @@ Error refusal(const Neighbour::Options& who, const http::Response& answer) {
             Retry::Yes};
 }
 
-void note(const Neighbour::Options& who, std::atomic<bool>& away, const Result<http::Response>& answer) {
+void note(const IntegrationClient::Options& who, std::atomic<bool>& away, const Result<http::Response>& answer) {
     if (answer) {
         if (away.exchange(false)) log::info(who.component, fmt::format("{} answers again", who.name));
     } else if (answer.error().code() != Code::Cancelled && !away.exchange(true)) {
@@ -54,10 +54,10 @@ bool is_refusal(Code code) {
     return code == Code::InvalidArgument || code == Code::PermissionDenied || code == Code::Internal;
 }
 
-Neighbour::Neighbour(Options options)
+IntegrationClient::IntegrationClient(Options options)
     : options_(std::make_shared<const Options>(std::move(options))), client_(options_->http) {}
 
-void Neighbour::call(const Strand& strand, Request request,
+void IntegrationClient::call(const Strand& strand, Request request,
                      std::function<void(Result<http::Response>)> done) const {
     http::AsyncRequest asked{.request = {.method = std::move(request.method),
                                          .url = {},

@@ -16,7 +16,7 @@
 
 namespace drover::agent {
 
-class Neighbour {
+class IntegrationClient {
  public:
     struct Options {
         std::string name;        // as errors and the log call it: "Consul"
@@ -30,7 +30,7 @@ class Neighbour {
         int64_t timeout_ns = 0;
         std::string (*error_of)(const std::string& body) = nullptr;  // null: the body is the text
     };
-    explicit Neighbour(Options options);
+    explicit IntegrationClient(Options options);
 
     struct Request {
         std::string method = "GET";

@@ -24,7 +24,7 @@ inline bool is_over(const client::Lease& lease, int64_t now) {
 
 // What can be renewed is at half of its time, so that there is as much again to try in vain; what cannot is
 // replaced when a tenth is left.
-inline int64_t care_at(const client::Lease& lease) {
+inline int64_t renewal_time(const client::Lease& lease) {
     if (lease.length() == 0) return INT64_MAX;
     return lease.since() + (lease.renewable() ? lease.length() / 2 : lease.length() / 10 * 9);
 }

@@ -16,7 +16,7 @@ void LeaseRenewer::run() {
     int64_t due = INT64_MAX;
     const auto consider = [&](const Key& key, const auto& credential) {
         if (!credential.unattended() || !credential.lease().renewable()) return;
-        const int64_t at = std::max(care_at(credential.lease()), failed_[key].retry_at);
+        const int64_t at = std::max(renewal_time(credential.lease()), failed_[key].retry_at);
         if (at >= due) return;
         next = key;
         lease = credential.lease();

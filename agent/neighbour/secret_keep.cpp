@@ -27,7 +27,7 @@ bool holds_nothing(const client::TaskSecrets& secrets) {
 
 }  // namespace
 
-SecretKeep::SecretKeep(std::string root, std::string inside)
+SecretStore::SecretStore(std::string root, std::string inside)
     : root_(std::move(root)), inside_(std::move(inside)) {
     const auto folder = join_path(root_, inside_);
     for (const auto& name : list_dir(folder).value_or(std::vector<std::string>())) {
@@ -49,18 +49,18 @@ SecretKeep::SecretKeep(std::string root, std::string inside)
     if (!mounted_) static_cast<void>(unmount_memory(root_, inside_));
 }
 
-client::TaskSecrets SecretKeep::of(const Owner& owner) const {
+client::TaskSecrets SecretStore::of(const Owner& owner) const {
     const std::lock_guard lock(mutex_);
     const auto found = all_.find(owner);
     return found == all_.end() ? client::TaskSecrets() : found->second;
 }
 
-std::map<SecretKeep::Owner, client::TaskSecrets> SecretKeep::all() const {
+std::map<SecretStore::Owner, client::TaskSecrets> SecretStore::all() const {
     const std::lock_guard lock(mutex_);
     return all_;
 }
 
-std::vector<SecretKeep::Owner> SecretKeep::owners(const Filter& filter) const {
+std::vector<SecretStore::Owner> SecretStore::owners(const Filter& filter) const {
     const std::lock_guard lock(mutex_);
     std::vector<Owner> found;
     for (const auto& [owner, secrets] : all_)
@@ -68,7 +68,7 @@ std::vector<SecretKeep::Owner> SecretKeep::owners(const Filter& filter) const {
     return found;
 }
 
-void SecretKeep::change(const Owner& owner, const std::function<void(client::TaskSecrets&)>& change) {
+void SecretStore::change(const Owner& owner, const std::function<void(client::TaskSecrets&)>& change) {
     const std::lock_guard lock(mutex_);
     const bool existed = all_.contains(owner);
     auto& secrets = all_[owner];
@@ -91,12 +91,12 @@ void SecretKeep::change(const Owner& owner, const std::function<void(client::Tas
 }
 
 // Names may be longer than those of files.
-std::string SecretKeep::path_of(const Owner& owner) const {
+std::string SecretStore::path_of(const Owner& owner) const {
     const auto& [alloc, task] = owner;
     return fmt::format("{}/{}/{}.{:016x}", root_, inside_, alloc, fnv64(task.data(), task.size()));
 }
 
-Status SecretKeep::write(const Owner& owner) {
+Status SecretStore::write(const Owner& owner) {
     if (!mounted_) {
         DROVER_CHECK(make_dirs(join_path(root_, inside_), 0700));
         if (auto mounted = mount_memory(root_, inside_, kSizeMb); !mounted && !may_not_mount(mounted.error()))

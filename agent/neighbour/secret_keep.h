@@ -17,12 +17,12 @@
 
 namespace drover::agent {
 
-class SecretKeep {
+class SecretStore {
  public:
     using Owner = std::pair<std::string, std::string>;  // allocation, task
 
     // Reads what an agent before this one has left in `root`/`inside`.
-    SecretKeep(std::string root, std::string inside);
+    SecretStore(std::string root, std::string inside);
 
     client::TaskSecrets of(const Owner& owner) const;
     std::map<Owner, client::TaskSecrets> all() const;

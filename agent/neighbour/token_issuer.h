@@ -34,7 +34,7 @@ class TokenIssuer {
     virtual void renew_secret(const Strand& strand, const client::Token& token,
                               const client::HeldAnswer& secret, LeaseDone done) const;
     // Nobody can use it after that. Fine when it has ended already.
-    virtual void give_back(const Strand& strand, const client::Token& token,
+    virtual void revoke(const Strand& strand, const client::Token& token,
                            std::function<void(Status)> done) const = 0;
 };
 

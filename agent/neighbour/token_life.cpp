@@ -12,14 +12,14 @@ constexpr int64_t kTimerMaxNs = 24 * kHour;  // the clock may be set meanwhile
 
 }  // namespace
 
-TokenLife::TokenLife(Strand strand, Plan plan, Told told)
+TokenRenewer::TokenRenewer(Strand strand, Options plan, Callbacks told)
     : strand_(strand),
       way_back_(std::make_shared<WayBack>(strand)),
       plan_(std::move(plan)),
       told_(std::move(told)),
       timer_(strand) {}
 
-void TokenLife::begin() {
+void TokenRenewer::begin() {
     cancel();
     token_ = plan_.tokens->find(plan_.owner, plan_.use);
     if (token_ && is_over(token_->lease(), unix_now())) token_.reset();
@@ -28,7 +28,7 @@ void TokenLife::begin() {
     told_.given(*token_);
 }
 
-void TokenLife::resume() {
+void TokenRenewer::resume() {
     cancel();
     resumed_ = true;
     token_ = plan_.tokens->find(plan_.owner, plan_.use);
@@ -36,7 +36,7 @@ void TokenLife::resume() {
     keep(*token_);
 }
 
-void TokenLife::cancel() {
+void TokenRenewer::cancel() {
     resumed_ = false;
     ++serial_;
     timer_.cancel();
@@ -46,7 +46,7 @@ void TokenLife::cancel() {
 
 // On the strand, unless something else was begun since. Servers may answer when the agent is gone.
 template <class T>
-std::function<void(Result<T>)> TokenLife::back(void (TokenLife::*then)(Result<T>)) {
+std::function<void(Result<T>)> TokenRenewer::back(void (TokenRenewer::*then)(Result<T>)) {
     return [weak = weak_from_this(), way = way_back_, serial = ++serial_, then](Result<T> value) {
         way->run([weak, serial, then, value = std::move(value)] {
             const auto self = weak.lock();
@@ -55,11 +55,11 @@ std::function<void(Result<T>)> TokenLife::back(void (TokenLife::*then)(Result<T>
     };
 }
 
-void TokenLife::log_in() {
-    plan_.prove(back(&TokenLife::ask));
+void TokenRenewer::log_in() {
+    plan_.prove(back(&TokenRenewer::ask));
 }
 
-void TokenLife::ask(Result<std::string> identity) {
+void TokenRenewer::ask(Result<std::string> identity) {
     if (!identity) return failed(identity.error());
     const auto issuer = plan_.tokens->issuer(plan_.issuer);
     if (!issuer)
@@ -72,43 +72,43 @@ void TokenLife::ask(Result<std::string> identity) {
                    owner = plan_.owner](Result<client::Token> token) {
                       const auto self = weak.lock();
                       if (self && self->serial_ == serial) return self->answered(std::move(token));
-                      if (token) tokens->give_back(owner, std::move(*token));  // nobody waits for it any more
+                      if (token) tokens->revoke(owner, std::move(*token));  // nobody waits for it any more
                   });
 }
 
-void TokenLife::renew() {
+void TokenRenewer::renew() {
     const auto issuer = plan_.tokens->issuer(plan_.issuer);
     if (!issuer) return log_in();  // which says so
-    issuer->renew(strand_, *token_, back(&TokenLife::renewed));
+    issuer->renew(strand_, *token_, back(&TokenRenewer::renewed));
 }
 
-void TokenLife::renewed(Result<client::Token> token) {
+void TokenRenewer::renewed(Result<client::Token> token) {
     if (token && !is_worn_out(token->lease(), token->first_length())) return keep(std::move(*token));
     // It may have been revoked, or has had all the time that it gets.
     if (token || is_revoked(token.error().code())) return log_in();
     failed(token.error());
 }
 
-void TokenLife::answered(Result<client::Token> token) {
+void TokenRenewer::answered(Result<client::Token> token) {
     if (!token) return failed(token.error());
     keep(*token);
     told_.given(*token_);
 }
 
-void TokenLife::keep(client::Token token) {
+void TokenRenewer::keep(client::Token token) {
     token.clear_unattended();
     plan_.tokens->put(plan_.owner, plan_.use, token);
     token_ = std::move(token);
     backoff_.reset();
     said_.clear();
     if (plan_.may_expire || token_->lease().length() == 0) return;
-    wait_until(care_at(token_->lease()),
-               token_->lease().renewable() ? &TokenLife::renew : &TokenLife::log_in);
+    wait_until(renewal_time(token_->lease()),
+               token_->lease().renewable() ? &TokenRenewer::renew : &TokenRenewer::log_in);
 }
 
-void TokenLife::failed(const Error& why) {
+void TokenRenewer::failed(const Error& why) {
     const bool runs = token_ || resumed_;
-    if (!runs && !plan_.insists && !is_transient(why.code())) return told_.refused(why);
+    if (!runs && !plan_.retry_rejected && !is_transient(why.code())) return told_.refused(why);
     if (std::exchange(said_, why.message()) != why.message()) {
         if (!runs) told_.waits(why.message());
         log::warn("client", "no token for a task yet; trying again",
@@ -121,10 +121,10 @@ void TokenLife::failed(const Error& why) {
     const bool renewable = token_ && token_->lease().renewable();
     const int64_t now = unix_now();
     wait_until(now + backoff_.next(token_ ? end_of(token_->lease()) - now : 0),
-               renewable ? &TokenLife::renew : &TokenLife::log_in);
+               renewable ? &TokenRenewer::renew : &TokenRenewer::log_in);
 }
 
-void TokenLife::wait_until(int64_t unix_ns, void (TokenLife::*then)()) {
+void TokenRenewer::wait_until(int64_t unix_ns, void (TokenRenewer::*then)()) {
     const int64_t left = unix_ns - unix_now();
     timer_.expires_after(std::chrono::nanoseconds(std::clamp<int64_t>(left, 0, kTimerMaxNs)));
     timer_.async_wait([weak = weak_from_this(), serial = ++serial_, unix_ns,

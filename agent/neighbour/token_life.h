@@ -16,10 +16,10 @@
 
 namespace drover::agent {
 
-class TokenLife : public std::enable_shared_from_this<TokenLife> {
+class TokenRenewer : public std::enable_shared_from_this<TokenRenewer> {
  public:
     using Identity = std::function<void(Result<std::string>)>;
-    struct Plan {
+    struct Options {
         std::shared_ptr<Tokens> tokens;
         Tokens::Owner owner;
         std::string use;                           // in Tokens
@@ -27,16 +27,16 @@ class TokenLife : public std::enable_shared_from_this<TokenLife> {
         TokenIssuer::Login login;                  // without the identity
         std::function<void(Identity done)> prove;  // a fresh one, on any thread
         bool may_expire = false;                   // then it is neither renewed nor replaced
-        bool insists = false;                      // who is refused asks again
+        bool retry_rejected = false;                      // who is refused asks again
     };
-    struct Told {
+    struct Callbacks {
         std::function<void(const client::Token&)> given;  // the first one, and each that replaces one
         std::function<void(const std::string& why)>
             waits;                           // for the first one; again when the reason is another
         std::function<void(Error)> refused;  // the first one: nothing more happens until begin()
     };
-    TokenLife(Strand strand, Plan plan, Told told);
-    ~TokenLife() { way_back_->close(); }
+    TokenRenewer(Strand strand, Options plan, Callbacks told);
+    ~TokenRenewer() { way_back_->close(); }
 
     // With the token that the task has already, where it is still good.
     void begin();
@@ -52,14 +52,14 @@ class TokenLife : public std::enable_shared_from_this<TokenLife> {
     void answered(Result<client::Token> token);
     void failed(const Error& why);
     void keep(client::Token token);
-    void wait_until(int64_t unix_ns, void (TokenLife::*then)());
+    void wait_until(int64_t unix_ns, void (TokenRenewer::*then)());
     template <class T>
-    std::function<void(Result<T>)> back(void (TokenLife::*then)(Result<T>));
+    std::function<void(Result<T>)> back(void (TokenRenewer::*then)(Result<T>));
 
     const Strand strand_;
     const std::shared_ptr<WayBack> way_back_;
-    const Plan plan_;
-    const Told told_;
+    const Options plan_;
+    const Callbacks told_;
     boost::asio::steady_timer timer_;
     std::optional<client::Token> token_;
     uint64_t serial_ = 0;  // answers to what was asked before are dropped

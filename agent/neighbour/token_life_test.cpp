@@ -30,7 +30,7 @@ class FakeIssuer final : public TokenIssuer {
             return run_on(strand, [done] { done(make_error(Code::PermissionDenied, "permission denied")); });
         answer(strand, token, done);
     }
-    void give_back(const Strand& strand, const client::Token& token,
+    void revoke(const Strand& strand, const client::Token& token,
                    std::function<void(Status)> done) const override {
         if (error.code() == Code::Unknown) good.erase(token.secret());
         run_on(strand,
@@ -70,14 +70,14 @@ class TokenLifeTest : public testing::Test {
     void boot() {
         life_.reset();
         tokens_ = std::make_shared<Tokens>(io_, dir_, Tokens::Issuers{{"vault/default", issuer_}});
-        life_ = std::make_shared<TokenLife>(
+        life_ = std::make_shared<TokenRenewer>(
             boost::asio::make_strand(io_),
-            TokenLife::Plan{.tokens = tokens_,
+            TokenRenewer::Options{.tokens = tokens_,
                             .owner = owner_,
                             .use = "vault",
                             .issuer = "vault/default",
-                            .prove = [](const TokenLife::Identity& done) { done(std::string("who it is")); }},
-            TokenLife::Told{
+                            .prove = [](const TokenRenewer::Identity& done) { done(std::string("who it is")); }},
+            TokenRenewer::Callbacks{
                 .given = [this](const auto& token) { told_.push_back(token.secret()); },
                 .waits = [this](const auto& why) { told_.push_back("waits: " + why); },
                 .refused = [this](const Error& why) { told_.push_back("refused: " + why.message()); }});
@@ -100,7 +100,7 @@ class TokenLifeTest : public testing::Test {
     boost::asio::io_context io_;
     std::shared_ptr<FakeIssuer> issuer_ = std::make_shared<FakeIssuer>();
     std::shared_ptr<Tokens> tokens_;
-    std::shared_ptr<TokenLife> life_;
+    std::shared_ptr<TokenRenewer> life_;
     std::vector<std::string> told_;
 };
 
@@ -137,7 +137,7 @@ TEST_F(TokenLifeTest, CurrentAndReplacedTokensAreRedactedAfterARestart) {
         token.set_secret(secret);
         tokens_->put(owner_, "consul", token);
     }
-    EXPECT_EQ(SecretKeep(dir_, "tokens").redactor()->redact("a1", "first second third"),
+    EXPECT_EQ(SecretStore(dir_, "tokens").redactor()->redact("a1", "first second third"),
               "[redacted] [redacted] third");
 }
 
@@ -166,12 +166,12 @@ TEST_F(TokenLifeTest, TheNextAgentRemovesWhatAKilledOneLeftHalfDone) {
 
     // Killed while it wrote a newer token: the one before stays.
     ASSERT_TRUE(write_file(file + ".new", "half a secret", 0600));
-    EXPECT_EQ(SecretKeep(dir_, "tokens").all().size(), 1U);
+    EXPECT_EQ(SecretStore(dir_, "tokens").all().size(), 1U);
     EXPECT_EQ(list_dir(folder).value(), names);
 
     // Killed after it had removed the last one, before the unmount.
     ASSERT_TRUE(remove_tree(file));
-    EXPECT_TRUE(SecretKeep(dir_, "tokens").all().empty());
+    EXPECT_TRUE(SecretStore(dir_, "tokens").all().empty());
     EXPECT_TRUE(mounts_below(dir_)->empty());
 }
 
@@ -185,7 +185,7 @@ TEST_F(TokenLifeTest, AReplacementIsPendingAndDropsOnlyTheLeasesOfThatToken) {
         client::Token token;
         token.set_secret(secret);
         tokens_->put(owner_, use, token);
-        return SecretKeep(dir_, "tokens").of(owner_);  // as the next agent reads it
+        return SecretStore(dir_, "tokens").of(owner_);  // as the next agent reads it
     };
     EXPECT_TRUE(put("consul", "c-1").pending().empty());
     EXPECT_EQ(put("consul", "c-2").held().size(), 2U);

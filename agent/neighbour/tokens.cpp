@@ -73,7 +73,7 @@ void Tokens::renew_unattended(const Owner& owner) {
 
 // ---- the end
 
-void Tokens::give_back(const Owner& owner, client::Token token) {
+void Tokens::revoke(const Owner& owner, client::Token token) {
     keep_.change(owner, [&](client::TaskSecrets& secrets) { *secrets.add_over() = std::move(token); });
     look_soon();
 }
@@ -161,7 +161,7 @@ void Tokens::next() {
         };
         const auto from = issuer(one.token.issuer());
         if (from && (one.token.unattended() || !is_over(one.token.lease(), unix_now())))
-            return from->give_back(strand_, one.token, std::move(done));
+            return from->revoke(strand_, one.token, std::move(done));
         return run_on(strand_, [done = std::move(done)] { done({}); });
     }
     looking_ = false;

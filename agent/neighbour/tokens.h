@@ -24,7 +24,7 @@ class LeaseRenewer;
 
 class Tokens : public std::enable_shared_from_this<Tokens> {
  public:
-    using Owner = SecretKeep::Owner;
+    using Owner = SecretStore::Owner;
     using Issuers = std::map<std::string, std::shared_ptr<const TokenIssuer>>;  // "vault/default"
 
     // `state_dir`: the client's.
@@ -41,7 +41,7 @@ class Tokens : public std::enable_shared_from_this<Tokens> {
     // `told` hears on the strand, while what is given here lives, that this one was replaced by another.
     std::shared_ptr<void> on_replaced(const Owner& owner, const std::string& use, const Strand& strand,
                                       std::function<void()> told);
-    SecretKeep& secrets() { return keep_; }
+    SecretStore& secrets() { return keep_; }
 
     // Starts renewing the tokens and secrets of `owner` that are marked as unattended.
     void renew_unattended(const Owner& owner);
@@ -50,7 +50,7 @@ class Tokens : public std::enable_shared_from_this<Tokens> {
     static constexpr std::string_view kService = "service/";
     static bool is_service(const Owner& owner) { return owner.second.starts_with(kService); }
 
-    void give_back(const Owner& owner, client::Token token);  // one that it does not need
+    void revoke(const Owner& owner, client::Token token);  // one that it does not need
     // The task needs none any more. They are given back now or as soon as somebody answers.
     void end(const Owner& owner);
     void end_alloc(const std::string& alloc);  // ends all its tasks
@@ -74,7 +74,7 @@ class Tokens : public std::enable_shared_from_this<Tokens> {
 
     const Strand strand_;
     const Issuers issuers_;
-    SecretKeep keep_;
+    SecretStore keep_;
     std::map<Owner, std::shared_ptr<LeaseRenewer>> renewers_;  // on the strand
 
     mutable std::mutex mutex_;

@@ -12,32 +12,32 @@ constexpr auto kKnownPause = std::chrono::minutes(1);
 
 }  // namespace
 
-NeighbourWatch::NeighbourWatch(boost::asio::io_context& io, Question question, Changed changed)
+IntegrationFingerprinter::IntegrationFingerprinter(boost::asio::io_context& io, Probe question, Changed changed)
     : strand_(boost::asio::make_strand(io)),
       question_(std::move(question)),
       changed_(std::move(changed)),
       timer_(strand_) {}
 
-NeighbourWatch::Attributes NeighbourWatch::attributes() const {
+IntegrationFingerprinter::Attributes IntegrationFingerprinter::attributes() const {
     const std::lock_guard lock(mutex_);
     return known_;
 }
 
-std::shared_ptr<NeighbourWatch> NeighbourWatch::start(boost::asio::io_context& io, Question question,
+std::shared_ptr<IntegrationFingerprinter> IntegrationFingerprinter::start(boost::asio::io_context& io, Probe question,
                                                       Changed changed) {
-    std::shared_ptr<NeighbourWatch> watch(new NeighbourWatch(io, std::move(question), std::move(changed)));
+    std::shared_ptr<IntegrationFingerprinter> watch(new IntegrationFingerprinter(io, std::move(question), std::move(changed)));
     run_on(watch->strand_, [watch] { watch->ask(); });
     return watch;
 }
 
-void NeighbourWatch::ask() {
-    question_.neighbour->call(strand_, {.path = question_.path},
+void IntegrationFingerprinter::ask() {
+    question_.client->call(strand_, {.path = question_.path},
                               [weak = weak_from_this()](const Result<http::Response>& answer) {
                                   if (const auto self = weak.lock()) self->answered(answer);
                               });
 }
 
-void NeighbourWatch::answered(const Result<http::Response>& answer) {
+void IntegrationFingerprinter::answered(const Result<http::Response>& answer) {
     auto attributes = answer ? question_.read(answer->body) : Result<Attributes>(answer.error());
     if (attributes && *attributes != known_) {
         {
@@ -46,7 +46,7 @@ void NeighbourWatch::answered(const Result<http::Response>& answer) {
         }
         changed_();
     } else if (!attributes && answer && !std::exchange(told_, true)) {
-        log::warn(question_.neighbour->component(), question_.without,
+        log::warn(question_.client->component(), question_.consequence,
                   {{"error", attributes.error().message()}});
     }
     timer_.expires_after(known_.empty() ? kUnknownPause : kKnownPause);

@@ -15,28 +15,28 @@
 
 namespace drover::agent {
 
-class NeighbourWatch : public std::enable_shared_from_this<NeighbourWatch> {
+class IntegrationFingerprinter : public std::enable_shared_from_this<IntegrationFingerprinter> {
  public:
     using Attributes = std::map<std::string, std::string>;
-    struct Question {
-        std::shared_ptr<const Neighbour> neighbour;
+    struct Probe {
+        std::shared_ptr<const IntegrationClient> client;
         std::string path;
         std::function<Result<Attributes>(const std::string& body)> read;
-        std::string without;  // what the log says when the answer cannot be used
+        std::string consequence;  // what the log says when the answer cannot be used
     };
     // `changed` is called later, after the first answer and after each one that is another.
     using Changed = std::function<void()>;
-    static std::shared_ptr<NeighbourWatch> start(boost::asio::io_context& io, Question question,
+    static std::shared_ptr<IntegrationFingerprinter> start(boost::asio::io_context& io, Probe question,
                                                  Changed changed);
     Attributes attributes() const;  // any thread
 
  private:
-    NeighbourWatch(boost::asio::io_context& io, Question question, Changed changed);
+    IntegrationFingerprinter(boost::asio::io_context& io, Probe question, Changed changed);
     void ask();
     void answered(const Result<http::Response>& answer);
 
     const Strand strand_;
-    const Question question_;
+    const Probe question_;
     const Changed changed_;
     boost::asio::steady_timer timer_;
     mutable std::mutex mutex_;

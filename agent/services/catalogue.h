@@ -11,18 +11,18 @@ namespace drover::agent {
 
 struct Check;
 struct CheckResult;
-struct Offer;
+struct ResolvedService;
 
 // Any thread; nothing blocks. What was said is made true sooner or later, however long the other end is
 // away.
-class Catalogue {
+class Catalog {
  public:
-    virtual ~Catalogue() = default;
+    virtual ~Catalog() = default;
 
     // New, or changed. `found` hears, on any thread, what the catalogue finds by the checks that it
     // runs.
     using Found = std::function<void(const CheckResult&)>;
-    virtual void put(std::shared_ptr<const Offer> service, Found found) = 0;
+    virtual void put(std::shared_ptr<const ResolvedService> service, Found found) = 0;
     // After put(): calls `done`, on any thread, once the service is registered or refused, and at once during
     // a known outage. It may never be called if the service is removed or an outage begins.
     virtual void confirm(const std::string& /*id*/, std::function<void()> done) { done(); }

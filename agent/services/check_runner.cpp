@@ -99,7 +99,7 @@ class CheckRunner::Running : public std::enable_shared_from_this<CheckRunner::Ru
                 http::AsyncRequest request{.request = request_of(check_),
                                            .timeout_ns = check_.timeout_ns,
                                            .body_bytes_max = kOutputBytesMax,
-                                           .overlong = http::Overlong::Cut};
+                                           .oversized = http::OversizedBody::Truncate};
                 request.request.canceller = &canceller_;
                 return http::async_call(
                     strand_, client_, std::move(request),

@@ -220,7 +220,7 @@ TEST_F(CheckRunnerTest, AnotherListLeavesAloneWhatIsTheSame) {
 }
 
 TEST_F(CheckRunnerTest, NothingIsToldAfterItsEnd) {
-    http::testing::DeafServer deaf;
+    http::testing::UnresponsiveServer deaf;
     std::function<void(Result<ScriptEnd>)> late;
     run_script_ = [&](const Check&, std::function<void(Result<ScriptEnd>)> done) { late = std::move(done); };
     Check grpc = check(Check::Type::Grpc, deaf.port()), http = check(Check::Type::Http, deaf.port());

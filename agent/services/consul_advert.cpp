@@ -28,9 +28,9 @@ std::string or_default(const std::string& configured, const char* usual) {
     return configured.empty() ? usual : configured;
 }
 
-std::shared_ptr<const Offer> offer_of(const Advertised& what, const agentconfig::Consul& consul) {
+std::shared_ptr<const ResolvedService> offer_of(const Advertised& what, const agentconfig::Consul& consul) {
     const auto place = parse_host_port(what.address);
-    auto offer = std::make_shared<Offer>();
+    auto offer = std::make_shared<ResolvedService>();
     auto& row = offer->row;
     row.set_id(fmt::format("_nomad-{}-{}-{}", what.role, what.address, what.tag));
     row.set_service_name(what.service);
@@ -39,7 +39,7 @@ std::shared_ptr<const Offer> offer_of(const Advertised& what, const agentconfig:
     row.add_tags(what.tag);
     for (const auto& tag : consul.tags()) row.add_tags(tag);
     row.add_checks()->set_status(std::string(check_status_text(CheckStatus::Critical)));
-    OfferedCheck check{
+    ResolvedCheck check{
         .run = {.id = row.id(),
                 .type = what.tag == "http" && !what.closed ? Check::Type::Http : Check::Type::Tcp,
                 .host = row.address(),
@@ -79,12 +79,12 @@ std::vector<Advertised> advertised(const agentconfig::AgentConfig& config,
 
 }  // namespace
 
-class ConsulAdvert::Impl {
+class ConsulAdvertiser::Impl {
  public:
     Impl(const agentconfig::AgentConfig& config, const agentconfig::Consul& block,
          std::shared_ptr<const ConsulClient> consul)
         // A client on this node has services of its own there, by another owner.
-        : catalogue_(std::make_shared<ConsulCatalogue>(io_, std::move(consul),
+        : catalogue_(std::make_shared<ConsulCatalog>(io_, std::move(consul),
                                                        "agent " + config.advertise().http())) {
         const auto hold = catalogue_->hold();
         for (const auto& what : advertised(config, block)) {
@@ -105,21 +105,21 @@ class ConsulAdvert::Impl {
     boost::asio::io_context io_{1};
     const boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work_ =
         boost::asio::make_work_guard(io_);
-    const std::shared_ptr<ConsulCatalogue> catalogue_;
+    const std::shared_ptr<ConsulCatalog> catalogue_;
     std::vector<std::string> ids_;
     std::thread thread_;
 };
 
-std::unique_ptr<ConsulAdvert> ConsulAdvert::start(const agentconfig::AgentConfig& config,
+std::unique_ptr<ConsulAdvertiser> ConsulAdvertiser::start(const agentconfig::AgentConfig& config,
                                                   std::shared_ptr<const ConsulClient> consul) {
     if (!consul || (consul->block().has_auto_advertise() && !consul->block().auto_advertise()))
         return nullptr;
     const auto& block = consul->block();
-    return std::unique_ptr<ConsulAdvert>(
-        new ConsulAdvert(std::make_unique<Impl>(config, block, std::move(consul))));
+    return std::unique_ptr<ConsulAdvertiser>(
+        new ConsulAdvertiser(std::make_unique<Impl>(config, block, std::move(consul))));
 }
 
-ConsulAdvert::ConsulAdvert(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
-ConsulAdvert::~ConsulAdvert() = default;
+ConsulAdvertiser::ConsulAdvertiser(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
+ConsulAdvertiser::~ConsulAdvertiser() = default;
 
 }  // namespace drover::agent

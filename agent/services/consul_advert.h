@@ -15,16 +15,16 @@ namespace drover::agent {
 
 class ConsulClient;
 
-class ConsulAdvert {
+class ConsulAdvertiser {
  public:
     // `config` is complete. Null: no Consul is configured, or it has auto_advertise = false.
-    static std::unique_ptr<ConsulAdvert> start(const agentconfig::AgentConfig& config,
+    static std::unique_ptr<ConsulAdvertiser> start(const agentconfig::AgentConfig& config,
                                                std::shared_ptr<const ConsulClient> consul);
-    ~ConsulAdvert();  // takes it back, if Consul answers soon
+    ~ConsulAdvertiser();  // takes it back, if Consul answers soon
 
  private:
     class Impl;
-    explicit ConsulAdvert(std::unique_ptr<Impl> impl);
+    explicit ConsulAdvertiser(std::unique_ptr<Impl> impl);
     const std::unique_ptr<Impl> impl_;
 };
 

@@ -25,7 +25,7 @@ bool deregisters_service(const ConsulCall& call) {
 
 }  // namespace
 
-ConsulCatalogue::ConsulCatalogue(boost::asio::io_context& io, std::shared_ptr<const ConsulClient> consul,
+ConsulCatalog::ConsulCatalog(boost::asio::io_context& io, std::shared_ptr<const ConsulClient> consul,
                                  std::string owner, ServiceLogins logins)
     : strand_(boost::asio::make_strand(io)),
       consul_(std::move(consul)),
@@ -40,7 +40,7 @@ ConsulCatalogue::ConsulCatalogue(boost::asio::io_context& io, std::shared_ptr<co
     wanted_.owner = std::move(owner);
 }
 
-void ConsulCatalogue::post(std::function<void(ConsulCatalogue&)> job) {
+void ConsulCatalog::post(std::function<void(ConsulCatalog&)> job) {
     run_on(strand_, [weak = weak_from_this(), job = std::move(job)] {
         if (const auto self = weak.lock()) job(*self);
     });
@@ -48,8 +48,8 @@ void ConsulCatalogue::post(std::function<void(ConsulCatalogue&)> job) {
 
 // ---- what the node offers
 
-void ConsulCatalogue::put(std::shared_ptr<const Offer> offer, Found found) {
-    post([offer = std::move(offer), found = std::move(found)](ConsulCatalogue& self) {
+void ConsulCatalog::put(std::shared_ptr<const ResolvedService> offer, Found found) {
+    post([offer = std::move(offer), found = std::move(found)](ConsulCatalog& self) {
         auto service = consul_service(*offer, self.wanted_.owner);
         const auto& id = offer->row.id();
         const auto before = self.wanted_.services.find(id);
@@ -64,8 +64,8 @@ void ConsulCatalogue::put(std::shared_ptr<const Offer> offer, Found found) {
     });
 }
 
-void ConsulCatalogue::remove(const std::string& id) {
-    post([id](ConsulCatalogue& self) {
+void ConsulCatalog::remove(const std::string& id) {
+    post([id](ConsulCatalog& self) {
         self.wanted_.services.erase(id);
         self.found_.erase(id);
         self.awaited_.erase(id);
@@ -79,39 +79,39 @@ void ConsulCatalogue::remove(const std::string& id) {
     });
 }
 
-void ConsulCatalogue::when_registered(const std::string& id, Registered told) {
-    post([id, told = std::move(told)](ConsulCatalogue& self) {
+void ConsulCatalog::when_registered(const std::string& id, Registered told) {
+    post([id, told = std::move(told)](ConsulCatalog& self) {
         self.awaited_.emplace(id, told);
         self.look_after(kSoonNs);
     });
 }
 
-void ConsulCatalogue::confirm(const std::string& id, std::function<void()> done) {
-    post([id, done = std::move(done)](ConsulCatalogue& self) {
+void ConsulCatalog::confirm(const std::string& id, std::function<void()> done) {
+    post([id, done = std::move(done)](ConsulCatalog& self) {
         if (self.pause_ns_ != 0 || !self.wanted_.services.contains(id)) return done();
         self.awaited_.emplace(id, [done](const Result<std::string>&) { done(); });
         self.look_after(kSoonNs);
     });
 }
 
-void ConsulCatalogue::tell_registered(const std::string& id, const Result<std::string>& token) {
+void ConsulCatalog::tell_registered(const std::string& id, const Result<std::string>& token) {
     while (const auto waiting = awaited_.extract(id)) waiting.mapped()(token);
 }
 
-std::shared_ptr<void> ConsulCatalogue::hold() {
-    post([](ConsulCatalogue& self) { ++self.holds_; });
+std::shared_ptr<void> ConsulCatalog::hold() {
+    post([](ConsulCatalog& self) { ++self.holds_; });
     return {nullptr, [weak = weak_from_this()](void*) {
                 if (const auto self = weak.lock())
-                    self->post([](ConsulCatalogue& catalogue) {
-                        if (--catalogue.holds_ == 0 && !catalogue.cleaned_) catalogue.look_after(kSoonNs);
+                    self->post([](ConsulCatalog& catalog) {
+                        if (--catalog.holds_ == 0 && !catalog.cleaned_) catalog.look_after(kSoonNs);
                     });
             }};
 }
 
-bool ConsulCatalogue::settle(int64_t timeout_ns) {
+bool ConsulCatalog::settle(int64_t timeout_ns) {
     auto done = std::make_shared<std::promise<void>>();
     auto settled = done->get_future();
-    post([done](ConsulCatalogue& self) {
+    post([done](ConsulCatalog& self) {
         self.waiting_.push_back(done);
         self.look_after(0);
     });
@@ -120,7 +120,7 @@ bool ConsulCatalogue::settle(int64_t timeout_ns) {
 
 // ---- one look at Consul after the other
 
-void ConsulCatalogue::look_after(int64_t ns) {
+void ConsulCatalog::look_after(int64_t ns) {
     if (looking_) {
         again_ = true;
         return;
@@ -134,7 +134,7 @@ void ConsulCatalogue::look_after(int64_t ns) {
     });
 }
 
-void ConsulCatalogue::look() {
+void ConsulCatalog::look() {
     look_at_ns_ = 0;
     looking_ = true;
     began_ns_ = mono_now();
@@ -145,7 +145,7 @@ void ConsulCatalogue::look() {
         [this] { get("/v1/agent/checks", state_.checks, [this] { compare(); }); });
 }
 
-void ConsulCatalogue::get(const char* path, google::protobuf::Message& into, std::function<void()> next) {
+void ConsulCatalog::get(const char* path, google::protobuf::Message& into, std::function<void()> next) {
     consul_->call(
         strand_, {.path = path},
         [weak = weak_from_this(), &into, next = std::move(next), path](const Result<http::Response>& answer) {
@@ -157,7 +157,7 @@ void ConsulCatalogue::get(const char* path, google::protobuf::Message& into, std
         });
 }
 
-void ConsulCatalogue::compare() {
+void ConsulCatalog::compare() {
     const int64_t now = mono_now();
     took_ns_ = now - began_ns_;
     const Beat beat = now - beat_ns_ >= kBeatNs ? Beat::Yes : Beat::No;
@@ -174,7 +174,7 @@ void ConsulCatalogue::compare() {
     tell_next();
 }
 
-void ConsulCatalogue::tell_results() {
+void ConsulCatalog::tell_results() {
     unwell_ = false;
     for (auto& [id, service] : wanted_.services)
         for (size_t i = 0; i < service.checks.size(); ++i) {
@@ -192,7 +192,7 @@ void ConsulCatalogue::tell_results() {
         }
 }
 
-void ConsulCatalogue::tell_next() {
+void ConsulCatalog::tell_next() {
     if (calls_.empty()) return looked({});
     const auto& call = calls_.back();
     const auto token = logins_.token(call.service);
@@ -210,7 +210,7 @@ void ConsulCatalogue::tell_next() {
                   });
 }
 
-void ConsulCatalogue::told(const Result<http::Response>& answer) {
+void ConsulCatalog::told(const Result<http::Response>& answer) {
     if (!answer && !is_refusal(answer.error().code())) return looked(answer.error());
     const auto& id = calls_.back().service;
     const bool wanted = wanted_.services.contains(id);
@@ -227,7 +227,7 @@ void ConsulCatalogue::told(const Result<http::Response>& answer) {
     tell_next();
 }
 
-void ConsulCatalogue::looked(const Status& status) {
+void ConsulCatalog::looked(const Status& status) {
     looking_ = false;
     if (!status) {
         for (const auto& call : calls_)

@@ -16,13 +16,13 @@
 
 namespace drover::agent {
 
-class ConsulCatalogue final : public Catalogue, public std::enable_shared_from_this<ConsulCatalogue> {
+class ConsulCatalog final : public Catalog, public std::enable_shared_from_this<ConsulCatalog> {
  public:
     // `owner`: the node's id. What another one has registered is never touched.
-    ConsulCatalogue(boost::asio::io_context& io, std::shared_ptr<const ConsulClient> consul,
+    ConsulCatalog(boost::asio::io_context& io, std::shared_ptr<const ConsulClient> consul,
                     std::string owner, ServiceLogins logins = {});
 
-    void put(std::shared_ptr<const Offer> service, Found found) override;
+    void put(std::shared_ptr<const ResolvedService> service, Found found) override;
     void confirm(const std::string& id, std::function<void()> done) override;
     void remove(const std::string& id) override;
     std::shared_ptr<void> hold() override;
@@ -38,7 +38,7 @@ class ConsulCatalogue final : public Catalogue, public std::enable_shared_from_t
     bool settle(int64_t timeout_ns);
 
  private:
-    void post(std::function<void(ConsulCatalogue&)> job);
+    void post(std::function<void(ConsulCatalog&)> job);
     void look_after(int64_t ns);
     void look();
     void get(const char* path, google::protobuf::Message& into, std::function<void()> next);

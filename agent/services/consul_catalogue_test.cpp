@@ -143,25 +143,25 @@ class ConsulCatalogueTest : public ::testing::Test {
     void begin(const ServiceLogins& logins = {}) {
         agentconfig::AgentConfig config;
         config.add_consul()->set_address(consul.address());
-        catalogue = std::make_shared<ConsulCatalogue>(io, *ConsulClient::create(config), "node-1", logins);
+        catalog = std::make_shared<ConsulCatalog>(io, *ConsulClient::create(config), "node-1", logins);
     }
-    static std::shared_ptr<Offer> offer(const std::string& id, const std::string& address = "1") {
-        auto out = std::make_shared<Offer>();
+    static std::shared_ptr<ResolvedService> offer(const std::string& id, const std::string& address = "1") {
+        auto out = std::make_shared<ResolvedService>();
         out->row.set_id(id);
         out->row.set_service_name("web");
         out->row.set_address(address);
         return out;
     }
-    static void add_check(Offer& offer, Check::Type type, const std::string& status = "critical") {
-        OfferedCheck check;
+    static void add_check(ResolvedService& offer, Check::Type type, const std::string& status = "critical") {
+        ResolvedCheck check;
         check.run = {.id = "run-" + offer.row.id(), .type = type, .host = "127.0.0.1", .port = 80};
         check.run.interval_ns = check.run.timeout_ns = kSecond;
         check.spec.set_name(type == Check::Type::Script ? "script" : "http");
         offer.checks.push_back(check);
         offer.row.add_checks()->set_status(status);
     }
-    void put(std::shared_ptr<const Offer> service) {
-        catalogue->put(std::move(service), [this](const CheckResult& result) {
+    void put(std::shared_ptr<const ResolvedService> service) {
+        catalog->put(std::move(service), [this](const CheckResult& result) {
             std::lock_guard lock(consul.mutex);
             found[result.id] = result.status;
             consul.changed.notify_all();
@@ -172,7 +172,7 @@ class ConsulCatalogueTest : public ::testing::Test {
         return consul.changed.wait_for(lock, kLong,
                                        [&] { return found.contains(id) && found[id] == status; });
     }
-    bool settle() const { return catalogue->settle(60 * kSecond); }
+    bool settle() const { return catalog->settle(60 * kSecond); }
     void add_stranger(const std::string& id, const std::string& owner) {
         std::lock_guard lock(consul.mutex);
         auto& service = (*consul.services.mutable_all())[id];
@@ -184,7 +184,7 @@ class ConsulCatalogueTest : public ::testing::Test {
     std::map<std::string, CheckStatus> found;
     boost::asio::io_context io;
     boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work = make_work_guard(io);
-    std::shared_ptr<ConsulCatalogue> catalogue;
+    std::shared_ptr<ConsulCatalog> catalog;
     std::thread thread;
 };
 
@@ -193,7 +193,7 @@ TEST_F(ConsulCatalogueTest, WhatIsOfferedIsThereAndNothingIsToldTwice) {
     put(offer("b"));
     EXPECT_TRUE(consul.becomes("a 1, b 1"));
     put(offer("a", "2"));
-    catalogue->remove("b");
+    catalog->remove("b");
     EXPECT_TRUE(consul.becomes("a 2"));
     EXPECT_TRUE(settle());
     const auto told = consul.puts.size();
@@ -207,7 +207,7 @@ TEST_F(ConsulCatalogueTest, OnlyWhatAnEarlierLifeOfThisAgentLeftIsRemoved) {
     add_stranger("found", "node-1");
     add_stranger("of-another-node", "node-2");
     add_stranger("of-somebody", "");
-    auto hold = catalogue->hold();
+    auto hold = catalog->hold();
     EXPECT_TRUE(settle());
     EXPECT_TRUE(consul.becomes("found 0, left 0, of-another-node 0, of-somebody 0"));
     put(offer("found"));
@@ -240,7 +240,7 @@ TEST_F(ConsulCatalogueTest, AServiceThatHasGoneAndComeAgainHasToPassAnew) {
     EXPECT_TRUE(consul.becomes("web 1 http=critical"));
     consul.set_status("passing");
     EXPECT_TRUE(finds("run-web", CheckStatus::Passing));
-    catalogue->remove("web");
+    catalog->remove("web");
     put(web);
     EXPECT_TRUE(consul.becomes("web 1 http=critical"));
 }
@@ -259,7 +259,7 @@ TEST_F(ConsulCatalogueTest, AConsulThatWasAwayAndHasForgottenAllIsToldAgain) {
         consul.checks.Clear();
     }
     put(offer("b"));
-    EXPECT_FALSE(catalogue->settle(kMillisecond));
+    EXPECT_FALSE(catalog->settle(kMillisecond));
     {
         std::lock_guard lock(consul.mutex);
         consul.up = true;
@@ -276,14 +276,14 @@ TEST_F(ConsulCatalogueTest, WhateverEndsWhileConsulIsAwayIsGoneAfterwards) {
         std::lock_guard lock(consul.mutex);
         consul.up = false;
     }
-    catalogue->remove("first");
+    catalog->remove("first");
     for (int i = 0; i < 25'000; ++i) {
         put(offer(std::to_string(i)));
-        catalogue->remove(std::to_string(i));
+        catalog->remove(std::to_string(i));
     }
-    catalogue->remove("last");
+    catalog->remove("last");
     put(offer("kept"));
-    EXPECT_FALSE(catalogue->settle(kMillisecond));
+    EXPECT_FALSE(catalog->settle(kMillisecond));
     {
         std::lock_guard lock(consul.mutex);
         consul.up = true;
@@ -339,7 +339,7 @@ TEST_F(ConsulCatalogueTest, AnAgentMayBeKilledAfterAnyCall) {
             std::lock_guard lock(consul.mutex);
             consul.puts_left = calls;
         }
-        catalogue->remove("old");
+        catalog->remove("old");
         put(offer("kept", "2"));
         put(offer("new"));
         {
@@ -350,7 +350,7 @@ TEST_F(ConsulCatalogueTest, AnAgentMayBeKilledAfterAnyCall) {
         begin();
         put(offer("kept", "2"));
         put(offer("new"));
-        catalogue->hold().reset();
+        catalog->hold().reset();
         EXPECT_TRUE(consul.becomes("kept 2, new 1")) << calls;
     }
 }

@@ -22,25 +22,25 @@ ConsulLogins::ConsulLogins(Strand strand, const ConsulClient& consul, ServiceLog
     }
 }
 
-Tokens::Owner ConsulLogins::owner_of(const Offer& offer) {
+Tokens::Owner ConsulLogins::owner_of(const ResolvedService& offer) {
     return {offer.row.alloc_id(), std::string(Tokens::kService) + offer.row.id()};
 }
 
-void ConsulLogins::begin(const Offer& offer) {
+void ConsulLogins::begin(const ResolvedService& offer) {
     const auto& id = offer.row.id();
     if (method_.empty()) return;
     auto& login = all_[id];
     if (login.life) return;
     login.owner = owner_of(offer);
-    TokenLife::Plan plan{.tokens = logins_.tokens,
+    TokenRenewer::Options plan{.tokens = logins_.tokens,
                          .owner = login.owner,
                          .use = kUse,
                          .issuer = issuer_,
                          .login = {.role = method_, .purpose = id},
                          .prove = [prove = logins_.prove, alloc = offer.row.alloc_id(), service = offer.spec](
-                                      TokenLife::Identity done) { prove(alloc, service, std::move(done)); },
-                         .insists = true};
-    TokenLife::Told told{.given =
+                                      TokenRenewer::Identity done) { prove(alloc, service, std::move(done)); },
+                         .retry_rejected = true};
+    TokenRenewer::Callbacks told{.given =
                              [this, id](const client::Token& token) {
                                  const auto found = all_.find(id);
                                  if (found == all_.end()) return;
@@ -51,7 +51,7 @@ void ConsulLogins::begin(const Offer& offer) {
                          .waits = [](const std::string&) {},
                          .refused = [](const Error&) {}};
     login.last = token(id);
-    login.life = std::make_shared<TokenLife>(strand_, std::move(plan), std::move(told));
+    login.life = std::make_shared<TokenRenewer>(strand_, std::move(plan), std::move(told));
     login.life->begin();
 }
 

@@ -16,12 +16,12 @@ class Service;
 namespace drover::agent {
 
 class ConsulClient;
-struct Offer;
+struct ResolvedService;
 
 struct ServiceLogins {
     std::shared_ptr<Tokens> tokens = {};  // null: nobody logs in (tests)
     // What proves to Consul which service of which allocation it is; answered on any thread.
-    std::function<void(const std::string& alloc, const model::Service& service, TokenLife::Identity)> prove =
+    std::function<void(const std::string& alloc, const model::Service& service, TokenRenewer::Identity)> prove =
         {};
 };
 
@@ -35,9 +35,9 @@ class ConsulLogins {
 
     // What Tokens knows the token of a service by.
     static constexpr const char* kUse = "consul";
-    static Tokens::Owner owner_of(const Offer& offer);
+    static Tokens::Owner owner_of(const ResolvedService& offer);
 
-    void begin(const Offer& offer);
+    void begin(const ResolvedService& offer);
     bool is_ready(const std::string& id) const;      // a service that has begun
     std::string token(const std::string& id) const;  // empty: it is the agent's matter
     // Those of services that Consul has no more, also of earlier agents.
@@ -46,7 +46,7 @@ class ConsulLogins {
  private:
     struct Login {
         Tokens::Owner owner;
-        std::shared_ptr<TokenLife> life;  // null: of an earlier agent
+        std::shared_ptr<TokenRenewer> life;  // null: of an earlier agent
         std::string last = {};
     };
     const Strand strand_;

@@ -19,7 +19,7 @@ constexpr const char* kOwner = "drover-node";
 // Beyond interval and timeout: as long may this agent be away before a script's check becomes critical.
 constexpr int64_t kTtlSlackNs = 31 * kSecond;
 
-consul::CheckDefinition definition_of(const OfferedCheck& offered) {
+consul::CheckDefinition definition_of(const ResolvedCheck& offered) {
     const auto& [run, spec, service] = offered;
     consul::CheckDefinition out;
     out.set_name(spec.name());
@@ -156,7 +156,7 @@ bool consul_runs(const Check& check) {
     return check.type != Check::Type::Script;
 }
 
-ConsulService consul_service(const Offer& offer, const std::string& owner) {
+ConsulService consul_service(const ResolvedService& offer, const std::string& owner) {
     ConsulService out;
     auto& service = out.registration;
     const auto& row = offer.row;

@@ -13,7 +13,7 @@
 
 namespace drover::agent {
 
-struct Offer;
+struct ResolvedService;
 
 // Consul runs checks by HTTP, TCP and gRPC itself, so that they go on while this agent is away, and that
 // all who ask Consul see what decides here. Programs run in the task: their checks are TTL checks in
@@ -32,7 +32,7 @@ struct ConsulService {
     bool new_tags = false;      // since Consul was told
 };
 // `owner` is this node: by it a later agent knows what this one has registered.
-ConsulService consul_service(const Offer& offer, const std::string& owner);
+ConsulService consul_service(const ResolvedService& offer, const std::string& owner);
 
 struct ConsulState {  // of the whole Consul agent
     consul::AgentServices services;

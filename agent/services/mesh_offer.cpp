@@ -46,7 +46,7 @@ consul::Upstream consul_upstream(const model::ConsulUpstream& upstream) {
     return out;
 }
 
-Result<consul::Proxy> sidecar_proxy(const Offer& behind, const std::string& label, const Workload& of) {
+Result<consul::Proxy> sidecar_proxy(const ResolvedService& behind, const std::string& label, const Workload& of) {
     const auto& wanted = behind.spec.connect().sidecar_service().proxy();
     consul::Proxy proxy;
     proxy.set_destination_service_name(behind.row.service_name());
@@ -78,8 +78,8 @@ Result<consul::Proxy> sidecar_proxy(const Offer& behind, const std::string& labe
     return proxy;
 }
 
-Result<Offer> sidecar_offer(const model::Service& service, const Workload& of) {
-    DROVER_TRY(const Offer behind, make_offer(service, of));
+Result<ResolvedService> sidecar_offer(const model::Service& service, const Workload& of) {
+    DROVER_TRY(const ResolvedService behind, resolve_service(service, of));
     const auto& wanted = service.connect().sidecar_service();
     // It keeps the name as the job has it: the sidecar logs in to Consul as the service.
     model::Service own;
@@ -99,7 +99,7 @@ Result<Offer> sidecar_offer(const model::Service& service, const Workload& of) {
         check.set_interval(10 * kSecond);
         check.set_timeout(2 * kSecond);
     }
-    DROVER_TRY(Offer offer, make_offer(own, of));
+    DROVER_TRY(ResolvedService offer, resolve_service(own, of));
     offer.row.set_id(behind.row.id() + kSidecarSuffix);
     offer.row.set_service_name(behind.row.service_name() + kSidecarSuffix);
     auto mesh = std::make_shared<consul::Registration>();
@@ -139,7 +139,7 @@ Result<consul::Proxy> gateway_proxy(const model::Service& service, const std::st
 }
 
 // Other datacenters come to a mesh gateway's own port, this one to the port that was added for it.
-Status add_mesh_addresses(Offer& offer, const model::Service& service, const Workload& of) {
+Status add_mesh_addresses(ResolvedService& offer, const model::Service& service, const Workload& of) {
     const auto tag = [&](const char* name, const model::ServiceRegistration& place) {
         offer.spec.mutable_tagged_addresses()->insert(
             {name, join_host_port(place.address(), static_cast<uint16_t>(place.port()))});
@@ -149,7 +149,7 @@ Status add_mesh_addresses(Offer& offer, const model::Service& service, const Wor
     inner.set_port_label(model::mesh_lan_port_label(service));
     inner.clear_checks();
     if (port_in_alloc(of, inner.port_label())) {
-        DROVER_TRY(const Offer lan, make_offer(inner, of));
+        DROVER_TRY(const ResolvedService lan, resolve_service(inner, of));
         offer.row.set_address(lan.row.address());
         offer.row.set_port(lan.row.port());
     }
@@ -174,10 +174,10 @@ bool prune(model::Value& value) {
 
 }  // namespace
 
-Result<Offer> make_mesh_offer(const model::Service& service, const Workload& of) {
+Result<ResolvedService> resolve_mesh_service(const model::Service& service, const Workload& of) {
     const auto role = model::connect_role(service);
     if (role == "proxy") return sidecar_offer(service, of);
-    DROVER_TRY(Offer offer, make_offer(service, of));
+    DROVER_TRY(ResolvedService offer, resolve_service(service, of));
     auto mesh = std::make_shared<consul::Registration>();
     if (role == "native") {
         mesh->mutable_connect()->set_native(true);

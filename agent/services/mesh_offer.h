@@ -7,7 +7,7 @@
 namespace drover::agent {
 
 // `service` is the group's, with a connect block; `workload` has no task.
-Result<Offer> make_mesh_offer(const model::Service& service, const Workload& workload);
+Result<ResolvedService> resolve_mesh_service(const model::Service& service, const Workload& workload);
 
 // The body of PUT /v1/config that tells an ingress or terminating gateway what lies behind it; empty for
 // other services.

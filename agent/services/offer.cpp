@@ -164,9 +164,9 @@ Check to_check(const model::ServiceCheck& spec) {
 
 // A check asks the host's address unless it says otherwise: that one the agent reaches in any network. A
 // service whose port is a number inside of another network is asked there.
-Result<OfferedCheck> offer_check(const model::Service& service, const model::ServiceCheck& spec,
+Result<ResolvedCheck> offer_check(const model::Service& service, const model::ServiceCheck& spec,
                                  const Workload& of) {
-    OfferedCheck out{.run = to_check(spec), .spec = spec, .service = service.name()};
+    ResolvedCheck out{.run = to_check(spec), .spec = spec, .service = service.name()};
     if (spec.task_name().empty())
         out.spec.set_task_name(of.task != nullptr ? of.task->name() : service.task_name());
     if (out.run.type == Check::Type::Script) return out;
@@ -189,7 +189,7 @@ Result<uint16_t> port_in_alloc(const Workload& of, const std::string& label) {
     return place.port;
 }
 
-Result<Offer> make_offer(const model::Service& written, const Workload& of) {
+Result<ResolvedService> resolve_service(const model::Service& written, const Workload& of) {
     model::Service service = written;
     fill_texts(service, of.fill);
     const auto failed = [&](Error error) {
@@ -202,7 +202,7 @@ Result<Offer> make_offer(const model::Service& written, const Workload& of) {
     auto place = find_place(of, service.address_mode(), service.address(), service.port_label());
     if (!place) return failed(std::move(place).error());
 
-    Offer out;
+    ResolvedService out;
     auto& row = out.row;
     const std::string owner = of.task != nullptr ? of.task->name() : "group-" + of.group.name();
     row.set_id(
@@ -229,13 +229,13 @@ Result<Offer> make_offer(const model::Service& written, const Workload& of) {
     return out;
 }
 
-std::vector<Offer> make_offers(const google::protobuf::RepeatedPtrField<model::Service>& services,
+std::vector<ResolvedService> resolve_services(const google::protobuf::RepeatedPtrField<model::Service>& services,
                                const Workload& workload,
                                const std::function<void(const std::string&)>& refused) {
-    std::vector<Offer> out;
+    std::vector<ResolvedService> out;
     for (const auto& service : services) {
         if (service.connect().native() || service.connect().has_gateway()) continue;
-        auto offer = make_offer(service, workload);
+        auto offer = resolve_service(service, workload);
         if (offer)
             out.push_back(std::move(*offer));
         else

@@ -32,28 +32,28 @@ struct Workload {
     std::function<std::string(std::string_view)> fill;        // replaces variables
 };
 
-struct OfferedCheck {
+struct ResolvedCheck {
     Check run;  // its id is the same as long as it has its place in the job
     model::ServiceCheck spec;
     std::string service;  // its name
 };
 
-struct Offer {
+struct ResolvedService {
     // Of the catalogue. As it is made its checks are not in there; when the catalogue gets it they are, in
     // the order of those below.
     model::ServiceRegistration row;
     model::Service spec;  // as the job has it, but for its checks
-    std::vector<OfferedCheck> checks;
+    std::vector<ResolvedCheck> checks;
     std::shared_ptr<const consul::Registration> mesh = {};  // what Consul is told besides, by mesh_offer.h
 };
 
 // The port of this label or number as programs inside the allocation's network see it.
 Result<uint16_t> port_in_alloc(const Workload& workload, const std::string& label);
 // An error names what the job asks for and the node cannot give: a port, an address.
-Result<Offer> make_offer(const model::Service& service, const Workload& workload);
+Result<ResolvedService> resolve_service(const model::Service& service, const Workload& workload);
 // Those that can be offered; `refused` hears of the others. Gateways and native services of the mesh are left
 // out: their tasks offer them before they start.
-std::vector<Offer> make_offers(const google::protobuf::RepeatedPtrField<model::Service>& services,
+std::vector<ResolvedService> resolve_services(const google::protobuf::RepeatedPtrField<model::Service>& services,
                                const Workload& workload,
                                const std::function<void(const std::string&)>& refused);
 

@@ -28,14 +28,14 @@ class OfferTest : public ::testing::Test {
         service.set_address_mode("auto");
     }
 
-    Result<Offer> offer() {
+    Result<ResolvedService> offer() {
         const Workload of{alloc,
                           group,
                           of_group ? nullptr : &task,
                           node,
                           driver.addr().empty() ? nullptr : &driver,
                           [](std::string_view text) { return replace_all(text, "${NOMAD_DC}", "dc1"); }};
-        return make_offer(service, of);
+        return resolve_service(service, of);
     }
     std::string place() {
         const auto made = offer();

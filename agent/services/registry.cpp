@@ -26,7 +26,7 @@ void Registry::post(std::function<void(Registry&)> job) {
     });
 }
 
-void Registry::put(std::shared_ptr<const Offer> service, Found) {
+void Registry::put(std::shared_ptr<const ResolvedService> service, Found) {
     post([service = std::move(service)](Registry& self) {
         const auto& id = service->row.id();
         self.offered_[id] = {service, &service->row};

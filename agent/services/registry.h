@@ -20,13 +20,13 @@ class NodeUpdateServicesResponse;
 
 namespace drover::agent {
 
-class Registry final : public Catalogue, public std::enable_shared_from_this<Registry> {
+class Registry final : public Catalog, public std::enable_shared_from_this<Registry> {
  public:
     using Answer = std::function<void(Result<cluster::NodeUpdateServicesResponse>)>;  // from any thread
     using Send = std::function<void(cluster::NodeUpdateServicesRequest, Answer)>;
     Registry(boost::asio::io_context& io, Send send);
 
-    void put(std::shared_ptr<const Offer> service, Found found) override;
+    void put(std::shared_ptr<const ResolvedService> service, Found found) override;
     void confirm(const std::string& id, std::function<void()> done) override;
     void remove(const std::string& id) override;
     std::shared_ptr<void> hold() override;

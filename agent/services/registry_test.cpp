@@ -44,7 +44,7 @@ class RegistryTest : public ::testing::Test {
             });
     }
     void put(const std::string& id, const std::string& address) const {
-        auto service = std::make_shared<Offer>();
+        auto service = std::make_shared<ResolvedService>();
         service->row.set_id(id);
         service->row.set_address(address);
         registry->put(std::move(service), nullptr);

@@ -27,12 +27,12 @@ bool is_healthy(const CheckResult& result, const std::string& on_update) {
 
 }  // namespace
 
-ServiceSet::ServiceSet(Strand strand, Services& services, ServiceOwner owner)
+ServiceSet::ServiceSet(Strand strand, NodeServices& services, ServiceOwner owner)
     : strand_(std::move(strand)), services_(services), owner_(std::move(owner)) {}
 
 ServiceSet::~ServiceSet() = default;
 
-void ServiceSet::begin(std::vector<Offer> offers, Since since) {
+void ServiceSet::begin(std::vector<ResolvedService> offers, Since since) {
     if (runner_) return;
     CheckRunner::Hooks hooks;
     hooks.run_script = [weak = weak_from_this()](const Check& check, const auto& done) {
@@ -45,7 +45,7 @@ void ServiceSet::begin(std::vector<Offer> offers, Since since) {
     put(std::move(offers), since);
 }
 
-void ServiceSet::change(std::vector<Offer> offers) {
+void ServiceSet::change(std::vector<ResolvedService> offers) {
     if (!runner_) return;
     std::set<std::string> services, checks;
     for (const auto& offer : offers) {
@@ -53,7 +53,7 @@ void ServiceSet::change(std::vector<Offer> offers) {
         for (const auto& check : offer.checks) checks.insert(check.run.id);
     }
     for (const auto& [id, entry] : entries_)
-        if (!services.contains(id)) services_.catalogue(entry.offer).remove(id);
+        if (!services.contains(id)) services_.catalog(entry.offer).remove(id);
     std::erase_if(entries_, [&](const auto& entry) { return !services.contains(entry.first); });
     for (const auto& [id, check] : checks_)
         if (!checks.contains(id)) services_.results.remove(owner_.alloc_id, id);
@@ -73,7 +73,7 @@ void ServiceSet::confirm(const std::function<void()>& done) {
     const auto confirmed = callback_on(strand_, weak_from_this(), [left, done](ServiceSet&) {
         if (--*left == 0) done();
     });
-    for (const auto& [id, entry] : entries_) services_.catalogue(entry.offer).confirm(id, confirmed);
+    for (const auto& [id, entry] : entries_) services_.catalog(entry.offer).confirm(id, confirmed);
 }
 
 void ServiceSet::tasks_started() {
@@ -83,21 +83,21 @@ void ServiceSet::tasks_started() {
 }
 
 // A check that is as before goes on with what it knows.
-void ServiceSet::put(std::vector<Offer> offers, Since since) {
+void ServiceSet::put(std::vector<ResolvedService> offers, Since since) {
     std::vector<Check> runs;
     for (auto& offer : offers) {
-        auto& catalogue = services_.catalogue(offer);
+        auto& catalog = services_.catalog(offer);
         auto& entry = entries_[offer.row.id()];
-        if (!entry.offer.row.id().empty() && &services_.catalogue(entry.offer) != &catalogue)
-            services_.catalogue(entry.offer).remove(offer.row.id());  // the job has moved it
-        if (since == Since::Before && entry.offer.row.id().empty()) entry.hold = catalogue.hold();
+        if (!entry.offer.row.id().empty() && &services_.catalog(entry.offer) != &catalog)
+            services_.catalog(entry.offer).remove(offer.row.id());  // the job has moved it
+        if (since == Since::Before && entry.offer.row.id().empty()) entry.hold = catalog.hold();
         for (auto& check : offer.checks) {
             const auto before = checks_.find(check.run.id);
             const bool known = before != checks_.end();
             if (known) check.run.initial_status = before->second.offered.run.initial_status;
             const bool same = known && before->second.offered.run == check.run;
             if (!same && (known || since == Since::Before)) check.run.initial_status.reset();
-            if (!catalogue.runs(check.run)) runs.push_back(check.run);
+            if (!catalog.runs(check.run)) runs.push_back(check.run);
             if (same) {
                 before->second.offered = check;
                 continue;
@@ -148,12 +148,12 @@ void ServiceSet::ran(const CheckResult& result, bool changed) {
 
 // Not before all checks that are run here are known: until then what was told before is nearer to the truth.
 void ServiceSet::tell(Entry& entry) {
-    auto& catalogue = services_.catalogue(entry.offer);
-    auto offer = std::make_shared<Offer>(entry.offer);
+    auto& catalog = services_.catalog(entry.offer);
+    auto offer = std::make_shared<ResolvedService>(entry.offer);
     for (const auto& offered : offer->checks) {
         const auto& check = checks_.at(offered.run.id);
         const auto& initial = check.offered.run.initial_status;
-        if (check.result.time_ns == 0 && !initial && !catalogue.runs(offered.run)) return;
+        if (check.result.time_ns == 0 && !initial && !catalog.runs(offered.run)) return;
         const auto status =
             check.result.time_ns == 0 ? initial.value_or(CheckStatus::Critical) : check.result.status;
         auto& state = *offer->row.add_checks();
@@ -161,7 +161,7 @@ void ServiceSet::tell(Entry& entry) {
         state.set_status(std::string(check_status_text(status)));
         if (status != CheckStatus::Passing) state.set_output(check.result.output);
     }
-    catalogue.put(std::move(offer),
+    catalog.put(std::move(offer),
                   callback_on(strand_, weak_from_this(),
                               [](ServiceSet& self, const CheckResult& result) { self.ran(result, false); }));
     entry.hold.reset();

@@ -36,13 +36,13 @@ struct ServiceOwner {
 
 class ServiceSet : public std::enable_shared_from_this<ServiceSet> {
  public:
-    ServiceSet(Strand strand, Services& services, ServiceOwner owner);
+    ServiceSet(Strand strand, NodeServices& services, ServiceOwner owner);
     // Without end() before it, what is offered stays so: the agent ends, not the task.
     ~ServiceSet();
 
     enum class Since { Now, Before };  // it has just been started, or runs since before this agent
-    void begin(std::vector<Offer> offers, Since since);
-    void change(std::vector<Offer> offers);  // nothing unless it has begun
+    void begin(std::vector<ResolvedService> offers, Since since);
+    void change(std::vector<ResolvedService> offers);  // nothing unless it has begun
     void end();
     bool begun() const { return runner_ != nullptr; }
     // Calls `done` on the strand when the catalogues have confirmed all services; see Catalogue::confirm.
@@ -52,25 +52,25 @@ class ServiceSet : public std::enable_shared_from_this<ServiceSet> {
 
  private:
     struct Entry {
-        Offer offer;
+        ResolvedService offer;
         std::shared_ptr<void> hold;  // while what an earlier agent has told is the best there is
     };
     struct KnownCheck {
         std::string service;  // the entry's id
-        OfferedCheck offered;
+        ResolvedCheck offered;
         CheckResult result;
         RestartWatch watch;
         int64_t healthy_since_ns = 0;  // unix, as deployments see it; 0: it is not
         std::shared_ptr<void> script;  // that runs
     };
-    void put(std::vector<Offer> offers, Since since);
+    void put(std::vector<ResolvedService> offers, Since since);
     void run_script(const std::string& id, const std::function<void(Result<ScriptEnd>)>& done);
     void ran(const CheckResult& result, bool changed);
     void tell(Entry& entry);
     void keep(const KnownCheck& check) const;
 
     const Strand strand_;
-    Services& services_;
+    NodeServices& services_;
     const ServiceOwner owner_;
     std::map<std::string, Entry> entries_;  // by id of the catalogue
     std::map<std::string, KnownCheck> checks_;

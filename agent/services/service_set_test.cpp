@@ -42,10 +42,10 @@ class FakeSession final : public ports::ExecSession {
     std::optional<int> code_;
 };
 
-class ServiceSetTest : public ::testing::Test, public Catalogue {
+class ServiceSetTest : public ::testing::Test, public Catalog {
  protected:
     ServiceSetTest() {
-        services.catalogues["nomad"] = std::shared_ptr<Catalogue>(std::shared_ptr<void>(), this);
+        services.catalogs["nomad"] = std::shared_ptr<Catalog>(std::shared_ptr<void>(), this);
         set = std::make_shared<ServiceSet>(
             strand, services,
             ServiceOwner{.alloc_id = "a1",
@@ -71,7 +71,7 @@ class ServiceSetTest : public ::testing::Test, public Catalogue {
     }
 
     // ---- Catalogue: a row is "ADDRESS CHECK=STATUS..."
-    void put(std::shared_ptr<const Offer> service, Found found) override {
+    void put(std::shared_ptr<const ResolvedService> service, Found found) override {
         std::string text = service->row.address();
         for (const auto& check : service->row.checks())
             text += fmt::format(" {}={}{}{}", check.name(), check.status(),
@@ -110,16 +110,16 @@ class ServiceSetTest : public ::testing::Test, public Catalogue {
         done.get_future().wait();
     }
 
-    static Offer offer(const std::string& name, std::vector<OfferedCheck> checks = {}) {
-        Offer out;
+    static ResolvedService offer(const std::string& name, std::vector<ResolvedCheck> checks = {}) {
+        ResolvedService out;
         out.row.set_id("id-" + name);
         out.row.set_service_name(name);
         out.row.set_address("here");
         out.checks = std::move(checks);
         return out;
     }
-    static OfferedCheck check(Check::Type type, uint16_t port = 0) {
-        OfferedCheck out;
+    static ResolvedCheck check(Check::Type type, uint16_t port = 0) {
+        ResolvedCheck out;
         out.run = {.id = fmt::format("c{}", port),
                    .type = type,
                    .host = "127.0.0.1",
@@ -132,7 +132,7 @@ class ServiceSetTest : public ::testing::Test, public Catalogue {
         out.spec.set_timeout(20 * kSecond);
         return out;
     }
-    void begin(std::vector<Offer> offers, ServiceSet::Since since = ServiceSet::Since::Now) {
+    void begin(std::vector<ResolvedService> offers, ServiceSet::Since since = ServiceSet::Since::Now) {
         on_strand([&] { set->begin(std::move(offers), since); });
     }
 
@@ -145,7 +145,7 @@ class ServiceSetTest : public ::testing::Test, public Catalogue {
     boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work = make_work_guard(io);
     Strand strand = make_strand(io);
     Found tell;
-    Services services;
+    NodeServices services;
     std::shared_ptr<ServiceSet> set;
     std::thread thread;
 };

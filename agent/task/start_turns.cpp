@@ -3,7 +3,7 @@
 
 namespace drover::agent {
 
-void StartTurns::take(std::function<void(Turn)> go) {
+void StartLimiter::take(std::function<void(Turn)> go) {
     {
         const std::lock_guard lock(mutex_);
         waiting_.push_back(std::move(go));
@@ -11,7 +11,7 @@ void StartTurns::take(std::function<void(Turn)> go) {
     hand_out(0);
 }
 
-void StartTurns::hand_out(uint64_t over) {
+void StartLimiter::hand_out(uint64_t over) {
     std::vector<std::pair<uint64_t, std::function<void(Turn)>>> given;
     {
         const std::lock_guard lock(mutex_);

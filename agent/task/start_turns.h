@@ -13,10 +13,10 @@
 
 namespace drover::agent {
 
-class StartTurns : public std::enable_shared_from_this<StartTurns> {
+class StartLimiter : public std::enable_shared_from_this<StartLimiter> {
  public:
     using Turn = std::shared_ptr<void>;  // over when it is let go
-    explicit StartTurns(boost::asio::io_context& io, size_t at_once = 64,
+    explicit StartLimiter(boost::asio::io_context& io, size_t at_once = 64,
                         std::chrono::milliseconds counts_for = std::chrono::milliseconds(500))
         : at_once_(at_once), counts_for_(counts_for), timer_(io) {}
 

@@ -26,7 +26,7 @@ void TaskRunner::tell_hooks(const Moment& before) {
     if (now.phase == client::DEAD) stop_hooks([](const Status&) {});
 }
 
-void TaskRunner::stop_hooks(LifeHook::Done done) {
+void TaskRunner::stop_hooks(LifecycleHook::Done done) {
     if (!hooks_left_) return done({});
     stop_waiting_.push_back(std::move(done));
     if (stop_waiting_.size() > 1) return;  // under way

@@ -7,15 +7,15 @@
 
 namespace drover::agent {
 
-std::shared_ptr<LifeHooks> make_task_hooks(TaskControl& control, boost::asio::thread_pool& pool,
+std::shared_ptr<HookRunner> make_task_hooks(TaskControl& control, boost::asio::thread_pool& pool,
                                            std::span<const Hook> table) {
-    std::vector<LifeHooks::Row> rows;
+    std::vector<HookRunner::Row> rows;
     for (const Hook& hook : table) {
-        auto& row = rows.emplace_back(LifeHooks::Row{hook.name, nullptr});
+        auto& row = rows.emplace_back(HookRunner::Row{hook.name, nullptr});
         if (hook.make != nullptr) row.make = [&control, make = hook.make] { return make(control); };
     }
     // Functions that follow one another are one job: most tasks have nothing else.
-    auto run = [&control, &pool, table](size_t first, const LifeHooks::Answer& answer) {
+    auto run = [&control, &pool, table](size_t first, const HookRunner::Answer& answer) {
         run_on(pool, [context = control.context(), table, first, answer] {
             size_t row = first;
             Status status;
@@ -27,7 +27,7 @@ std::shared_ptr<LifeHooks> make_task_hooks(TaskControl& control, boost::asio::th
             answer(row, std::move(status));
         });
     };
-    return std::make_shared<LifeHooks>(control.strand(), std::move(rows), std::move(run));
+    return std::make_shared<HookRunner>(control.strand(), std::move(rows), std::move(run));
 }
 
 }  // namespace drover::agent

@@ -25,7 +25,7 @@ Status refusing_step(TaskContext&) {
     return make_error(Code::InvalidArgument, "no such thing");
 }
 
-class Recorder final : public LifeHook {
+class Recorder final : public LifecycleHook {
  public:
     explicit Recorder(TaskControl& control) : control_(control) {}
     void prestart(Done done) override {
@@ -52,10 +52,10 @@ class Recorder final : public LifeHook {
 };
 bool Recorder::waits = false;
 
-std::shared_ptr<LifeHook> make_recorder(TaskControl& control) {
+std::shared_ptr<LifecycleHook> make_recorder(TaskControl& control) {
     return std::make_shared<Recorder>(control);
 }
-std::shared_ptr<LifeHook> make_none(TaskControl&) {
+std::shared_ptr<LifecycleHook> make_none(TaskControl&) {
     return nullptr;
 }
 
@@ -103,11 +103,11 @@ class TaskHooksTest : public ::testing::Test {
         said.clear();
         Recorder::waits = false;
     }
-    std::shared_ptr<LifeHooks> hooks(std::span<const Hook> table) {
+    std::shared_ptr<HookRunner> hooks(std::span<const Hook> table) {
         return make_task_hooks(control_, pool_, table);
     }
     // Until prestart() has answered; meanwhile `then`, once the hooks wait for something else.
-    std::string prestart(LifeHooks& hooks, const std::function<void()>& then = nullptr) {
+    std::string prestart(HookRunner& hooks, const std::function<void()>& then = nullptr) {
         std::string answer;
         hooks.prestart([&answer](size_t row, const Status& status) {
             answer = status ? "done" : fmt::format("row {}: {}", row, status.error().message());

@@ -240,7 +240,7 @@ void TaskRunner::ask_capabilities() {
         }
         if (!self.context_.turns) return self.run_hooks(std::move(*result));
         self.context_.turns->take(
-            self.on_strand([can = std::move(*result)](TaskRunner& next, StartTurns::Turn turn) {
+            self.on_strand([can = std::move(*result)](TaskRunner& next, StartLimiter::Turn turn) {
                 next.turn_ = std::move(turn);
                 next.run_hooks(can);
             }));

@@ -61,7 +61,7 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     void stats(std::function<void(Result<sdk::TaskStats>)> done);
 
     // Of a dead task: until it has answered without an error, something of its hooks may be left.
-    void stop_hooks(LifeHook::Done done);
+    void stop_hooks(LifecycleHook::Done done);
 
     // Ends open calls and timers; the task goes on. Nothing happens here any more.
     void detach();
@@ -160,10 +160,10 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     int64_t logged_until_ns_ = 0;  // events up to here are in the agent's log
     bool detached_ = false;
     std::optional<UserPool::Lease> user_;
-    std::shared_ptr<LifeHooks> hooks_;           // from the first start on
+    std::shared_ptr<HookRunner> hooks_;           // from the first start on
     std::shared_ptr<TaskContext> hook_context_;  // of the start under way; later only if a hook goes on
     bool hooks_left_ = false;  // they have begun something, here or in an agent before, and not ended it
-    std::vector<LifeHook::Done> stop_waiting_;
+    std::vector<LifecycleHook::Done> stop_waiting_;
     sdk::TaskConfig config_;       // of the next start, made by the hooks
     std::shared_ptr<const void> api_socket_;  // of the last one, until the task is dead
     bool logs_drained_ = false;    // after the last exit: nothing is left in the FIFOs

@@ -13,8 +13,8 @@
 namespace drover::agent {
 namespace {
 
-using templates::Answer;
-using templates::Question;
+using templates::DependencyData;
+using templates::Dependency;
 
 constexpr int kAbsent = 404;
 constexpr int64_t kWaitNs = 5 * kMinute;
@@ -26,8 +26,8 @@ constexpr auto kPollPause = std::chrono::seconds(15);
 // One question and what it waits for. Keeps itself alive until it is answered.
 class ConsulQuestion : public std::enable_shared_from_this<ConsulQuestion> {
  public:
-    using Done = std::function<void(uint64_t, Result<Answer>)>;
-    ConsulQuestion(ConsulAsker asker, const Strand& strand, Question question, uint64_t index, Done done)
+    using Done = std::function<void(uint64_t, Result<DependencyData>)>;
+    ConsulQuestion(ConsulAsker asker, const Strand& strand, Dependency question, uint64_t index, Done done)
         : asker_(std::move(asker)),
           strand_(strand),
           question_(std::move(question)),
@@ -37,7 +37,7 @@ class ConsulQuestion : public std::enable_shared_from_this<ConsulQuestion> {
 
     void ask() {
         auto path = consul_path(question_);
-        if (question_.kind == Question::Kind::ConsulNode && question_.name.empty()) return ask_own_name();
+        if (question_.kind == Dependency::Kind::ConsulNode && question_.name.empty()) return ask_own_name();
         stale_ = asker_.max_stale_ns > 0 && !needs_leader_ && !starts_with(path, "/v1/agent/");
         if (stale_) path += path.find('?') == std::string::npos ? "?stale" : "&stale";
         if (index_ > 0 && !needs_leader_)
@@ -78,11 +78,11 @@ class ConsulQuestion : public std::enable_shared_from_this<ConsulQuestion> {
             return ask();
         }
         const auto index = parse_uint(answer->header("X-Consul-Index")).value_or(0);
-        Answer said{Answer::State::Here, answer->body};
+        DependencyData said{DependencyData::State::Present, answer->body};
         const bool absent = answer->status == kAbsent;
-        if (absent && question_.kind == Question::Kind::ConsulKey)
-            said = {Answer::State::Absent};
-        else if (absent && question_.kind == Question::Kind::ConsulKeys)
+        if (absent && question_.kind == Dependency::Kind::ConsulKey)
+            said = {DependencyData::State::Absent};
+        else if (absent && question_.kind == Dependency::Kind::ConsulKeys)
             said.text = "[]";
         else if (absent)
             return end(0, make_error(Code::NotFound, "Consul answers 404: {}", trim(answer->body)));
@@ -94,11 +94,11 @@ class ConsulQuestion : public std::enable_shared_from_this<ConsulQuestion> {
         });
     }
 
-    void end(uint64_t index, Result<Answer> answer) const { done_(index, std::move(answer)); }
+    void end(uint64_t index, Result<DependencyData> answer) const { done_(index, std::move(answer)); }
 
     const ConsulAsker asker_;
     const Strand strand_;
-    Question question_;
+    Dependency question_;
     const uint64_t index_;  // of the answer that is known
     const Done done_;
     boost::asio::steady_timer timer_;
@@ -108,8 +108,8 @@ class ConsulQuestion : public std::enable_shared_from_this<ConsulQuestion> {
     bool needs_leader_ = false;  // a stale read was too old
 };
 
-std::string place_of(const Question& question) {
-    using Kind = Question::Kind;
+std::string place_of(const Dependency& question) {
+    using Kind = Dependency::Kind;
     const auto name = http::escape_segment(question.name);
     switch (question.kind) {
         case Kind::ConsulKey:
@@ -139,7 +139,7 @@ std::string place_of(const Question& question) {
 
 }  // namespace
 
-std::string consul_path(const Question& question) {
+std::string consul_path(const Dependency& question) {
     auto path = place_of(question);
     if (path.empty()) return path;
     std::vector<std::string> query = question.parameters;
@@ -149,9 +149,9 @@ std::string consul_path(const Question& question) {
     return "/v1/" + path;
 }
 
-void ask_consul(ConsulAsker asker, const Strand& strand, const Question& question, uint64_t index,
+void ask_consul(ConsulAsker asker, const Strand& strand, const Dependency& question, uint64_t index,
                 const std::shared_ptr<ports::CancelToken>& cancel,
-                std::function<void(uint64_t, Result<Answer>)> done) {
+                std::function<void(uint64_t, Result<DependencyData>)> done) {
     const auto asked =
         std::make_shared<ConsulQuestion>(std::move(asker), strand, question, index, std::move(done));
     cancel->on_cancel([weak = std::weak_ptr(asked)] {

@@ -19,7 +19,7 @@ namespace drover::agent {
 class ConsulClient;
 
 // Where the question is answered, with its query; empty: not there. Pure.
-std::string consul_path(const templates::Question& question);
+std::string consul_path(const templates::Dependency& question);
 
 // `done` is called on the strand, once, never inside this call; `index` is for the next question. With
 // the index of an answer it waits for a newer one.
@@ -28,8 +28,8 @@ struct ConsulAsker {
     std::string token = {};    // of who asks; empty: the agent
     int64_t max_stale_ns = 0;  // 0: only the leader may respond
 };
-void ask_consul(ConsulAsker asker, const Strand& strand, const templates::Question& question, uint64_t index,
+void ask_consul(ConsulAsker asker, const Strand& strand, const templates::Dependency& question, uint64_t index,
                 const std::shared_ptr<ports::CancelToken>& cancel,
-                std::function<void(uint64_t index, Result<templates::Answer>)> done);
+                std::function<void(uint64_t index, Result<templates::DependencyData>)> done);
 
 }  // namespace drover::agent

@@ -14,9 +14,9 @@ namespace {
 
 using http::testing::Peer;
 using http::testing::Server;
-using templates::Answer;
-using templates::Question;
-using Kind = Question::Kind;
+using templates::DependencyData;
+using templates::Dependency;
+using Kind = Dependency::Kind;
 
 TEST(ConsulSource, KnowsWhereEachQuestionIsAnswered) {
     EXPECT_EQ(consul_path({.kind = Kind::ConsulKey, .name = "app/a b", .place = "dc2"}),
@@ -34,15 +34,15 @@ TEST(ConsulSource, KnowsWhereEachQuestionIsAnswered) {
 class ConsulSourceTest : public ::testing::Test {
  protected:
     // "index: text", "index: absent" or the error.
-    std::string ask(const Server& server, const Question& question, uint64_t index = 0) {
+    std::string ask(const Server& server, const Dependency& question, uint64_t index = 0) {
         agentconfig::AgentConfig config;
         config.add_consul()->set_address(fmt::format("127.0.0.1:{}", server.port()));
         boost::asio::io_context io;
         std::string out;
         ask_consul({*ConsulClient::create(config)}, boost::asio::make_strand(io), question, index, cancel,
-                   [&](uint64_t seen, const Result<Answer>& answer) {
+                   [&](uint64_t seen, const Result<DependencyData>& answer) {
                        out = !answer ? answer.error().message()
-                             : answer->state == Answer::State::Absent
+                             : answer->state == DependencyData::State::Absent
                                  ? fmt::format("{}: absent", seen)
                                  : fmt::format("{}: {}", seen, answer->text);
                    });
@@ -63,7 +63,7 @@ TEST_F(ConsulSourceTest, WaitsForANewerAnswer) {
                         waits ? "X-Consul-Index: 9\r\n" : "X-Consul-Index: 7\r\n");
         }
     });
-    const Question key{.kind = Kind::ConsulKey, .name = "app"};
+    const Dependency key{.kind = Kind::ConsulKey, .name = "app"};
     EXPECT_EQ(ask(server, key), "7: old");
     EXPECT_EQ(ask(server, key, 7), "9: new");
     EXPECT_EQ(ask(server, key, 20), "0: old");  // its index began anew

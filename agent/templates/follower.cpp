@@ -16,13 +16,13 @@
 namespace drover::agent {
 namespace {
 
-using templates::Answer;
-using templates::Question;
+using templates::DependencyData;
+using templates::Dependency;
 
 constexpr auto kLookEvery = std::chrono::seconds(2);
 
-Answer here(std::string text) {
-    return {Answer::State::Here, std::move(text)};
+DependencyData here(std::string text) {
+    return {DependencyData::State::Present, std::move(text)};
 }
 
 void add(model::MapValue& map, const std::string& name, const std::string& text) {
@@ -71,20 +71,20 @@ std::string as_catalogue(const cluster::ServiceListResponse& response) {
     return model::json::encode_value(all);
 }
 
-cluster::QueryOptions query_of(const Question& question, uint64_t index, const std::string& job_namespace) {
+cluster::QueryOptions query_of(const Dependency& question, uint64_t index, const std::string& job_namespace) {
     cluster::QueryOptions query;
     query.set_min_index(index);
     query.set_region(question.region);
-    const bool own = question.kind == Question::Kind::Service || question.kind == Question::Kind::Services;
+    const bool own = question.kind == Dependency::Kind::Service || question.kind == Dependency::Kind::Services;
     query.set_namespace_(own ? job_namespace : question.place);
     return query;
 }
 
 // Applies the selector again, since older servers ignore it and return the task's own variables. `own`: the
 // question names one of those.
-Result<Answer> pick_variable(const Question& question, bool own,
+Result<DependencyData> pick_variable(const Dependency& question, bool own,
                              const cluster::TaskVariablesResponse& response) {
-    if (question.kind == Question::Kind::Variables) {
+    if (question.kind == Dependency::Kind::Variables) {
         cluster::TaskVariablesResponse listed;
         for (const auto& variable : response.variables()) {
             if (question.place != "*" && question.place != variable.namespace_()) continue;
@@ -101,19 +101,19 @@ Result<Answer> pick_variable(const Question& question, bool own,
                           question.name, question.place)
             .with_retry(Retry::Yes);
     if (response.denied())
-        return Answer{
-            Answer::State::Unknown,
+        return DependencyData{
+            DependencyData::State::Unknown,
             fmt::format("permission denied for variable {}@{}; check the ACL policies attached to the job",
                         question.name, question.place)};
     for (const auto& variable : response.variables())
         if (variable.path() == question.name) return here(model::json::encode(variable));
-    return Answer{Answer::State::Absent};
+    return DependencyData{DependencyData::State::Absent};
 }
 
 }  // namespace
 
-Follower::Follower(Strand strand, boost::asio::thread_pool& pool, Sources sources, TaskIdentity task,
-                   FileVersion file_version, Told told)
+DependencyWatcher::DependencyWatcher(Strand strand, boost::asio::thread_pool& pool, Sources sources, TaskIdentity task,
+                   FileVersion file_version, OnResult told)
     : strand_(strand),
       way_back_(std::make_shared<WayBack>(strand)),
       pool_(pool),
@@ -123,21 +123,21 @@ Follower::Follower(Strand strand, boost::asio::thread_pool& pool, Sources source
       told_(std::move(told)),
       timer_(strand) {}
 
-Follower::~Follower() {
+DependencyWatcher::~DependencyWatcher() {
     way_back_->close();
     for (auto& [question, followed] : followed_)
         if (followed.cancel) followed.cancel->cancel();
 }
 
-void Follower::follow(const Question& question) {
+void DependencyWatcher::follow(const Dependency& question) {
     followed_[question] = {.cancel = nullptr, .serial = ++serials_, .last = std::nullopt};
-    if (question.kind == Question::Kind::File)
+    if (question.kind == Dependency::Kind::File)
         look_at_files();
     else
         ask(question, 0);
 }
 
-void Follower::forget(const Question& question) {
+void DependencyWatcher::forget(const Dependency& question) {
     const auto found = followed_.find(question);
     if (found == followed_.end()) return;
     const auto cancel = std::move(found->second.cancel);
@@ -146,7 +146,7 @@ void Follower::forget(const Question& question) {
 }
 
 template <class Response, class Request, class Convert>
-void Follower::call(const Question& question, const char* method, Request request, uint64_t index,
+void DependencyWatcher::call(const Dependency& question, const char* method, Request request, uint64_t index,
                     Convert convert) {
     auto& followed = followed_[question];
     followed.cancel = std::make_shared<ports::CancelToken>();
@@ -154,8 +154,8 @@ void Follower::call(const Question& question, const char* method, Request reques
     request.mutable_query()->set_auth_token(task_.node_secret);
     std::function<void(Result<Response>)> done = [weak = weak_from_this(), way = way_back_, question, convert,
                                                   serial = followed.serial](Result<Response> response) {
-        Result<Answer> answer =
-            response ? Result<Answer>(convert(*response)) : Result<Answer>(response.error());
+        Result<DependencyData> answer =
+            response ? Result<DependencyData>(convert(*response)) : Result<DependencyData>(response.error());
         if (!response && is_transient(response.error().code()))
             answer = Error(response.error()).with_retry(Retry::Yes);
         const uint64_t seen = response ? response->meta().index() : 0;
@@ -166,18 +166,18 @@ void Follower::call(const Question& question, const char* method, Request reques
     ports::call<Response>(*sources_.cluster, method, std::move(request), std::move(done), followed.cancel);
 }
 
-void Follower::refuse(const Question& question, Error why) {
+void DependencyWatcher::refuse(const Dependency& question, Error why) {
     run_on(strand_,
            [weak = weak_from_this(), question, serial = followed_[question].serial, why = std::move(why)] {
                if (const auto self = weak.lock()) self->answered(question, serial, 0, why);
            });
 }
 
-void Follower::ask_for_variables(const Question& question, uint64_t index) {
+void DependencyWatcher::ask_for_variables(const Dependency& question, uint64_t index) {
     const bool own =
         question.place == task_.job_namespace && std::ranges::count(task_.own_variables, question.name) > 0;
     cluster::TaskVariablesRequest request;
-    if (question.kind == Question::Kind::Variable)
+    if (question.kind == Dependency::Kind::Variable)
         request.set_path(valid_utf8(question.name));
     else
         request.set_prefix(valid_utf8(question.name));
@@ -190,7 +190,7 @@ void Follower::ask_for_variables(const Question& question, uint64_t index) {
         [question, own](const auto& response) { return pick_variable(question, own, response); });
 }
 
-void Follower::ask_vault(const Question& question, uint64_t index) {
+void DependencyWatcher::ask_vault(const Dependency& question, uint64_t index) {
     if (!sources_.vault)
         return refuse(question, Error(Code::FailedPrecondition,
                                       "a secret of Vault is asked for, and the task has no vault block"));
@@ -199,13 +199,13 @@ void Follower::ask_vault(const Question& question, uint64_t index) {
     followed.cancel->on_cancel([vault = sources_.vault, question] { vault->forget(question); });
     sources_.vault->ask(
         question, index,
-        [weak = weak_from_this(), question, serial = followed.serial](uint64_t seen, Result<Answer> answer) {
+        [weak = weak_from_this(), question, serial = followed.serial](uint64_t seen, Result<DependencyData> answer) {
             if (const auto self = weak.lock()) self->answered(question, serial, seen, std::move(answer));
         });
 }
 
-void Follower::ask(const Question& question, uint64_t index) {
-    using Kind = Question::Kind;
+void DependencyWatcher::ask(const Dependency& question, uint64_t index) {
+    using Kind = Dependency::Kind;
     const auto cannot = [&](const char* why) { refuse(question, Error(Code::FailedPrecondition, why)); };
     if (sources_.consul && !consul_path(question).empty()) {
         auto& followed = followed_[question];
@@ -214,7 +214,7 @@ void Follower::ask(const Question& question, uint64_t index) {
         return ask_consul({sources_.consul, token, sources_.consul_max_stale_ns}, strand_, question, index,
                           followed.cancel,
                           [weak = weak_from_this(), question, serial = followed.serial](
-                              uint64_t seen, Result<Answer> answer) {
+                              uint64_t seen, Result<DependencyData> answer) {
                               if (const auto self = weak.lock())
                                   self->answered(question, serial, seen, std::move(answer));
                           });
@@ -258,7 +258,7 @@ void Follower::ask(const Question& question, uint64_t index) {
     }
 }
 
-void Follower::answered(const Question& question, uint64_t serial, uint64_t index, Result<Answer> answer) {
+void DependencyWatcher::answered(const Dependency& question, uint64_t serial, uint64_t index, Result<DependencyData> answer) {
     const auto found = followed_.find(question);
     if (found == followed_.end() || found->second.serial != serial) return;
     if (!answer) {
@@ -272,11 +272,11 @@ void Follower::answered(const Question& question, uint64_t serial, uint64_t inde
     if (news) told_(question, std::move(answer));
 }
 
-void Follower::look_at_files() {
+void DependencyWatcher::look_at_files() {
     if (looking_) return;
-    std::map<Question, std::string> versions;
+    std::map<Dependency, std::string> versions;
     for (const auto& [question, followed] : followed_)
-        if (question.kind == Question::Kind::File) versions[question];
+        if (question.kind == Dependency::Kind::File) versions[question];
     if (versions.empty()) return;
     looking_ = true;
     run_on(pool_, [weak = weak_from_this(), strand = strand_, look = file_version_, versions]() mutable {
@@ -287,13 +287,13 @@ void Follower::look_at_files() {
     });
 }
 
-void Follower::looked(const std::map<Question, std::string>& versions) {
+void DependencyWatcher::looked(const std::map<Dependency, std::string>& versions) {
     looking_ = false;
     for (const auto& [question, version] : versions) {
         const auto found = followed_.find(question);
         if (found == followed_.end() || found->second.last == version) continue;
         found->second.last = version;
-        told_(question, Answer());
+        told_(question, DependencyData());
     }
     timer_.expires_after(kLookEvery);
     timer_.async_wait([weak = weak_from_this()](const boost::system::error_code& error) {

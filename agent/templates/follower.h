@@ -39,9 +39,9 @@ struct TaskIdentity {
     std::vector<std::string> own_variables;  // the only paths that servers of feature level 1 return
 };
 
-class Follower : public std::enable_shared_from_this<Follower> {
+class DependencyWatcher : public std::enable_shared_from_this<DependencyWatcher> {
  public:
-    using Told = std::function<void(const templates::Question&, Result<templates::Answer>)>;
+    using OnResult = std::function<void(const templates::Dependency&, Result<templates::DependencyData>)>;
     // What changes when the file does; on the pool.
     using FileVersion = std::function<std::string(const std::string& name)>;
 
@@ -55,12 +55,12 @@ class Follower : public std::enable_shared_from_this<Follower> {
         std::shared_ptr<VaultSource> vault;
         int64_t consul_max_stale_ns = 0;
     };
-    Follower(Strand strand, boost::asio::thread_pool& pool, Sources sources, TaskIdentity task,
-             FileVersion file_version, Told told);
-    ~Follower();
+    DependencyWatcher(Strand strand, boost::asio::thread_pool& pool, Sources sources, TaskIdentity task,
+             FileVersion file_version, OnResult told);
+    ~DependencyWatcher();
 
-    void follow(const templates::Question& question);
-    void forget(const templates::Question& question);
+    void follow(const templates::Dependency& question);
+    void forget(const templates::Dependency& question);
 
  private:
     struct Followed {
@@ -69,17 +69,17 @@ class Follower : public std::enable_shared_from_this<Follower> {
         std::optional<std::string> last;  // what was told; of files their version
     };
 
-    void ask(const templates::Question& question, uint64_t index);
-    void refuse(const templates::Question& question, Error why);
-    void ask_vault(const templates::Question& question, uint64_t index);
-    void ask_for_variables(const templates::Question& question, uint64_t index);
-    void answered(const templates::Question& question, uint64_t serial, uint64_t index,
-                  Result<templates::Answer> answer);
+    void ask(const templates::Dependency& question, uint64_t index);
+    void refuse(const templates::Dependency& question, Error why);
+    void ask_vault(const templates::Dependency& question, uint64_t index);
+    void ask_for_variables(const templates::Dependency& question, uint64_t index);
+    void answered(const templates::Dependency& question, uint64_t serial, uint64_t index,
+                  Result<templates::DependencyData> answer);
     template <class Response, class Request, class Convert>
-    void call(const templates::Question& question, const char* method, Request request, uint64_t index,
+    void call(const templates::Dependency& question, const char* method, Request request, uint64_t index,
               Convert convert);
     void look_at_files();
-    void looked(const std::map<templates::Question, std::string>& versions);
+    void looked(const std::map<templates::Dependency, std::string>& versions);
 
     const Strand strand_;
     const std::shared_ptr<WayBack> way_back_;
@@ -87,8 +87,8 @@ class Follower : public std::enable_shared_from_this<Follower> {
     const Sources sources_;
     const TaskIdentity task_;
     const FileVersion file_version_;
-    const Told told_;
-    std::map<templates::Question, Followed> followed_;
+    const OnResult told_;
+    std::map<templates::Dependency, Followed> followed_;
     uint64_t serials_ = 0;
     boost::asio::steady_timer timer_;  // for files
     bool looking_ = false;

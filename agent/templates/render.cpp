@@ -59,13 +59,13 @@ class TaskSources : public templates::Sources {
     TaskSources(const TemplateTask& task, const TemplateAnswers& answers, TemplateOutput& output)
         : task_(task), answers_(answers), output_(output) {}
 
-    Result<templates::Answer> answer(const templates::Question& question) override {
+    Result<templates::DependencyData> answer(const templates::Dependency& question) override {
         if (const auto known = output_.read.find(question); known != output_.read.end()) return known->second;
         bytes_ += question.name.size();
         DROVER_CHECK(check_template_dependencies(output_.read.size() + 1, bytes_));
         auto& read = output_.read[question];
-        if (question.kind == templates::Question::Kind::File) {
-            read.state = templates::Answer::State::Absent;
+        if (question.kind == templates::Dependency::Kind::File) {
+            read.state = templates::DependencyData::State::Absent;
             DROVER_TRY(read, file(question.name));
         } else if (const auto found = answers_.find(question); found != answers_.end()) {
             read = found->second;
@@ -85,11 +85,11 @@ class TaskSources : public templates::Sources {
     std::string job_namespace() override { return task_.job_namespace; }
 
  private:
-    Result<templates::Answer> file(const std::string& name) const {
+    Result<templates::DependencyData> file(const std::string& name) const {
         DROVER_TRY(const auto inside, file_place(name, task_));
         auto text = inside.root.read(inside.path, kFileBytesMax, Links::Inside);
-        if (text) return templates::Answer{templates::Answer::State::Here, std::move(*text)};
-        if (text.error().code() == Code::NotFound) return templates::Answer{templates::Answer::State::Absent};
+        if (text) return templates::DependencyData{templates::DependencyData::State::Present, std::move(*text)};
+        if (text.error().code() == Code::NotFound) return templates::DependencyData{templates::DependencyData::State::Absent};
         return std::move(text).error();
     }
 

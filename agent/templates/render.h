@@ -33,7 +33,7 @@ struct TemplateTask {
 // When the file that a template names was last changed, as a text; empty when there is none. Blocking.
 std::string file_version(const std::string& name, const TemplateTask& task);
 
-using TemplateAnswers = std::map<templates::Question, templates::Answer>;
+using TemplateAnswers = std::map<templates::Dependency, templates::DependencyData>;
 
 struct TemplateOutput {
     std::string text;

@@ -25,11 +25,11 @@ void collect_scalars(const model::Value& value, std::vector<std::string>& out) {
 
 }  // namespace
 
-std::vector<std::string> secret_values(const templates::Question& question, const templates::Answer& answer) {
-    using Kind = templates::Question::Kind;
+std::vector<std::string> secret_values(const templates::Dependency& question, const templates::DependencyData& answer) {
+    using Kind = templates::Dependency::Kind;
     const bool vault = question.kind == Kind::VaultSecret || question.kind == Kind::VaultCertificate;
     const bool secret = vault || question.kind == Kind::Variable || question.kind == Kind::ConsulCaLeaf;
-    if (!secret || answer.state != templates::Answer::State::Here) return {};
+    if (!secret || answer.state != templates::DependencyData::State::Present) return {};
     const auto json = model::json::parse_value(answer.text);
     if (!json) return {};
     std::vector<std::string> values;
@@ -49,7 +49,7 @@ std::vector<std::string> secret_values(const templates::Question& question, cons
     return values;
 }
 
-std::string secret_source(const templates::Question& question) {
+std::string secret_source(const templates::Dependency& question) {
     return fmt::format("{}/{}@{} {}", static_cast<int>(question.kind), question.name, question.place,
                        join(question.parameters, " "));
 }

@@ -9,9 +9,9 @@ namespace drover::agent {
 namespace {
 
 TEST(SecretValues, ExcludeMetadata) {
-    using Kind = templates::Question::Kind;
+    using Kind = templates::Dependency::Kind;
     const auto values = [](Kind kind, const std::string& json) {
-        return join(secret_values({.kind = kind}, {templates::Answer::State::Here, json}), " ");
+        return join(secret_values({.kind = kind}, {templates::DependencyData::State::Present, json}), " ");
     };
     EXPECT_EQ(values(Kind::Variable, R"({"Path":"p","Items":{"k":"b","l":"a"}})"), "a b");
     EXPECT_EQ(values(Kind::VaultSecret, R"({"data":{"pin":1234,"data":{"k":["a",true]}}})"), "1234 a");

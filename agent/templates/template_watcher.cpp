@@ -16,14 +16,14 @@ constexpr size_t kNamesTold = 3;
 // A start that has its files waits this long for newer data, which would otherwise restart it again.
 constexpr int64_t kRefreshWaitNs = 10 * kSecond;
 
-bool reads_vault(const templates::Question& question) {
-    using Kind = templates::Question::Kind;
+bool reads_vault(const templates::Dependency& question) {
+    using Kind = templates::Dependency::Kind;
     return question.kind == Kind::VaultSecret || question.kind == Kind::VaultSecrets ||
            question.kind == Kind::VaultCertificate;
 }
 
-const TemplateRetries& retries_for(const templates::Question& question, const SourceRetries& all) {
-    using Kind = templates::Question::Kind;
+const TemplateRetries& retries_for(const templates::Dependency& question, const SourceRetries& all) {
+    using Kind = templates::Dependency::Kind;
     if (reads_vault(question)) return all.vault;
     return question.kind >= Kind::ConsulKey && question.kind <= Kind::ConsulCaLeaf ? all.consul : all.nomad;
 }
@@ -58,11 +58,11 @@ void TemplateWatcher::on(const watch_event::Begin& event) {
     ready_ = false;
     tell_at_ = tick_.now_ns + kTellAfterNs;
     refresh_until_ = tick_.now_ns + kRefreshWaitNs;
-    const bool render_all = !begun_ || event.anew || event.new_environment;
+    const bool render_all = !begun_ || event.force || event.new_environment;
     begun_ = true;
     for (size_t i = 0; i < all_.size(); ++i) {
         auto& one = all_[i];
-        one.written = !event.anew && (one.written || event.written.contains(i));
+        one.written = !event.force && (one.written || event.written.contains(i));
         if ((render_all || one.due_at) && !(one.rules.once && one.written)) render(i);
     }
 }
@@ -132,7 +132,7 @@ void TemplateWatcher::check_limits(size_t dependencies) {
 
 // What any template asks for, and no more.
 void TemplateWatcher::follow() {
-    std::set<templates::Question> wanted;
+    std::set<templates::Dependency> wanted;
     for (const auto& one : all_) wanted.insert(one.asked.begin(), one.asked.end());
     check_limits(wanted.size());
     if (failed_) return;
@@ -149,7 +149,7 @@ void TemplateWatcher::follow() {
             actions_.emplace_back(watch_action::Follow{question});
 }
 
-void TemplateWatcher::on(const watch_event::Answered& event) {
+void TemplateWatcher::on(const watch_event::Fetched& event) {
     const auto source = followed_.find(event.question);
     if (source == followed_.end()) return;
     if (source->second.denied && event.denial.empty()) told_.clear();  // the next denial is reported again
@@ -172,7 +172,7 @@ void TemplateWatcher::on(const watch_event::Answered& event) {
     }
 }
 
-void TemplateWatcher::on(const watch_event::Unanswered& event) {
+void TemplateWatcher::on(const watch_event::FetchFailed& event) {
     const auto found = followed_.find(event.question);
     if (found == followed_.end()) return;
     auto& source = found->second;
@@ -277,7 +277,7 @@ void TemplateWatcher::tell_missing() {
             text += fmt::format(" ({})", source.error);
             break;
         }
-    if (std::exchange(told_, text) != text) actions_.emplace_back(watch_action::Tell{text});
+    if (std::exchange(told_, text) != text) actions_.emplace_back(watch_action::EmitEvent{text});
 }
 
 void TemplateWatcher::arm() {

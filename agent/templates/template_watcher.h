@@ -51,24 +51,24 @@ struct SourceRetries {
 
 namespace watch_event {
 struct Begin {                      // a start is prepared, or a task that runs was found again
-    bool anew = false;              // the files are rendered again, also where their data is the same
+    bool force = false;              // the files are rendered again, also where their data is the same
     std::set<size_t> written = {};  // by an earlier agent
     bool new_environment = false;   // render again, but keep the files if their data is unavailable
 };
 struct Rendered {
     size_t which = 0;
-    std::set<templates::Question> asked;
+    std::set<templates::Dependency> asked;
     std::vector<std::string> missing;
     bool changed = false;  // nothing was missing, and the file has another text than before
     std::string error;     // final
 };
-struct Answered {
-    templates::Question question;
+struct Fetched {
+    templates::Dependency question;
     size_t bytes = 0;
     std::string denial = {};  // why the task may not read it
 };
-struct Unanswered {  // Follow has ended
-    templates::Question question;
+struct FetchFailed {  // Follow has ended
+    templates::Dependency question;
     std::string error;
     Retry retry = Retry::Yes;
 };
@@ -81,8 +81,8 @@ struct Ended {};
 struct TimerFired {};
 }  // namespace watch_event
 
-using WatchInput = std::variant<watch_event::Begin, watch_event::Rendered, watch_event::Answered,
-                                watch_event::Unanswered, watch_event::Running,
+using WatchInput = std::variant<watch_event::Begin, watch_event::Rendered, watch_event::Fetched,
+                                watch_event::FetchFailed, watch_event::Running,
                                 watch_event::VaultTokenReplaced, watch_event::Ended, watch_event::TimerFired>;
 
 namespace watch_action {
@@ -90,13 +90,13 @@ struct Render {
     size_t which = 0;
 };  // with all answers that are there; writes the file when nothing is missing -> Rendered
 struct Follow {
-    templates::Question question;
+    templates::Dependency question;
 };  // -> Answered, each time it changes; Unanswered
 struct Forget {
-    templates::Question question;
+    templates::Dependency question;
 };
 struct Ready {};  // all files are written
-struct Tell {
+struct EmitEvent {
     std::string what;
 };  // what the task waits for
 struct Restart {};
@@ -116,7 +116,7 @@ struct ArmTimer {
 
 using WatchAction =
     std::variant<watch_action::Render, watch_action::Follow, watch_action::Forget, watch_action::Ready,
-                 watch_action::Tell, watch_action::Restart, watch_action::Signal, watch_action::RunScript,
+                 watch_action::EmitEvent, watch_action::Restart, watch_action::Signal, watch_action::RunScript,
                  watch_action::Fail, watch_action::ArmTimer>;
 
 class TemplateWatcher {
@@ -140,7 +140,7 @@ class TemplateWatcher {
         bool written = false;               // the file exists
         std::optional<int64_t> changed_at;  // its data, for the first time since it was rendered
         std::optional<int64_t> due_at;
-        std::set<templates::Question> asked;
+        std::set<templates::Dependency> asked;
         std::vector<std::string> missing;
     };
     struct Source {
@@ -154,8 +154,8 @@ class TemplateWatcher {
 
     void on(const watch_event::Begin&);
     void on(const watch_event::Rendered&);
-    void on(const watch_event::Answered&);
-    void on(const watch_event::Unanswered&);
+    void on(const watch_event::Fetched&);
+    void on(const watch_event::FetchFailed&);
     void on(const watch_event::Running&);
     void on(const watch_event::VaultTokenReplaced&);
     void on(const watch_event::Ended&);
@@ -176,7 +176,7 @@ class TemplateWatcher {
 
     const SourceRetries retries_;
     std::vector<One> all_;
-    std::map<templates::Question, Source> followed_;
+    std::map<templates::Dependency, Source> followed_;
     uint64_t news_ = 0;  // answers so far
     bool begun_ = false, running_ = false, ready_ = false, failed_ = false;
     std::set<size_t> changed_;              // files that the task has not been told of

@@ -11,10 +11,10 @@
 namespace drover::agent {
 namespace {
 
-using templates::Question;
+using templates::Dependency;
 
-const Question kKey{.kind = Question::Kind::ConsulKey, .name = "key"};
-const Question kVariable{.kind = Question::Kind::Variable, .name = "app"};
+const Dependency kKey{.kind = Dependency::Kind::ConsulKey, .name = "key"};
+const Dependency kVariable{.kind = Dependency::Kind::Variable, .name = "app"};
 
 // Shows actions as words, and lets time pass.
 class Watch {
@@ -32,7 +32,7 @@ class Watch {
             if (const auto* one = std::get_if<watch_action::Forget>(&action))
                 words.push_back("forget " + one->question.name);
             if (std::get_if<watch_action::Ready>(&action)) words.emplace_back("ready");
-            if (const auto* one = std::get_if<watch_action::Tell>(&action)) words.push_back(one->what);
+            if (const auto* one = std::get_if<watch_action::EmitEvent>(&action)) words.push_back(one->what);
             if (std::get_if<watch_action::Restart>(&action)) words.emplace_back("restart");
             if (const auto* one = std::get_if<watch_action::Signal>(&action))
                 words.push_back("signal " + one->signal);
@@ -60,7 +60,7 @@ class Watch {
 
     // The key has changed, and with it so many files; what comes of the last one.
     std::string change_all(size_t count) {
-        (*this)(watch_event::Answered{kKey});
+        (*this)(watch_event::Fetched{kKey});
         std::string out;
         for (size_t i = 0; i < count; ++i) {
             EXPECT_EQ(out, "");
@@ -83,15 +83,15 @@ TEST(TemplateWatcher, AllTemplatesShareTheLimits) {
     many(watch_event::Begin{});
     watch_event::Rendered full;
     for (size_t i = 0; i < kTemplateDependenciesMax; ++i)
-        full.asked.insert({.kind = Question::Kind::Service, .name = std::to_string(i)});
+        full.asked.insert({.kind = Dependency::Kind::Service, .name = std::to_string(i)});
     EXPECT_TRUE(many(full).starts_with("follow 0"));
     EXPECT_TRUE(many.change(1).starts_with("fail the task's templates exceed the limit of 2048"));
 
     Watch large({{}, {}});
     large.start(2);
     large(watch_event::Rendered{.asked = {kVariable}});
-    EXPECT_EQ(large(watch_event::Answered{kKey, kTemplateDataBytesMax}), "render 1");
-    EXPECT_TRUE(large(watch_event::Answered{kVariable, 1})
+    EXPECT_EQ(large(watch_event::Fetched{kKey, kTemplateDataBytesMax}), "render 1");
+    EXPECT_TRUE(large(watch_event::Fetched{kVariable, 1})
                     .starts_with("fail the task's templates exceed the limit of 64 MiB"));
 }
 
@@ -101,13 +101,13 @@ TEST(TemplateWatcher, ATaskStartsWhenAllItsFilesAreWritten) {
     EXPECT_EQ(watch(watch_event::Rendered{.which = 0, .changed = true}), "");
     EXPECT_EQ(watch(watch_event::Rendered{.which = 1, .asked = {kKey}, .missing = {"kv.block(key)"}}),
               "follow key");
-    EXPECT_EQ(watch(watch_event::Answered{kKey}), "render 1");
+    EXPECT_EQ(watch(watch_event::Fetched{kKey}), "render 1");
     EXPECT_EQ(watch(watch_event::Rendered{.which = 1, .asked = {kKey}, .changed = true}), "ready");
     // The files are kept when the task restarts.
     watch(watch_event::Running{});
     watch(watch_event::Ended{});
     EXPECT_EQ(watch(watch_event::Begin{}), "ready");
-    EXPECT_EQ(watch(watch_event::Begin{.anew = true}),
+    EXPECT_EQ(watch(watch_event::Begin{.force = true}),
               "render 0, render 1");  // restart { render_templates = true }
 }
 
@@ -115,7 +115,7 @@ TEST(TemplateWatcher, TwoThatAskTheSameBothHearIt) {
     Watch watch({{}, {}});
     watch(watch_event::Begin{});
     EXPECT_EQ(watch(watch_event::Rendered{.which = 0, .asked = {kKey}, .missing = {"x"}}), "follow key");
-    EXPECT_EQ(watch(watch_event::Answered{kKey}), "render 0");
+    EXPECT_EQ(watch(watch_event::Fetched{kKey}), "render 0");
     EXPECT_EQ(watch(watch_event::Rendered{.which = 1, .asked = {kKey}, .missing = {"x"}}), "render 1");
 }
 
@@ -127,7 +127,7 @@ TEST(TemplateWatcher, WhatIsMissingIsToldAfterAMomentAndWhenItChanges) {
     EXPECT_EQ(watch.after(2 * kSecond), "");
     EXPECT_EQ(watch.after(kSecond), "Missing: a, b, c, and 2 more");
     EXPECT_EQ(watch.after(kMinute), "");
-    EXPECT_EQ(watch(watch_event::Answered{kKey}), "render 0");
+    EXPECT_EQ(watch(watch_event::Fetched{kKey}), "render 0");
     watch(watch_event::Rendered{.which = 0, .asked = {kVariable}, .missing = {"a"}});
     EXPECT_EQ(watch.after(kMinute), "Missing: a");
 }
@@ -149,11 +149,11 @@ TEST(TemplateWatcher, TheSameSignalIsSentOnce) {
 TEST(TemplateWatcher, DataMustBeAtRestButNotForEver) {
     Watch watch({{.wait_min_ns = 5 * kSecond, .wait_max_ns = 12 * kSecond}});
     watch.start(1);
-    EXPECT_EQ(watch(watch_event::Answered{kKey}), "");
+    EXPECT_EQ(watch(watch_event::Fetched{kKey}), "");
     EXPECT_EQ(watch.after(4 * kSecond), "");
-    EXPECT_EQ(watch(watch_event::Answered{kKey}), "");
+    EXPECT_EQ(watch(watch_event::Fetched{kKey}), "");
     EXPECT_EQ(watch.after(4 * kSecond), "");
-    EXPECT_EQ(watch(watch_event::Answered{kKey}), "");
+    EXPECT_EQ(watch(watch_event::Fetched{kKey}), "");
     EXPECT_EQ(watch.after(3 * kSecond), "");
     EXPECT_EQ(watch.after(kSecond), "render 0");
 }
@@ -162,14 +162,14 @@ TEST(TemplateWatcher, AfterAQuietWhileAChangeIsQuickAndAStreamOfThemIsNot) {
     Watch watch({{.wait_min_ns = kMillisecond, .wait_max_ns = 5 * kSecond, .pause_ns = 5 * kSecond}});
     watch.start(1);
     watch.after(kMinute);
-    EXPECT_EQ(watch(watch_event::Answered{kKey}), "");
+    EXPECT_EQ(watch(watch_event::Fetched{kKey}), "");
     EXPECT_EQ(watch.after(kMillisecond), "render 0");
     int renders = 0;
-    watch(watch_event::Answered{kKey});  // while it is being written
+    watch(watch_event::Fetched{kKey});  // while it is being written
     EXPECT_EQ(watch.change(0), "restart");
     for (int i = 0; i < 100; ++i) {
         if (watch.after(kSecond / 5) == "render 0") ++renders, watch.change(0);
-        watch(watch_event::Answered{kKey});
+        watch(watch_event::Fetched{kKey});
     }
     EXPECT_EQ(renders, 4);
 }
@@ -179,31 +179,31 @@ TEST(TemplateWatcher, WhatIsNotAskedAnyMoreIsNotFollowed) {
     watch(watch_event::Begin{});
     EXPECT_EQ(watch(watch_event::Rendered{.which = 0, .asked = {kKey}, .changed = true}), "follow key");
     EXPECT_EQ(watch(watch_event::Rendered{.which = 1, .asked = {kVariable}, .missing = {"x"}}), "follow app");
-    EXPECT_EQ(watch(watch_event::Answered{kVariable}), "render 1");
+    EXPECT_EQ(watch(watch_event::Fetched{kVariable}), "render 1");
     EXPECT_EQ(watch(watch_event::Rendered{.which = 1, .asked = {kVariable}, .changed = true}),
               "forget app, ready");
-    EXPECT_EQ(watch(watch_event::Answered{kVariable}), "");
+    EXPECT_EQ(watch(watch_event::Fetched{kVariable}), "");
 }
 
 TEST(TemplateWatcher, ASourceThatDoesNotAnswerIsAskedAgainMoreAndMoreSeldom) {
     Watch watch({{}}, {.attempts = 3, .backoff_ns = kSecond});
     watch(watch_event::Begin{});
     watch(watch_event::Rendered{.which = 0, .asked = {kKey}, .missing = {"kv.block(key)"}});
-    EXPECT_EQ(watch(watch_event::Unanswered{kKey, "nobody there"}), "");
+    EXPECT_EQ(watch(watch_event::FetchFailed{kKey, "nobody there"}), "");
     EXPECT_EQ(watch.after(kSecond), "follow key");
-    EXPECT_EQ(watch(watch_event::Unanswered{kKey, "nobody there"}), "");
+    EXPECT_EQ(watch(watch_event::FetchFailed{kKey, "nobody there"}), "");
     EXPECT_EQ(watch.after(2 * kSecond), "follow key, Missing: kv.block(key) (nobody there)");
-    EXPECT_EQ(watch(watch_event::Unanswered{kKey, "nobody there"}), "fail nobody there");
+    EXPECT_EQ(watch(watch_event::FetchFailed{kKey, "nobody there"}), "fail nobody there");
 }
 
 TEST(TemplateWatcher, ARunningTaskOutlivesItsSource) {
     Watch watch({{}}, {.attempts = 1});
     watch.start(1);
     for (int i = 0; i < 20; ++i) {
-        EXPECT_EQ(watch(watch_event::Unanswered{kKey, "away"}), "");
+        EXPECT_EQ(watch(watch_event::FetchFailed{kKey, "away"}), "");
         EXPECT_EQ(watch.after(kMinute), "follow key");
     }
-    EXPECT_EQ(watch(watch_event::Answered{kKey}), "render 0");
+    EXPECT_EQ(watch(watch_event::Fetched{kKey}), "render 0");
 }
 
 TEST(TemplateWatcher, AfterTheAgentsDeathOnlyAnotherTextActs) {
@@ -221,7 +221,7 @@ TEST(TemplateWatcher, ARecoveredTaskRunsAndRestartsWithoutItsSource) {
     EXPECT_EQ(watch(watch_event::Begin{.written = {0, 1}}), "render 0");
     watch(watch_event::Running{.recovered = true});
     watch(watch_event::Rendered{.which = 0, .asked = {kKey}, .missing = {"x"}});
-    EXPECT_EQ(watch(watch_event::Unanswered{kKey, "down", Retry::No}), "");
+    EXPECT_EQ(watch(watch_event::FetchFailed{kKey, "down", Retry::No}), "");
     watch(watch_event::Ended{});
     EXPECT_EQ(watch(watch_event::Begin{}), "");
     EXPECT_EQ(watch.after(10 * kSecond), "follow key, Missing: x (down), ready");
@@ -235,7 +235,7 @@ TEST(TemplateWatcher, ARecoveredTaskGetsOnlyItsPendingScripts) {
 }
 
 TEST(TemplateWatcher, TheRestartForANewVaultTokenWaitsForItsSecrets) {
-    const Question secret{.kind = Question::Kind::VaultSecret, .name = "db"};
+    const Dependency secret{.kind = Dependency::Kind::VaultSecret, .name = "db"};
     const watch_event::Rendered written{.which = 0, .asked = {secret}, .changed = true};
     const watch_event::Rendered missing{.which = 0, .asked = {secret}, .missing = {"db"}};
     Watch watch({{.wait_min_ns = kMinute}});
@@ -247,7 +247,7 @@ TEST(TemplateWatcher, TheRestartForANewVaultTokenWaitsForItsSecrets) {
     watch(watch_event::Ended{});
     EXPECT_EQ(watch(watch_event::Begin{.new_environment = true}), "render 0");
     EXPECT_EQ(watch(missing), "");
-    EXPECT_EQ(watch(watch_event::Answered{secret}), "render 0");
+    EXPECT_EQ(watch(watch_event::Fetched{secret}), "render 0");
     EXPECT_EQ(watch(written), "ready");
     EXPECT_EQ(watch(watch_event::Running{}), "");
 }
@@ -256,7 +256,7 @@ TEST(TemplateWatcher, AChangeWhileTheTaskStartsIsNotLost) {
     Watch watch({{}});
     watch(watch_event::Begin{});
     watch.change(0);
-    watch(watch_event::Answered{kKey});
+    watch(watch_event::Fetched{kKey});
     watch.change(0);
     EXPECT_EQ(watch.after(kMinute), "");
     EXPECT_EQ(watch(watch_event::Running{}), "restart");

@@ -13,8 +13,8 @@
 namespace drover::agent {
 namespace {
 
-using templates::Answer;
-using templates::Question;
+using templates::DependencyData;
+using templates::Dependency;
 
 void erase_everywhere(model::Value& value, const std::vector<std::string>& names) {
     if (value.has_list_value())
@@ -27,8 +27,8 @@ void erase_everywhere(model::Value& value, const std::vector<std::string>& names
 }
 
 // Returns a response without the fields that change on every read or repeated registration.
-std::string stable_part(Question::Kind kind, const std::string& text) {
-    using Kind = Question::Kind;
+std::string stable_part(Dependency::Kind kind, const std::string& text) {
+    using Kind = Dependency::Kind;
     const bool vault = kind == Kind::VaultSecret || kind == Kind::VaultSecrets;
     const bool service = kind == Kind::Service || kind == Kind::ConsulHealth || kind == Kind::ConsulConnect;
     if (!vault && !service) return text;
@@ -51,7 +51,7 @@ client::TemplateDigests digests_of(const TemplateOutput& output, const std::stri
     auto input = templates::hmac_sha256(key, output.vault_token);
     for (const auto& [question, answer] : output.read) {
         input += templates::hmac_sha256(key, question.name);
-        input += answer.state == Answer::State::Here ? '+' : '-';
+        input += answer.state == DependencyData::State::Present ? '+' : '-';
         input += templates::hmac_sha256(key, stable_part(question.kind, answer.text));
     }
     client::TemplateDigests digests;
@@ -89,7 +89,7 @@ class FileUpdater {
     // An existing file outlasts errors that only an outage or an agent restart has exposed.
     void fail(const std::string& error) {
         const bool incomplete = std::ranges::any_of(
-            output_.read, [](const auto& entry) { return entry.second.state == Answer::State::Unknown; });
+            output_.read, [](const auto& entry) { return entry.second.state == DependencyData::State::Unknown; });
         if (!update_.inherited && !(incomplete && has_digests())) {
             result_.event.error = error;
             return;
@@ -138,7 +138,7 @@ class FileUpdater {
     bool reads_variable_newer_than(int64_t unix_ns) const {
         return std::ranges::any_of(output_.read, [&](const auto& entry) {
             model::Variable variable;
-            return entry.first.kind == Question::Kind::Variable &&
+            return entry.first.kind == Dependency::Kind::Variable &&
                    model::json::decode(entry.second.text, variable) && variable.modify_time() > unix_ns;
         });
     }

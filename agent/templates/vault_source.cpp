@@ -12,33 +12,33 @@
 namespace drover::agent {
 namespace {
 
-using templates::Answer;
-using templates::Question;
+using templates::DependencyData;
+using templates::Dependency;
 
 constexpr int kNone = 404;
 constexpr int64_t kLookForMissingNs = 5 * kSecond;
 
 // What tells one question from another, in the agent's memory.
-std::string key_of(const Question& question) {
+std::string key_of(const Dependency& question) {
     return fmt::format("{} {} {}", static_cast<int>(question.kind), question.name,
                        join(question.parameters, "\n"));
 }
 
-bool writes(const Question& question) {
-    return question.kind == Question::Kind::VaultCertificate || !question.parameters.empty();
+bool writes(const Dependency& question) {
+    return question.kind == Dependency::Kind::VaultCertificate || !question.parameters.empty();
 }
 
 }  // namespace
 
-Neighbour::Request vault_request(const Question& question, const std::string& mount, bool divided) {
+IntegrationClient::Request vault_request(const Dependency& question, const std::string& mount, bool divided) {
     const auto mark = question.name.find('?');
     auto path = question.name.substr(0, mark);
     const auto query = mark == std::string::npos ? "" : question.name.substr(mark);
-    const bool lists = question.kind == Question::Kind::VaultSecrets;
+    const bool lists = question.kind == Dependency::Kind::VaultSecrets;
     const std::string part = lists ? "metadata/" : "data/";
     if (divided && !starts_with(path + "/", mount + part))
         path = mount + part + (path.size() > mount.size() ? path.substr(mount.size()) : "");
-    Neighbour::Request request{.path = "/v1/" + http::escape_path(path) + query};
+    IntegrationClient::Request request{.path = "/v1/" + http::escape_path(path) + query};
     if (lists) request.path += query.empty() ? "?list=true" : "&list=true";
     if (!writes(question)) return request;
     request.method = "PUT";
@@ -52,7 +52,7 @@ Neighbour::Request vault_request(const Question& question, const std::string& mo
     return request;
 }
 
-void renew_unwatched(const TaskStore& store, const std::set<Question>& questions) {
+void renew_unwatched(const TaskStore& store, const std::set<Dependency>& questions) {
     store.change([&](client::TaskSecrets& record) {
         auto& held = *record.mutable_held();
         for (const auto& question : questions)
@@ -66,7 +66,7 @@ std::shared_ptr<VaultSource> VaultSource::create(const Strand& strand, Task task
     return std::shared_ptr<VaultSource>(new VaultSource(strand, std::move(task)));
 }
 
-void VaultSource::ask(const Question& question, uint64_t index, Done done) {
+void VaultSource::ask(const Dependency& question, uint64_t index, Done done) {
     auto& asked = asked_.try_emplace(question, strand_).first->second;
     asked.done = std::move(done);
     if (index > 0) return wait(question);
@@ -81,13 +81,13 @@ void VaultSource::ask(const Question& question, uint64_t index, Done done) {
         const auto self = weak.lock();
         const auto found = self ? self->asked_.find(question) : decltype(self->asked_.end()){};
         if (self && found != self->asked_.end() && found->second.serial == serial)
-            self->end(found->second, Answer{Answer::State::Here, found->second.held.text()});
+            self->end(found->second, DependencyData{DependencyData::State::Present, found->second.held.text()});
     });
 }
 
 template <class T>
-std::function<void(Result<T>)> VaultSource::guarded(const Question& question,
-                                                    void (VaultSource::*then)(const Question&, Asked&,
+std::function<void(Result<T>)> VaultSource::guarded(const Dependency& question,
+                                                    void (VaultSource::*then)(const Dependency&, Asked&,
                                                                               const Result<T>&)) {
     return [weak = weak_from_this(), question, then,
             serial = asked_.at(question).serial = ++serials_](const Result<T>& result) {
@@ -99,7 +99,7 @@ std::function<void(Result<T>)> VaultSource::guarded(const Question& question,
     };
 }
 
-void VaultSource::call(const Question& question, Neighbour::Request request, Then then) {
+void VaultSource::call(const Dependency& question, IntegrationClient::Request request, Then then) {
     const auto token = task_.tokens->find(task_.owner, Tokens::kVault);
     if (token) {
         request.token = token->secret();
@@ -114,7 +114,7 @@ void VaultSource::call(const Question& question, Neighbour::Request request, The
 
 // ---- waiting for news
 
-void VaultSource::wait(const Question& question) {
+void VaultSource::wait(const Dependency& question) {
     auto& asked = asked_.at(question);
     asked.timer.expires_after(std::chrono::nanoseconds(std::max<int64_t>(asked.look_at - unix_now(), 0)));
     asked.timer.async_wait([weak = weak_from_this(), question,
@@ -127,13 +127,13 @@ void VaultSource::wait(const Question& question) {
     });
 }
 
-void VaultSource::look(const Question& question, Asked& asked) {
+void VaultSource::look(const Dependency& question, Asked& asked) {
     const auto token = task_.tokens->find(task_.owner, Tokens::kVault);
     if (!token || !asked.held.lease().renewable()) return read(question, asked);
     task_.vault->renew_secret(strand_, *token, asked.held, guarded(question, &VaultSource::renewed));
 }
 
-void VaultSource::renewed(const Question& question, Asked& asked, const Result<client::Lease>& lease) {
+void VaultSource::renewed(const Dependency& question, Asked& asked, const Result<client::Lease>& lease) {
     if (!lease && !is_revoked(lease.error().code())) return retry(question, asked);
     if (!lease || is_worn_out(*lease, asked.held.first_length())) return read(question, asked);
     *asked.held.mutable_lease() = *lease;
@@ -143,15 +143,15 @@ void VaultSource::renewed(const Question& question, Asked& asked, const Result<c
     wait(question);
 }
 
-void VaultSource::retry(const Question& question, Asked& asked) {
+void VaultSource::retry(const Dependency& question, Asked& asked) {
     asked.look_at = unix_now() + asked.backoff.next(end_of(asked.held.lease()) - unix_now());
     wait(question);
 }
 
 // ---- reading
 
-void VaultSource::read(const Question& question, Asked& asked) {
-    if (question.kind == Question::Kind::VaultCertificate)
+void VaultSource::read(const Dependency& question, Asked& asked) {
+    if (question.kind == Dependency::Kind::VaultCertificate)
         asked.mount = Mount{"", false};  // no such engine is divided
     if (asked.mount)
         return call(question, vault_request(question, asked.mount->path, asked.mount->divided),
@@ -161,7 +161,7 @@ void VaultSource::read(const Question& question, Asked& asked) {
          &VaultSource::found_mount);
 }
 
-void VaultSource::found_mount(const Question& question, Asked& asked, const Result<http::Response>& answer) {
+void VaultSource::found_mount(const Dependency& question, Asked& asked, const Result<http::Response>& answer) {
     if (!answer) return read_failed(question, asked, answer.error());
     vault::Mount mount;
     if (!model::json::decode(answer->body, mount)) mount.Clear();
@@ -172,34 +172,34 @@ void VaultSource::found_mount(const Question& question, Asked& asked, const Resu
     read(question, asked);
 }
 
-void VaultSource::found(const Question& question, Asked& asked, const Result<http::Response>& answer) {
+void VaultSource::found(const Dependency& question, Asked& asked, const Result<http::Response>& answer) {
     if (!answer) return read_failed(question, asked, answer.error());
     asked.backoff.reset();
     asked.held.Clear();
     if (answer->status == kNone) {
         asked.look_at = unix_now() + kLookForMissingNs;
-        return end(asked, Answer{Answer::State::Absent});
+        return end(asked, DependencyData{DependencyData::State::Absent});
     }
     auto lifetime = vault_lifetime({.body = answer->body,
                                     .write = writes(question),
                                     .key_value = asked.mount->key_value,
                                     .received_at = unix_now()},
-                                   task_.look_every_ns);
+                                   task_.poll_interval_ns);
     asked.held = std::move(lifetime.secret);
     asked.look_at = refresh_at(asked.held);
     if (!lifetime.repeatable) hold(question, asked);
-    end(asked, Answer{Answer::State::Here, answer->body});
+    end(asked, DependencyData{DependencyData::State::Present, answer->body});
 }
 
 // While the previous secret is valid, the caller keeps it and sees no error.
-void VaultSource::read_failed(const Question& question, Asked& asked, const Error& why) {
+void VaultSource::read_failed(const Dependency& question, Asked& asked, const Error& why) {
     const auto& held = asked.held;
     if (held.has_lease() && !held.polled() && !is_over(held.lease(), unix_now()))
         return retry(question, asked);
     end(asked, why);
 }
 
-void VaultSource::hold(const Question& question, Asked& asked) {
+void VaultSource::hold(const Dependency& question, Asked& asked) {
     if (task_.read_once) asked.held.set_unattended(true);
     task_.tokens->secrets().change(task_.owner, [&](client::TaskSecrets& secrets) {
         auto& held = *secrets.mutable_held();
@@ -214,7 +214,7 @@ void VaultSource::hold(const Question& question, Asked& asked) {
     if (task_.read_once) task_.tokens->renew_unattended(task_.owner);
 }
 
-void VaultSource::end(Asked& asked, Result<Answer> answer) {
+void VaultSource::end(Asked& asked, Result<DependencyData> answer) {
     const auto done = std::exchange(asked.done, nullptr);
     if (done) done(++asked.index, std::move(answer));
 }

@@ -9,10 +9,10 @@
 namespace drover::agent {
 namespace {
 
-using templates::Question;
-using Kind = Question::Kind;
+using templates::Dependency;
+using Kind = Dependency::Kind;
 
-std::string asked(const Question& question, const std::string& mount, bool divided) {
+std::string asked(const Dependency& question, const std::string& mount, bool divided) {
     const auto request = vault_request(question, mount, divided);
     return fmt::format("{} {}{}{}", request.method, request.path, request.body.empty() ? "" : " ",
                        request.body);

@@ -35,10 +35,10 @@ std::string cluster_of(const agentconfig::Vault& block) {
     return block.name().empty() ? kDefaultCluster : block.name();
 }
 
-Result<Neighbour::Options> options_of(const agentconfig::Vault& block) {
+Result<IntegrationClient::Options> options_of(const agentconfig::Vault& block) {
     const auto name = cluster_of(block);
     const auto shown = name == kDefaultCluster ? "Vault" : fmt::format("Vault {:?}", name);
-    Neighbour::Options options{.name = shown,
+    IntegrationClient::Options options{.name = shown,
                                .component = "client.vault",
                                .while_away = "tasks that need it wait, those that run go on",
                                .url = {},
@@ -151,7 +151,7 @@ void VaultClient::renew_secret(const Strand& strand, const client::Token& token,
          });
 }
 
-void VaultClient::give_back(const Strand& strand, const client::Token& token,
+void VaultClient::revoke(const Strand& strand, const client::Token& token,
                             std::function<void(Status)> done) const {
     call(strand,
          {.method = "POST",

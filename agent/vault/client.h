@@ -15,7 +15,7 @@ class Vault;
 
 namespace drover::agent {
 
-class VaultClient final : public Neighbour, public TokenIssuer {
+class VaultClient final : public IntegrationClient, public TokenIssuer {
  public:
     // Those that are enabled, by the names that jobs have for them. InvalidArgument: a block cannot be used.
     using All = std::map<std::string, std::shared_ptr<const VaultClient>>;
@@ -25,7 +25,7 @@ class VaultClient final : public Neighbour, public TokenIssuer {
     void renew(const Strand& strand, const client::Token& token, Done done) const override;
     void renew_secret(const Strand& strand, const client::Token& token, const client::HeldAnswer& secret,
                       LeaseDone done) const override;
-    void give_back(const Strand& strand, const client::Token& token,
+    void revoke(const Strand& strand, const client::Token& token,
                    std::function<void(Status)> done) const override;
 
     // The namespace's header; none for the one at the top.
@@ -37,7 +37,7 @@ class VaultClient final : public Neighbour, public TokenIssuer {
         std::string login_path;   // "/v1/auth/jwt-nomad/login"
         std::string role, space;  // of tasks that name none
     };
-    VaultClient(Options options, Own own) : Neighbour(std::move(options)), own_(std::move(own)) {}
+    VaultClient(Options options, Own own) : IntegrationClient(std::move(options)), own_(std::move(own)) {}
     void ask_token(const Strand& strand, Request request, client::Token known, Done done) const;
 
     const Own own_;

@@ -68,7 +68,7 @@ VaultLifetime vault_lifetime(const VaultResponse& response, int64_t poll_ns) {
 }
 
 int64_t refresh_at(const client::HeldAnswer& secret) {
-    return secret.polled() ? end_of(secret.lease()) : care_at(secret.lease());
+    return secret.polled() ? end_of(secret.lease()) : renewal_time(secret.lease());
 }
 
 }  // namespace drover::agent

@@ -30,7 +30,7 @@ Result<model::HostVolume> read_volume_record(const std::string& file) {
 // Waits for the plugin that a killed agent has left running, as long as one may take. Who holds the lock
 // after that hangs, or is a daemon that the plugin has started, and gets to keep that file.
 Result<UniqueFd> lock_volume(const std::string& file, const std::function<bool()>& given_up) {
-    const int64_t end = mono_now() + oneshot::kWorkNs;
+    const int64_t end = mono_now() + oneshot::kDefaultTimeoutNs;
     while (!given_up || !given_up()) {
         UniqueFd fd(::open(file.c_str(), O_RDONLY | O_CREAT | O_CLOEXEC, 0600));
         if (!fd) return Error::from_errno("open " + file);
@@ -42,11 +42,11 @@ Result<UniqueFd> lock_volume(const std::string& file, const std::function<bool()
     return make_error(Code::Cancelled, "the agent ends");
 }
 
-oneshot::Texts volume_environment(const VolumePlugins& plugins, const model::HostVolume& volume) {
+oneshot::StringMap volume_environment(const VolumePlugins& plugins, const model::HostVolume& volume) {
     model::MapValue parameters;
     for (const auto& [name, value] : volume.parameters())
         (*parameters.mutable_fields())[name].set_string_value(value);
-    oneshot::Texts out = {
+    oneshot::StringMap out = {
         {"DHV_VOLUMES_DIR", plugins.volumes_dir}, {"DHV_PLUGIN_DIR", plugins.plugin_dir},
         {"DHV_NAMESPACE", volume.namespace_()},   {"DHV_VOLUME_NAME", volume.name()},
         {"DHV_VOLUME_ID", volume.id()},           {"DHV_NODE_ID", volume.node_id()},

@@ -231,7 +231,7 @@ void follow_log(const ExchangePtr& exchange) {
             queue->wake.wait_for(lock, kHeartbeat, [&] { return queue->ended || !queue->lines.empty(); });
             std::string data;
             if (auto lost = std::exchange(queue->dropped, 0))
-                data = log::line_of(format, log::Level::Warn, "http",
+                data = log::format_log_line(format, log::Level::Warn, "http",
                                     "lines were dropped, the reader is too slow", {{"lines", lost}});
             for (auto& line : std::exchange(queue->lines, {})) {
                 data += line;

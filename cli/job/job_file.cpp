@@ -188,7 +188,7 @@ Status read_job_file(Invocation& in, const std::string& path, model::Job& job,
 void add_config_places(const std::string& path, const model::JobSubmission& submission,
                        google::protobuf::Map<std::string, std::string>& out) {
     if (submission.format() == "json") return;
-    const auto places = jobspec::task_config_places(submission.source(), shown_name(path));
+    const auto places = jobspec::task_config_locations(submission.source(), shown_name(path));
     out.insert(places.begin(), places.end());
 }
 

@@ -203,7 +203,7 @@ int snapshot_inspect(Invocation& in) {
 int snapshot_state(Invocation& in) {
     const auto file = open_snapshot(in);
     if (!file) return kExitError;
-    const auto done = server::read_saved_state(file.get(), in.args[0], in.text("filter"), in.io.out);
+    const auto done = server::read_snapshot_state(file.get(), in.args[0], in.text("filter"), in.io.out);
     return done ? kExitOk : fail(in, "Failed to read the state: {}", done.error().message());
 }
 

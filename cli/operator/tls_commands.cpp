@@ -57,7 +57,7 @@ int show(Invocation& in, bool authority) {
     const auto pem = read_file(in.args[0], kPemBytesMax);
     const auto read = pem ? tls::read_certificates(*pem) : Result<std::vector<tls::X509Ptr>>(pem.error());
     if (!read) return fail(in, "Error reading the certificate: {}: {}", in.args[0], read.error().message());
-    const auto facts = tls::facts_of(read->front().get());
+    const auto facts = tls::certificate_info(read->front().get());
     std::vector<Row> rows = {{"Serial Number", facts.serial},
                              {"Issuer CN", facts.issuer_common_name},
                              {"Common Name", facts.subject},

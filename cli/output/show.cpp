@@ -253,7 +253,7 @@ std::string next_launch_text(const model::PeriodicConfig& periodic, int64_t now_
     if (!next) return "unknown: " + next.error().message();
     if (*next == 0) return "none";
     const int64_t left = *next - now_ns / kSecond * kSecond;
-    return fmt::format("{} ({} from now)", model::launch_text(periodic, *next), format_duration(left));
+    return fmt::format("{} ({} from now)", model::format_launch_time(periodic, *next), format_duration(left));
 }
 
 std::string device_attributes(const google::protobuf::RepeatedPtrField<model::NodeDeviceResource>& devices) {

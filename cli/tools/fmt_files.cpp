@@ -58,7 +58,7 @@ class FmtRun {
     }
     Status file(const std::string& path) {
         DROVER_TRY(const auto text, read_file(path, hcl::kSourceBytesMax));
-        DROVER_TRY(const auto laid, hcl::lay_out(text, path));
+        DROVER_TRY(const auto laid, hcl::format_source(text, path));
         if (!in_.on("check") && !in_.on("write") && !in_.on("list")) in_.io.out(laid);
         if (laid == text) return {};
         differs_ = true;
@@ -70,7 +70,7 @@ class FmtRun {
         std::string text(hcl::kSourceBytesMax + 1, '\0');  // one more, which the parser refuses
         in_.io.in->read(text.data(), static_cast<std::streamsize>(text.size()));
         text.resize(static_cast<size_t>(in_.io.in->gcount()));
-        DROVER_TRY(const auto laid, hcl::lay_out(text, "<stdin>"));
+        DROVER_TRY(const auto laid, hcl::format_source(text, "<stdin>"));
         differs_ = differs_ || laid != text;
         if (!in_.on("check")) in_.io.out(laid);
         return {};

@@ -92,12 +92,12 @@ Status submit_sim_job(sim::Servers& servers, const model::Job& job) {
     if (!job.namespace_().empty() && !servers.state()->namespaces.get(job.namespace_())) {
         cluster::PutNamespaceRequest request;
         request.mutable_namespace_()->set_name(job.namespace_());
-        DROVER_CHECK(servers.ask<cluster::WriteMeta>("Namespaces.Put", std::move(request)));
+        DROVER_CHECK(servers.call_sync<cluster::WriteMeta>("Namespaces.Put", std::move(request)));
     }
     cluster::JobRegisterRequest request;
     *request.mutable_job() = job;
     request.mutable_write()->set_namespace_(job.namespace_());
-    const auto answer = servers.ask<cluster::JobRegisterResponse>("Job.Register", std::move(request));
+    const auto answer = servers.call_sync<cluster::JobRegisterResponse>("Job.Register", std::move(request));
     if (!answer) return make_error(answer.error().code(), "job {:?}: {}", job.id(), answer.error().message());
     return {};
 }
@@ -200,10 +200,10 @@ Result<int> run_simulation(Invocation& in) {
     server::ServerOptions options;
     options.config = std::make_shared<agentconfig::AgentConfig>(jobspec::default_agent_config());
     DROVER_TRY(const auto servers, sim::Servers::start(world, std::move(options), 1));
-    const sim::Site site{
+    const sim::Environment site{
         .runtime = world, .timers = *timers, .cluster = *servers, .batch_time = in.number("batch-time")};
     std::deque<sim::Machine> machines;
-    for (auto& node : nodes_for(in, world, jobs)) machines.emplace_back(site, std::move(node)).switch_on();
+    for (auto& node : nodes_for(in, world, jobs)) machines.emplace_back(site, std::move(node)).power_on();
     while (servers->state()->nodes.size() < machines.size()) world.run_for(kSecond);
     for (const auto& job : jobs) DROVER_CHECK(submit_sim_job(*servers, job));
 
@@ -212,8 +212,8 @@ Result<int> run_simulation(Invocation& in) {
     for (int64_t i = 0; i < failures; ++i) {
         auto& machine = machines[world.random() % machines.size()];
         const auto at = static_cast<int64_t>(world.random() % static_cast<uint64_t>(length));
-        world.after(at, [&machine] { machine.switch_off(); });
-        world.after(at + kSimulatedRepair, [&machine] { machine.switch_on(); });
+        world.after(at, [&machine] { machine.power_off(); });
+        world.after(at + kSimulatedRepair, [&machine] { machine.power_on(); });
     }
     SimTally tally;
     for (int64_t time = 0; time < length;) {

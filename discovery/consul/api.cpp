@@ -30,7 +30,7 @@ std::string requested_namespace(const api::Request& request) {
 // One question to the catalogue, as its parameters narrow it.
 struct Query {
     const Self& self;
-    const Catalogue& catalogue;
+    const Catalog& catalog;
     const api::Request& request;
     std::string of;  // the last part of the path: a service, a node, a state
     std::string ns;
@@ -47,7 +47,7 @@ struct Query {
     // Of the service that is asked for.
     std::vector<const Instance*> instances() const {
         std::vector<const Instance*> out;
-        const auto* service = catalogue.find(ns, of);
+        const auto* service = catalog.find(ns, of);
         if (service == nullptr) return out;
         const auto tags = request.params("tag");
         for (const auto& instance : service->instances) {
@@ -63,14 +63,14 @@ struct Query {
     }
     std::vector<const Instance*> instances_on(const Node& node) const {
         std::vector<const Instance*> out;
-        for (const auto& [name, service] : catalogue.services(ns))
+        for (const auto& [name, service] : catalog.services(ns))
             for (const auto& instance : service.instances)
                 if (instance.node->id == node.id) out.push_back(&instance);
         return out;
     }
     // By name or id; null when there is none.
     const Node* node() const {
-        for (const auto& [name, node] : catalogue.nodes())
+        for (const auto& [name, node] : catalog.nodes())
             if ((name == to_lower(of) || node->id == of) && takes(*node)) return node.get();
         return nullptr;
     }
@@ -109,7 +109,7 @@ std::string json_texts(const std::set<std::string>& texts) {
 
 Body catalog_nodes(const Query& query) {
     std::vector<consul::Node> nodes;
-    for (const auto& [name, node] : query.catalogue.nodes())
+    for (const auto& [name, node] : query.catalog.nodes())
         if (query.takes(*node)) nodes.push_back(view_node(*node));
     return list(query, std::move(nodes));
 }
@@ -117,7 +117,7 @@ Body catalog_nodes(const Query& query) {
 // Every name with the tags of its instances.
 Body catalog_services(const Query& query) {
     std::vector<consul::CatalogService> services;
-    for (const auto& [name, service] : query.catalogue.services(query.ns))
+    for (const auto& [name, service] : query.catalog.services(query.ns))
         for (const auto& instance : service.instances)
             if (query.takes(*instance.node)) services.push_back(view_catalogue_service(instance));
     DROVER_TRY(const auto taken, filtered(query, std::move(services)));
@@ -200,9 +200,9 @@ Body health_state(const Query& query) {
         return make_error(Code::InvalidArgument,
                           "state \"{}\": any, passing, warning or critical is expected", query.of);
     std::vector<consul::Check> checks;
-    for (const auto& [name, node] : query.catalogue.nodes())
+    for (const auto& [name, node] : query.catalog.nodes())
         if (query.takes(*node)) checks.push_back(view_node_check(*node));
-    for (const auto& [name, service] : query.catalogue.services(query.ns))
+    for (const auto& [name, service] : query.catalog.services(query.ns))
         for (const auto& instance : service.instances)
             if (query.takes(*instance.node)) append(checks, view_checks(instance));
     std::erase_if(checks, [&](const auto& check) { return query.of != "any" && check.status() != query.of; });
@@ -211,7 +211,7 @@ Body health_state(const Query& query) {
 
 std::set<std::string> datacenters(const Query& query) {
     std::set<std::string> names{query.self.datacenter};
-    for (const auto& [name, node] : query.catalogue.nodes()) names.insert(node->datacenter);
+    for (const auto& [name, node] : query.catalog.nodes()) names.insert(node->datacenter);
     return names;
 }
 
@@ -289,10 +289,10 @@ void refuse(const ExchangePtr& exchange, const std::string& path) {
 }
 
 void answer(const ExchangePtr& exchange, const Route& route, const std::string& of, const Self& self,
-            const CataloguePtr& catalogue) {
-    if (!catalogue) return exchange->fail(500, "No cluster leader: no server of drover has answered yet");
+            const CataloguePtr& catalog) {
+    if (!catalog) return exchange->fail(500, "No cluster leader: no server of drover has answered yet");
     const auto& request = exchange->request;
-    Query query{self, *catalogue, request, of, requested_namespace(request), request.param_or("dc", ""), {}};
+    Query query{self, *catalog, request, of, requested_namespace(request), request.param_or("dc", ""), {}};
     for (const auto& pair : request.params("node-meta")) {
         const auto colon = pair.find(':');
         query.node_meta.emplace_back(pair.substr(0, colon),
@@ -302,7 +302,7 @@ void answer(const ExchangePtr& exchange, const Route& route, const std::string& 
         return exchange->fail(500, "No path to datacenter");
     auto body = route.answer(query);
     if (!body) return exchange->fail(400, body.error().message());
-    const uint64_t index = route.of_service ? catalogue->index_of(query.ns, of) : catalogue->index();
+    const uint64_t index = route.of_service ? catalog->index_of(query.ns, of) : catalog->index();
     exchange->reply_json(std::move(*body), {{"X-Consul-Index", std::to_string(index)},
                                             {"X-Consul-KnownLeader", "true"},
                                             {"X-Consul-LastContact", "0"}});
@@ -335,14 +335,14 @@ void Api::handle(const ExchangePtr& exchange) {
         if (!wait_ns || *wait_ns < 0) return exchange->fail(400, "Invalid wait time");
         wait.wait_ns = *wait_ns == 0 ? kWaitNsDefault : std::min(*wait_ns, kWaitNsMax);
     }
-    wait.index_of = [ns, of = route->of_service ? of : ""](const Catalogue& catalogue) {
-        return of.empty() ? catalogue.index() : catalogue.index_of(ns, of);
+    wait.index_of = [ns, of = route->of_service ? of : ""](const Catalog& catalog) {
+        return of.empty() ? catalog.index() : catalog.index_of(ns, of);
     };
     wait.cancel = exchange->cancel;
-    wait.done = [this, exchange, route, of](const CataloguePtr& catalogue) {
+    wait.done = [this, exchange, route, of](const CataloguePtr& catalog) {
         // Writing a long list is the work of the threads of this server, not of who brings the news.
-        const auto respond = [this, exchange, route, of, catalogue] {
-            answer(exchange, *route, of, self_, catalogue);
+        const auto respond = [this, exchange, route, of, catalog] {
+            answer(exchange, *route, of, self_, catalog);
         };
         if (exchange->request.param_or("filter", "").empty()) return exchange->post(respond);
         // A filter can take seconds, which would stall other connections.

@@ -41,7 +41,7 @@ class DnsTest : public ::testing::Test {
     Reply ask(const std::string& bytes, size_t tcp_bytes = 0) {
         const auto parsed = read_question(bytes);
         EXPECT_TRUE(parsed);
-        auto written = write_answer(*parsed, resolve(*parsed, &catalogue(), random_),
+        auto written = write_answer(*parsed, resolve(*parsed, &catalog(), random_),
                                     tcp_bytes != 0 ? tcp_bytes : parsed->udp_bytes_max);
         ns_msg message;
         const auto* begin = reinterpret_cast<const u_char*>(written.data());
@@ -77,13 +77,13 @@ class DnsTest : public ::testing::Test {
     bool servers_have_acls_ = false;
 
  private:
-    const Catalogue& catalogue() {
+    const Catalog& catalog() {
         auto services = std::make_shared<cluster::ServiceInstancesResponse>();
         services->mutable_services()->Assign(services_.begin(), services_.end());
         services->set_acl_enabled(servers_have_acls_);
         auto nodes = std::make_shared<cluster::NodeListResponse>();
         nodes->mutable_nodes()->Assign(nodes_.begin(), nodes_.end());
-        catalogue_ = std::make_unique<Catalogue>(services, nodes, nullptr, path_);
+        catalogue_ = std::make_unique<Catalog>(services, nodes, nullptr, path_);
         return *catalogue_;
     }
     static std::vector<std::string> records(ns_msg& message, ns_sect section) {
@@ -107,7 +107,7 @@ class DnsTest : public ::testing::Test {
     }
 
     std::minstd_rand random_{7};
-    std::unique_ptr<Catalogue> catalogue_;
+    std::unique_ptr<Catalog> catalogue_;
 };
 
 class DnsNamespaceTest : public DnsTest {
@@ -258,9 +258,9 @@ TEST_F(DnsTest, EachInstanceIsFirstAtTimes) {
         const auto parsed = read_question(bytes);
         auto services = std::make_shared<cluster::ServiceInstancesResponse>();
         services->mutable_services()->Assign(services_.begin(), services_.end());
-        const Catalogue catalogue(services, std::make_shared<cluster::NodeListResponse>(), nullptr);
+        const Catalog catalog(services, std::make_shared<cluster::NodeListResponse>(), nullptr);
         static std::minstd_rand random{3};
-        first.insert(std::get<Address>(resolve(*parsed, &catalogue, random).answers.at(0).data).bytes);
+        first.insert(std::get<Address>(resolve(*parsed, &catalog, random).answers.at(0).data).bytes);
     }
     EXPECT_EQ(first.size(), 2u);
 }

@@ -8,7 +8,7 @@
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     using namespace drover::discovery;
-    static const Catalogue* const kCatalogue = [] {
+    static const Catalog* const kCatalogue = [] {
         auto services = std::make_shared<drover::cluster::ServiceInstancesResponse>();
         for (int i = 1; i < 100; ++i) {
             auto& service = *services->add_services();
@@ -17,7 +17,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
             service.set_address(i % 3 == 0 ? "host.example" : i % 2 == 0 ? "2001:db8::1" : "192.0.2.1");
             service.set_port(i);
         }
-        return new Catalogue(services, std::make_shared<drover::cluster::NodeListResponse>(), nullptr);
+        return new Catalog(services, std::make_shared<drover::cluster::NodeListResponse>(), nullptr);
     }();
     static std::minstd_rand random;
     const auto question = dns::read_question({reinterpret_cast<const char*>(data), size});

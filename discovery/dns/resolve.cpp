@@ -77,8 +77,8 @@ std::optional<Scope> parse_scope(const Name& name) {
 
 class Resolver {
  public:
-    Resolver(const Question& question, const Catalogue& catalogue, std::minstd_rand& random)
-        : question_(question), catalogue_(catalogue), random_(random), domain_(question.name.back()) {}
+    Resolver(const Question& question, const Catalog& catalog, std::minstd_rand& random)
+        : question_(question), catalogue_(catalog), random_(random), domain_(question.name.back()) {}
 
     Answer run() {
         const Name& name = question_.name;
@@ -188,7 +188,7 @@ class Resolver {
     }
 
     const Question& question_;
-    const Catalogue& catalogue_;
+    const Catalog& catalogue_;
     std::minstd_rand& random_;
     const std::string domain_;  // as the asker writes it
     std::string datacenter_;
@@ -206,14 +206,14 @@ Answer refusal(Rcode code) {
 
 }  // namespace
 
-Answer resolve(const Question& question, const Catalogue* catalogue, std::minstd_rand& random) {
+Answer resolve(const Question& question, const Catalog* catalog, std::minstd_rand& random) {
     if (question.fault != Rcode::NoError) return refusal(question.fault);
     const bool ours =
         question.network == kInternet && !question.name.empty() &&
         (same_text(question.name.back(), "consul") || same_text(question.name.back(), "drover"));
     if (!ours) return refusal(Rcode::Refused);
-    if (catalogue == nullptr) return refusal(Rcode::ServFail);
-    return Resolver(question, *catalogue, random).run();
+    if (catalog == nullptr) return refusal(Rcode::ServFail);
+    return Resolver(question, *catalog, random).run();
 }
 
 }  // namespace drover::discovery::dns

@@ -17,6 +17,6 @@
 namespace drover::discovery::dns {
 
 // The instances come in random order. `catalogue` may be null: nothing is known yet.
-Answer resolve(const Question& question, const Catalogue* catalogue, std::minstd_rand& random);
+Answer resolve(const Question& question, const Catalog* catalog, std::minstd_rand& random);
 
 }  // namespace drover::discovery::dns

@@ -10,8 +10,8 @@
 namespace drover::acl {
 namespace {
 
-Rights rights_of(const std::vector<std::string>& policies) {
-    Rights out;
+Permissions rights_of(const std::vector<std::string>& policies) {
+    Permissions out;
     for (const auto& text : policies) {
         const auto rules = parse_policy(text, "policy");
         EXPECT_TRUE(rules) << rules.error().message();
@@ -20,8 +20,8 @@ Rights rights_of(const std::vector<std::string>& policies) {
     return out;
 }
 
-bool may(const Rights& rights, std::string_view need, std::string_view name = "default") {
-    const auto parsed = Need::parse(need);
+bool may(const Permissions& rights, std::string_view need, std::string_view name = "default") {
+    const auto parsed = RequiredCapability::parse(need);
     EXPECT_TRUE(parsed) << need;
     return parsed && rights.may(*parsed, name);
 }
@@ -31,7 +31,7 @@ std::string mistake(const std::string& text) {
     return rules ? "" : rules.error().message();
 }
 
-TEST(Rights, LevelsStandForCapabilities) {
+TEST(Permissions, LevelsStandForCapabilities) {
     const auto read = rights_of({R"(namespace "default" { policy = "read" })"});
     EXPECT_TRUE(may(read, "read-job"));
     EXPECT_TRUE(may(read, "submit-job|read-job"));
@@ -46,12 +46,12 @@ TEST(Rights, LevelsStandForCapabilities) {
     EXPECT_TRUE(may(scale, "scale-job"));
     EXPECT_FALSE(may(scale, "list-jobs"));
     EXPECT_FALSE(may(write, "management"));
-    EXPECT_TRUE(may(Rights(true), "management"));
-    EXPECT_TRUE(may(Rights(), "open"));
-    EXPECT_FALSE(may(Rights(), "read-job"));
+    EXPECT_TRUE(may(Permissions(true), "management"));
+    EXPECT_TRUE(may(Permissions(), "open"));
+    EXPECT_FALSE(may(Permissions(), "read-job"));
 }
 
-TEST(Rights, PoliciesAddUpAndDenyStays) {
+TEST(Permissions, PoliciesAddUpAndDenyStays) {
     const auto both = rights_of({R"(namespace "default" { policy = "read" })",
                                  R"(namespace "default" { capabilities = ["submit-job"] })"});
     EXPECT_TRUE(may(both, "read-job"));
@@ -63,7 +63,7 @@ TEST(Rights, PoliciesAddUpAndDenyStays) {
     }
 }
 
-TEST(Rights, TheClosestNameCountsAlone) {
+TEST(Permissions, TheClosestNameCountsAlone) {
     const auto rights = rights_of({R"(
         namespace "*" { policy = "deny" }
         namespace "team-*" { policy = "read" }
@@ -76,13 +76,13 @@ TEST(Rights, TheClosestNameCountsAlone) {
     EXPECT_TRUE(may(rights, "list-jobs", "team-a1"));
     EXPECT_TRUE(may(rights, "submit-job", "team-b"));
     EXPECT_TRUE(may(rights, "submit-job", "prod-x"));
-    EXPECT_TRUE(rights.may_somewhere(*Need::parse("submit-job")));
-    EXPECT_FALSE(rights.may_somewhere(*Need::parse("alloc-node-exec")));
-    EXPECT_TRUE(rights.sees_namespace("team-a1"));
-    EXPECT_FALSE(rights.sees_namespace("default"));
+    EXPECT_TRUE(rights.may_in_any_namespace(*RequiredCapability::parse("submit-job")));
+    EXPECT_FALSE(rights.may_in_any_namespace(*RequiredCapability::parse("alloc-node-exec")));
+    EXPECT_TRUE(rights.may_see_namespace("team-a1"));
+    EXPECT_FALSE(rights.may_see_namespace("default"));
 }
 
-TEST(Rights, LevelsOfTheRest) {
+TEST(Permissions, LevelsOfTheRest) {
     const auto rights = rights_of(
         {R"(agent { policy = "read" } node { policy = "write" } quota { policy = "deny" } plugin { policy = "read" }
             operator { policy = "deny" capabilities = ["snapshot-save"] })",
@@ -99,7 +99,7 @@ TEST(Rights, LevelsOfTheRest) {
     EXPECT_FALSE(may(rights_of({R"(plugin { policy = "write" })"}), "plugin:list"));
 }
 
-TEST(Rights, VariablesHaveRulesOfTheirOwn) {
+TEST(Permissions, VariablesHaveRulesOfTheirOwn) {
     const auto list = *capability(Scope::Variables, "list");
     const auto read = *capability(Scope::Variables, "read");
     const auto write = *capability(Scope::Variables, "write");
@@ -147,9 +147,9 @@ TEST(PolicyText, SaysWhereAMistakeIs) {
 TEST(PolicyText, EachRightOfAnRpcIsKnown) {
     for (const char* text :
          {"submit-job|register-job", "client|read-job", "each", "variables:list", "operator:write"})
-        EXPECT_TRUE(Need::parse(text)) << text;
+        EXPECT_TRUE(RequiredCapability::parse(text)) << text;
     for (const char* text : {"", "submit", "node:submit-job", "read-job|node:read", "x:read"})
-        EXPECT_FALSE(Need::parse(text)) << text;
+        EXPECT_FALSE(RequiredCapability::parse(text)) << text;
 }
 
 }  // namespace

@@ -8,9 +8,9 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     using namespace drover;
     const auto rules = acl::parse_policy({reinterpret_cast<const char*>(data), size}, "policy");
     if (!rules) return 0;
-    acl::Rights rights;
+    acl::Permissions rights;
     rights.add(*rules);
-    static_cast<void>(rights.may(*acl::Need::parse("read-job"), "default"));
+    static_cast<void>(rights.may(*acl::RequiredCapability::parse("read-job"), "default"));
     static_cast<void>(rights.may_use_variable(1, "default", "a/b"));
     return 0;
 }

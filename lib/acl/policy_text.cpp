@@ -98,7 +98,7 @@ void read_rule(const hcl::Block& block, const hcl::EvalContext& context, Message
             check_word(reflection->GetString(message, field), "policy", accepted_levels(kind->scope),
                        attribute.range, diagnostics);
         if (attribute.name != "capabilities") continue;
-        auto known = capability_words(kind->scope);
+        auto known = capability_names(kind->scope);
         known.emplace_back("deny");
         for (int i = 0; i < reflection->FieldSize(message, field); ++i)
             check_word(reflection->GetRepeatedString(message, field, i), "capability", known, attribute.range,

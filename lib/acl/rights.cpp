@@ -28,7 +28,7 @@ class VariableName {
 
 }  // namespace
 
-const Rights::Rule* Rights::Rules::of(std::string_view name) const {
+const Permissions::Rule* Permissions::Rules::of(std::string_view name) const {
     if (const auto found = exact.find(name); found != exact.end()) return &found->second;
     const Rule* closest = nullptr;
     size_t least = 0;
@@ -44,7 +44,7 @@ const Rights::Rule* Rights::Rules::of(std::string_view name) const {
 }
 
 template <class Policy>
-void Rights::add_to(Rules& rules, Scope scope, const Policy& policy) {
+void Permissions::add_to(Rules& rules, Scope scope, const Policy& policy) {
     auto& rule = (policy.name().find('*') == std::string::npos ? rules.exact : rules.globs)[policy.name()];
     rule.denied |= policy.policy() == "deny";
     rule.granted |= level(scope, policy.policy()).value_or(0);
@@ -54,12 +54,12 @@ void Rights::add_to(Rules& rules, Scope scope, const Policy& policy) {
     }
 }
 
-void Rights::add_level(Scope scope, std::string_view word) {
+void Permissions::add_level(Scope scope, std::string_view word) {
     denied_[at(scope)] |= word == "deny";
     levels_[at(scope)] |= level(scope, word).value_or(0);
 }
 
-void Rights::add(const model::PolicyRules& policy) {
+void Permissions::add(const model::PolicyRules& policy) {
     for (const auto& rule : policy.namespaces()) {
         add_to(named_[at(Scope::Namespace)], Scope::Namespace, rule);
         for (const auto& path : rule.variables().paths()) {
@@ -81,23 +81,23 @@ void Rights::add(const model::PolicyRules& policy) {
         operator_capabilities_ |= capability(Scope::Operator, word).value_or(0);
 }
 
-void Rights::add_own_variable(std::string_view ns, std::string_view path) {
+void Permissions::add_own_variable(std::string_view ns, std::string_view path) {
     own_variables_[std::string(VariableName(ns, path).text())] = *capability(Scope::Variables, "read");
 }
 
-bool Rights::may(const Need& need, std::string_view name) const {
+bool Permissions::may(const RequiredCapability& need, std::string_view name) const {
     if (need.open || management_) return true;
     if (need.scope == Scope::Variables) return false;  // they have a path: may_use_variable()
     if (need.scope <= Scope::HostVolume) {
         const auto* rule = named_[at(need.scope)].of(name);
         return rule && (rule->bits() & need.any_of) != 0;
     }
-    Bits granted = denied_[at(need.scope)] ? 0 : levels_[at(need.scope)];
+    CapabilitySet granted = denied_[at(need.scope)] ? 0 : levels_[at(need.scope)];
     if (need.scope == Scope::Operator) granted |= operator_capabilities_;
     return (granted & need.any_of) != 0;
 }
 
-bool Rights::may_somewhere(const Need& need) const {
+bool Permissions::may_in_any_namespace(const RequiredCapability& need) const {
     if (need.open || management_) return true;
     if (need.scope > Scope::HostVolume) return may(need);
     const auto grants = [&](const auto& entry) { return (entry.second.bits() & need.any_of) != 0; };
@@ -106,13 +106,13 @@ bool Rights::may_somewhere(const Need& need) const {
            std::any_of(rules.globs.begin(), rules.globs.end(), grants);
 }
 
-bool Rights::sees_namespace(std::string_view name) const {
+bool Permissions::may_see_namespace(std::string_view name) const {
     if (management_) return true;
     const auto* rule = named_[at(Scope::Namespace)].of(name);
     return rule && rule->bits() != 0;
 }
 
-bool Rights::may_use_variable(Bits what, std::string_view ns, std::string_view path) const {
+bool Permissions::may_use_variable(CapabilitySet what, std::string_view ns, std::string_view path) const {
     if (management_) return true;
     const VariableName full(ns, path);
     const auto name = full.text();

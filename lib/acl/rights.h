@@ -19,10 +19,10 @@ class PolicyRules;
 
 namespace drover::acl {
 
-class Rights {
+class Permissions {
  public:
     // Of nobody. A management token may do everything.
-    explicit Rights(bool management = false) : management_(management) {}
+    explicit Permissions(bool management = false) : management_(management) {}
     // Adds those of one policy. What it does not understand grants nothing.
     void add(const model::PolicyRules& policy);
     // A workload may read variables of its own without any policy; a rule for that very path counts more.
@@ -30,18 +30,18 @@ class Rights {
 
     bool management() const { return management_; }
     // `name`: the namespace, node pool or host volume; none for other scopes.
-    bool may(const Need& need, std::string_view name = "") const;
+    bool may(const RequiredCapability& need, std::string_view name = "") const;
     // In at least one namespace. What is listed is then judged one by one.
-    bool may_somewhere(const Need& need) const;
+    bool may_in_any_namespace(const RequiredCapability& need) const;
     // Any right in it, as who sees the namespace at all needs.
-    bool sees_namespace(std::string_view name) const;
-    bool may_use_variable(Bits what, std::string_view ns, std::string_view path) const;
+    bool may_see_namespace(std::string_view name) const;
+    bool may_use_variable(CapabilitySet what, std::string_view ns, std::string_view path) const;
 
  private:
     struct Rule {
-        Bits granted = 0;
+        CapabilitySet granted = 0;
         bool denied = false;
-        Bits bits() const { return denied ? 0 : granted; }
+        CapabilitySet bits() const { return denied ? 0 : granted; }
     };
     // The variables of a namespace have the names "NAMESPACE\0PATH".
     struct Rules {
@@ -58,10 +58,10 @@ class Rights {
 
     bool management_;
     Rules named_[kNamed];        // by scope: those whose objects have names
-    Bits levels_[kScopes] = {};  // of the others
+    CapabilitySet levels_[kScopes] = {};  // of the others
     bool denied_[kScopes] = {};
-    Bits operator_capabilities_ = 0;  // stay when another policy denies the level
-    std::map<std::string, Bits, std::less<>> own_variables_;
+    CapabilitySet operator_capabilities_ = 0;  // stay when another policy denies the level
+    std::map<std::string, CapabilitySet, std::less<>> own_variables_;
 };
 
 }  // namespace drover::acl

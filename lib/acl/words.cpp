@@ -84,13 +84,13 @@ std::span<const std::string_view> words(Scope scope) {
 }
 
 // "a|b" as bits. For the tables here alone: an unknown word is a mistake of ours.
-Bits bits(Scope scope, std::string_view text) {
-    Bits out = 0;
+CapabilitySet bits(Scope scope, std::string_view text) {
+    CapabilitySet out = 0;
     for (const auto& word : split(text, '|')) {
         const auto list = words(scope);
         const auto found = std::find(list.begin(), list.end(), word);
         DROVER_ASSERT(found != list.end());
-        out |= Bits{1} << (found - list.begin());
+        out |= CapabilitySet{1} << (found - list.begin());
     }
     return out;
 }
@@ -140,41 +140,41 @@ constexpr Level kImplied[] = {
 
 }  // namespace
 
-std::optional<Bits> capability(Scope scope, std::string_view word) {
+std::optional<CapabilitySet> capability(Scope scope, std::string_view word) {
     const auto list = words(scope);
     const auto found = std::find(list.begin(), list.end(), word);
     if (found == list.end()) return std::nullopt;
-    Bits out = Bits{1} << (found - list.begin());
+    CapabilitySet out = CapabilitySet{1} << (found - list.begin());
     for (const auto& more : kImplied)
         if (more.scope == scope && more.word == word) out |= bits(scope, more.means);
     return out;
 }
 
-std::optional<Bits> level(Scope scope, std::string_view word) {
+std::optional<CapabilitySet> level(Scope scope, std::string_view word) {
     for (const auto& row : kLevelTable)
         if (row.scope == scope && row.word == word) return bits(scope, row.means);
     return std::nullopt;
 }
 
-std::vector<std::string> capability_words(Scope scope) {
+std::vector<std::string> capability_names(Scope scope) {
     const auto list = words(scope);
     return {list.begin(), list.end()};
 }
 
-std::vector<std::string> level_words(Scope scope) {
+std::vector<std::string> level_names(Scope scope) {
     std::vector<std::string> out;
     for (const auto& row : kLevelTable)
         if (row.scope == scope) out.emplace_back(row.word);
     return out;
 }
 
-std::optional<Need> Need::parse(std::string_view text) {
+std::optional<RequiredCapability> RequiredCapability::parse(std::string_view text) {
     static constexpr std::pair<std::string_view, Scope> kScopes[] = {
         {"variables", Scope::Variables}, {"node_pool", Scope::NodePool}, {"host_volume", Scope::HostVolume},
         {"agent", Scope::Agent},         {"node", Scope::Node},          {"operator", Scope::Operator},
         {"quota", Scope::Quota},         {"plugin", Scope::Plugin},
     };
-    Need out;
+    RequiredCapability out;
     std::optional<Scope> scope;
     for (const auto& word : split(text, '|')) {
         // For the last two, the cluster's port has looked at the caller's certificate.
@@ -202,7 +202,7 @@ std::optional<Need> Need::parse(std::string_view text) {
             const auto place = std::find(list.begin(), list.end(), word.substr(colon + 1));
             if (place == list.end() || scope.value_or(of) != of) return std::nullopt;
             scope = of;
-            out.any_of |= Bits{1} << (place - list.begin());
+            out.any_of |= CapabilitySet{1} << (place - list.begin());
         }
     }
     out.scope = scope.value_or(Scope::Namespace);

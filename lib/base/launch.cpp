@@ -284,7 +284,7 @@ Result<Launched> launch(const Launch& what, int* exec_errno) {
     plan.report.reset();
     Launched out{.pid = pid};
     std::optional<Error> failed;
-    if (auto watched = watch_process_end(pid))
+    if (auto watched = watch_process_exit(pid))
         out.pidfd = std::move(*watched);
     else
         failed = std::move(watched).error();

@@ -166,7 +166,7 @@ bool enabled(Level level) {
     return static_cast<int>(level) >= g_level.load(std::memory_order_relaxed);
 }
 
-std::string line_of(Format format, Level level, std::string_view component, std::string_view message,
+std::string format_log_line(Format format, Level level, std::string_view component, std::string_view message,
                     Fields fields) {
     return plain_line(format, level, component, message, fields);
 }

@@ -29,7 +29,7 @@ void wait_for_end(pid_t pid, uint64_t start_ticks) {
 
 }  // namespace
 
-Result<UniqueFd> watch_process_end(pid_t pid) {
+Result<UniqueFd> watch_process_exit(pid_t pid) {
     UniqueFd pidfd(sys::pidfd_open(pid));
     if (pidfd) return pidfd;
     if (errno != ENOSYS && errno != EPERM) return Error::from_errno(fmt::format("pidfd_open {}", pid));

@@ -10,7 +10,7 @@ namespace drover {
 
 // Readable once the process has ended, whoever started it. It is the process's pidfd; where a container's
 // profile refuses pidfd_open, the end of a pipe that a thread holds until then.
-Result<UniqueFd> watch_process_end(pid_t pid);
+Result<UniqueFd> watch_process_exit(pid_t pid);
 
 // By that descriptor or any pidfd, which never mean another process that got the number meanwhile; by the
 // number where this is refused, or there is none. False with errno.

@@ -48,7 +48,7 @@ TEST_P(ProcessEnd, OfAProgramThatWeStarted) {
         int status = 0;
         EXPECT_EQ(::waitpid(child->pid, &status, 0), child->pid);  // left for us to reap
         EXPECT_EQ(WTERMSIG(status), SIGTERM);
-        EXPECT_FALSE(watch_process_end(child->pid));
+        EXPECT_FALSE(watch_process_exit(child->pid));
     });
 }
 
@@ -67,7 +67,7 @@ TEST_P(ProcessEnd, OfAProcessThatIsNotOurChild) {
         const pid_t stranger = std::atoi(digits);
         EXPECT_EQ(::waitpid(parent->pid, nullptr, 0), parent->pid);
 
-        auto watched = watch_process_end(stranger);
+        auto watched = watch_process_exit(stranger);
         ASSERT_TRUE(watched) << watched.error().message();
         EXPECT_FALSE(ended(*watched, 0));
         EXPECT_TRUE(signal_process(watched->get(), stranger, SIGKILL));

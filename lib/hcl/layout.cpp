@@ -155,7 +155,7 @@ Result<std::string> laid_out_words(WordSpan words) {
 
 }  // namespace
 
-Result<std::string> lay_out(std::string_view text, const std::string& filename) {
+Result<std::string> format_source(std::string_view text, const std::string& filename) {
     Diagnostics diagnostics;
     const File file = parse_native(text, filename, diagnostics);
     if (diagnostics.has_errors()) {

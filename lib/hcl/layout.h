@@ -12,6 +12,6 @@ namespace drover::hcl {
 
 // Laying out the result again changes nothing. InvalidArgument, with the parser's messages, for what is no
 // HCL. The result is read once more, and is an error unless it has the very same words.
-Result<std::string> lay_out(std::string_view text, const std::string& filename);
+Result<std::string> format_source(std::string_view text, const std::string& filename);
 
 }  // namespace drover::hcl

@@ -13,7 +13,7 @@ namespace drover::hcl {
 namespace {
 
 std::string laid(std::string_view text) {
-    const auto result = lay_out(text, "f.hcl");
+    const auto result = format_source(text, "f.hcl");
     return result ? *result : "error: " + result.error().message();
 }
 
@@ -121,7 +121,7 @@ TEST(Layout, AnyBlanksGiveOneResultThatMeansTheSame) {
         RandomSource random(seed);
         const std::string pattern = random.body(2), source = random.with_blanks(pattern);
         SCOPED_TRACE(fmt::format("seed {}:\n{}", seed, source));
-        const auto result = lay_out(source, "f.hcl");
+        const auto result = format_source(source, "f.hcl");
         ASSERT_TRUE(result) << result.error().message();
         ASSERT_EQ(laid(*result), *result);
         ASSERT_EQ(laid(random.with_blanks(pattern)), *result);

@@ -88,7 +88,7 @@ class Call final : public Work {
     Call(const Client& client, AsyncRequest what, std::function<void(Result<Response>)> done)
         : deadline_(mono_now() + what.timeout_ns),
           bytes_max_(what.body_bytes_max),
-          overlong_(what.overlong),
+          overlong_(what.oversized),
           machine_(client.state(), std::move(what.request), deadline_),
           done_(std::move(done)) {}
 
@@ -108,7 +108,7 @@ class Call final : public Work {
             if ((*piece)->empty()) break;
             body_ += **piece;
             if (body_.size() <= bytes_max_) continue;
-            if (overlong_ == Overlong::Refuse)
+            if (overlong_ == OversizedBody::Reject)
                 return end(
                     make_error(Code::ResourceExhausted, "the answer has more than {} bytes", bytes_max_));
             body_.resize(bytes_max_);
@@ -124,7 +124,7 @@ class Call final : public Work {
 
     const int64_t deadline_;
     const uint64_t bytes_max_;
-    const Overlong overlong_;
+    const OversizedBody overlong_;
     ExchangeMachine machine_;
     std::function<void(Result<Response>)> done_;
     std::string body_;

@@ -13,13 +13,13 @@
 
 namespace drover::http {
 
-enum class Overlong { Refuse, Cut };  // what becomes of a body that is longer than wanted
+enum class OversizedBody { Reject, Truncate };  // what becomes of a body that is longer than wanted
 
 struct AsyncRequest {
     Request request;
     int64_t timeout_ns = 0;  // for all of it
     uint64_t body_bytes_max = kBodyBytesMax;
-    Overlong overlong = Overlong::Refuse;
+    OversizedBody oversized = OversizedBody::Reject;
 };
 void async_call(const boost::asio::any_io_executor& on, const Client& client, AsyncRequest what,
                 std::function<void(Result<Response>)> done);

@@ -11,7 +11,7 @@
 namespace drover::http {
 namespace {
 
-using testing::DeafServer;
+using testing::UnresponsiveServer;
 using testing::Peer;
 using testing::Server;
 
@@ -66,12 +66,12 @@ TEST_F(AsyncTest, EachHasItsTimeoutAndLimit) {
     });
     EXPECT_EQ(call({.request = {.url = server.url()}, .body_bytes_max = 4}),
               "!the answer has more than 4 bytes");
-    EXPECT_EQ(call({.request = {.url = server.url()}, .body_bytes_max = 4, .overlong = Overlong::Cut}),
+    EXPECT_EQ(call({.request = {.url = server.url()}, .body_bytes_max = 4, .oversized = OversizedBody::Truncate}),
               "200: 0123");
 }
 
 TEST_F(AsyncTest, CancelledFromAnotherThread) {
-    DeafServer deaf;
+    UnresponsiveServer deaf;
     Canceller canceller;
     std::thread other([&] {
         std::this_thread::sleep_for(
@@ -85,7 +85,7 @@ TEST_F(AsyncTest, CancelledFromAnotherThread) {
 }
 
 TEST_F(AsyncTest, AnIoContextMayEndBeforeItsRequests) {
-    DeafServer deaf;
+    UnresponsiveServer deaf;
     {
         boost::asio::io_context io;
         async_call(
@@ -112,7 +112,7 @@ TEST_F(AsyncTest, TellsWhetherAnybodyListens) {
         EXPECT_EQ(connect(), "ok");
     }
     EXPECT_EQ(connect(), fmt::format("dial tcp 127.0.0.1:{}: connect: connection refused", port));
-    DeafServer deaf;
+    UnresponsiveServer deaf;
     port = deaf.port();
     EXPECT_EQ(connect(), fmt::format("dial tcp 127.0.0.1:{}: i/o timeout", port));
 }

@@ -15,7 +15,7 @@
 namespace drover::http {
 namespace {
 
-using testing::DeafServer;
+using testing::UnresponsiveServer;
 using testing::Peer;
 using testing::Server;
 
@@ -191,7 +191,7 @@ TEST(HttpClient, AnUpgradedConnectionCarriesBytesBothWaysAtOnce) {
 }
 
 TEST(HttpClient, CancelledFromAnotherThreadInEachState) {
-    DeafServer deaf;
+    UnresponsiveServer deaf;
     Server silent([](Peer& peer) {
         while (!peer.read().empty()) continue;
     });
@@ -215,7 +215,7 @@ TEST(HttpClient, CancelledFromAnotherThreadInEachState) {
 }
 
 TEST(HttpClient, ConnectingHasADeadlineOfItsOwn) {
-    DeafServer deaf;
+    UnresponsiveServer deaf;
     Client client({.connect_ns = 50 * kMillisecond});
     auto answer = client.call({.url = fmt::format("http://127.0.0.1:{}/", deaf.port())}, kForever);
     EXPECT_EQ(text(answer), fmt::format("!dial tcp 127.0.0.1:{}: i/o timeout", deaf.port()));

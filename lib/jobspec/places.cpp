@@ -30,13 +30,13 @@ std::vector<hcl::Block> blocks_named(const hcl::Body& body, const std::string& t
 
 }  // namespace
 
-ConfigPlaces places_in(const hcl::Block& config) {
+ConfigPlaces config_locations(const hcl::Block& config) {
     ConfigPlaces places{{"", config.def_range.text()}};
     note_places(*config.body, "", places);
     return places;
 }
 
-ConfigPlaces task_config_places(const std::string& text, const std::string& filename) {
+ConfigPlaces task_config_locations(const std::string& text, const std::string& filename) {
     hcl::Diagnostics said;
     const auto file = hcl::parse(text, filename, said);
     ConfigPlaces out;
@@ -44,7 +44,7 @@ ConfigPlaces task_config_places(const std::string& text, const std::string& file
     const auto add_tasks = [&](const hcl::Body& body, const std::string* group) {
         for (const auto& task : blocks_named(body, "task", {"name"}))
             for (const auto& config : blocks_named(*task.body, "config", {}))
-                for (auto& [path, place] : places_in(config))
+                for (auto& [path, place] : config_locations(config))
                     out[fmt::format("{}/{}/{}", group ? *group : task.labels[0], task.labels[0], path)] =
                         std::move(place);
     };

@@ -13,9 +13,9 @@ namespace drover::jobspec {
 
 // By path in the config ("volume[1].path"; "": the whole block): "web.hcl:29,5-23".
 using ConfigPlaces = std::map<std::string, std::string>;
-ConfigPlaces places_in(const hcl::Block& config);
+ConfigPlaces config_locations(const hcl::Block& config);
 
 // Of all tasks of a job file; each path begins with "GROUP/TASK/". What `dynamic` blocks make has no place.
-ConfigPlaces task_config_places(const std::string& text, const std::string& filename);
+ConfigPlaces task_config_locations(const std::string& text, const std::string& filename);
 
 }  // namespace drover::jobspec

@@ -83,13 +83,13 @@ TEST(Jwt, TimesAudienceAndIssuerAreHeldTo) {
     EXPECT_EQ(says({{"iat", at(-200)}}), "");
     EXPECT_NE(says({{"iat", at(-211)}}), "");
     Expected expected;
-    expected.life_without_expiry_ns = 0;
+    expected.default_lifetime_ns = 0;
     EXPECT_EQ(says({{"iat", 1}}, expected), "");
     expected.audiences = {"drover", "nomad"};
     EXPECT_EQ(says({{"aud", "nomad"}}, expected), "");
     EXPECT_EQ(says({{"aud", {"x", "drover"}}}, expected), "");
     EXPECT_EQ(says({{"aud", "x"}}, expected), "the token is for \"x\"; \"drover, nomad\" is expected");
-    expected = {.issuer = "https://a", .life_without_expiry_ns = 0};
+    expected = {.issuer = "https://a", .default_lifetime_ns = 0};
     EXPECT_EQ(says({{"iss", "https://a"}}, expected), "");
     EXPECT_NE(says({{"iss", "https://a/"}}, expected), "");
     EXPECT_NE(says({{"iss", 5}}, expected), "");

@@ -74,9 +74,9 @@ Status check_times(const Claims& claims, const Expected& expected, int64_t now) 
     DROVER_TRY(const auto begins, time_of(claims, "nbf"));
     DROVER_TRY(const auto issued, time_of(claims, "iat"));
     const int64_t from = std::max(begins.value_or(0), issued.value_or(0));
-    if (!expires && expected.life_without_expiry_ns > 0) {
+    if (!expires && expected.default_lifetime_ns > 0) {
         if (from == 0) return refused("the token has none of \"exp\", \"nbf\" and \"iat\"");
-        expires = from + expected.life_without_expiry_ns;
+        expires = from + expected.default_lifetime_ns;
     }
     if (expires && *expires + expected.leeway_ns <= now)
         return refused("the token has expired at {}; it is {}", format_rfc3339(*expires),

@@ -32,7 +32,7 @@ struct Expected {
     std::vector<std::string> algorithms;  // empty: RS256/384/512, ES256/384/512, PS256/384/512. Others never
     int64_t leeway_ns = 60 * kSecond;     // how far the issuer's clock may be from ours
     // How long a token without `exp` is good, from its `nbf` or `iat` on. 0: for ever.
-    int64_t life_without_expiry_ns = 150 * kSecond;
+    int64_t default_lifetime_ns = 150 * kSecond;
 };
 
 // The claims of a token that one of the keys has signed, and that is good at `now`. Else Unauthenticated,

@@ -25,7 +25,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     cron.set_start(text.substr(0, line));
     cron.set_end(line == std::string::npos ? "30 2" : text.substr(line + 1));
     cron.set_timezone("Europe/Berlin");
-    if (const auto hours = drover::model::TaskHours::of(task))
+    if (const auto hours = drover::model::RunSchedule::of(task))
         if (const auto span = hours->at(kNow); span.until != 0 && span.until <= kNow) __builtin_trap();
     return 0;
 }

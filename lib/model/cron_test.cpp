@@ -27,7 +27,7 @@ std::string launches(const std::string& cron, const std::string& after, int coun
         if (!next) return next.error().message();
         if (*next == 0) return "never";
         at = *next;
-        out.push_back(launch_text(periodic, at).substr(5));
+        out.push_back(format_launch_time(periodic, at).substr(5));
     }
     return join(out, " ");
 }

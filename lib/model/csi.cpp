@@ -65,19 +65,19 @@ Status validate_csi_volume(const CSIVolume& volume) {
     return {};
 }
 
-bool is_for_one_node(const std::string& access_mode) {
+bool is_single_node_mode(const std::string& access_mode) {
     return access_mode.starts_with("single-node");
 }
 
-bool is_for_readers(const std::string& access_mode) {
+bool is_reader_only_mode(const std::string& access_mode) {
     return access_mode.ends_with("reader-only");
 }
 
-bool is_for_one_writer(const std::string& access_mode) {
+bool is_single_writer_mode(const std::string& access_mode) {
     return !access_mode.ends_with("multi-writer");
 }
 
-bool mounts_for_others(const Job& job, std::string_view group) {
+bool runs_csi_node_plugin(const Job& job, std::string_view group) {
     const auto* found = find_group(job, group);
     return found && std::ranges::any_of(found->tasks(), [](const Task& task) {
                return task.has_csi_plugin_config() && task.csi_plugin_config().type() != "controller";
@@ -99,26 +99,26 @@ bool csi_allows(const CSIVolume& volume, const CSIVolumeCapability& mode) {
     });
 }
 
-bool csi_claims_clash(const CSIClaim& one, const CSIClaim& other) {
+bool csi_claims_conflict(const CSIClaim& one, const CSIClaim& other) {
     const auto &mine = one.mode().access_mode(), &theirs = other.mode().access_mode();
-    if (is_for_one_node(mine) || is_for_one_node(theirs)) return true;
+    if (is_single_node_mode(mine) || is_single_node_mode(theirs)) return true;
     if (one.mode().attachment_mode() != other.mode().attachment_mode()) return true;
     if (one.node_id() == other.node_id() && mine != theirs) return true;  // a node attaches it in one mode
-    return one.writes() && other.writes() && (is_for_one_writer(mine) || is_for_one_writer(theirs));
+    return one.writes() && other.writes() && (is_single_writer_mode(mine) || is_single_writer_mode(theirs));
 }
 
-std::string csi_claim_waits(const CSIVolume& volume, const CSIClaim& claim) {
+std::string csi_claim_blocked_reason(const CSIVolume& volume, const CSIClaim& claim) {
     if (find_csi_claim(volume, claim.alloc_id())) return "";
     if (volume.deleting()) return "it is being deleted";
     const auto& mode = claim.mode().access_mode();
     if (!csi_allows(volume, claim.mode()))
         return fmt::format("it has no capability {} with {}", mode, claim.mode().attachment_mode());
     for (const auto& other : volume.claims())
-        if (csi_claims_clash(claim, other))
+        if (csi_claims_conflict(claim, other))
             return fmt::format("allocation {} of job {:?} has it as {}", short_id(other.alloc_id()),
                                other.job_id(), other.mode().access_mode());
     // A node that was given up may still write, until the storage system has cut it off.
-    const bool alone = is_for_one_node(mode) || (claim.writes() && is_for_one_writer(mode));
+    const bool alone = is_single_node_mode(mode) || (claim.writes() && is_single_writer_mode(mode));
     for (const auto& one : volume.attachments())
         if (one.state() == CSIAttachment::DETACHING && (alone || one.node_id() == claim.node_id()))
             return fmt::format("it is being detached from node {}{}{}", short_id(one.node_id()),
@@ -137,7 +137,7 @@ const CSIAttachment* find_csi_attachment(const CSIVolume& volume, std::string_vi
 }
 
 // A volume of a region is reached from each of its zones: the node may know more segments than the volume.
-bool csi_reaches(const CSIVolume& volume, const CSINodeInfo& node) {
+bool csi_topology_matches(const CSIVolume& volume, const CSINodeInfo& node) {
     const auto& here = node.accessible_topology().segments();
     const auto has_node = [&](const CSITopology& topology) {
         return std::all_of(topology.segments().begin(), topology.segments().end(), [&](const auto& segment) {

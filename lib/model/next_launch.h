@@ -17,6 +17,6 @@ class PeriodicConfig;
 Result<int64_t> next_launch(const PeriodicConfig& periodic, int64_t after);
 
 // RFC 3339, as clocks show it in the job's time zone.
-std::string launch_text(const PeriodicConfig& periodic, int64_t at);
+std::string format_launch_time(const PeriodicConfig& periodic, int64_t at);
 
 }  // namespace drover::model

@@ -9,7 +9,7 @@
 
 namespace drover::model {
 
-Result<TaskHours> TaskHours::of(const Task& task) {
+Result<RunSchedule> RunSchedule::of(const Task& task) {
     if (task.lifecycle().hook() == "poststop")
         return make_error(Code::InvalidArgument,
                           "a poststop task cannot have one, as the end of its allocation would wait for it");
@@ -27,11 +27,11 @@ Result<TaskHours> TaskHours::of(const Task& task) {
     auto end = Cron::parse(cron.end() + " * * *");
     if (!end) return std::move(end).error().context(fmt::format("end {:?}", cron.end()));
     DROVER_TRY(const auto zone, find_time_zone(cron.timezone().empty() ? "Local" : cron.timezone()));
-    return TaskHours(*start, *end, zone);
+    return RunSchedule(*start, *end, zone);
 }
 
 // Open when a start has come since the last end, or together with it.
-TaskHours::Span TaskHours::at(int64_t now) const {
+RunSchedule::Span RunSchedule::at(int64_t now) const {
     constexpr int64_t kLongestDay = int64_t{26} * 3600;  // there is an end on each day, however clocks change
     const int64_t second = now / kSecond;
     int64_t last_end = second - kLongestDay;

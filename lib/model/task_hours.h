@@ -12,10 +12,10 @@
 
 namespace drover::model {
 
-class TaskHours {
+class RunSchedule {
  public:
     // InvalidArgument says what is wrong with the block. Without a time zone, this machine's counts.
-    static Result<TaskHours> of(const Task& task);
+    static Result<RunSchedule> of(const Task& task);
 
     struct Span {
         bool open = false;  // the task is to run
@@ -26,7 +26,7 @@ class TaskHours {
     std::string text(int64_t time) const { return clock_text(time, zone_); }
 
  private:
-    TaskHours(const Cron& start, const Cron& end, absl::TimeZone zone)
+    RunSchedule(const Cron& start, const Cron& end, absl::TimeZone zone)
         : start_(start), end_(end), zone_(zone) {}
 
     Cron start_, end_;

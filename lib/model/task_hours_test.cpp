@@ -23,14 +23,14 @@ Task scheduled_task(const std::string& start, const std::string& end,
 
 // "open until 03-27T16:00:00+01:00", or what is wrong.
 std::string span_at(const Task& task, const std::string& time = "2026-03-27T12:00:00Z") {
-    const auto hours = TaskHours::of(task);
+    const auto hours = RunSchedule::of(task);
     if (!hours) return hours.error().message();
     const auto span = hours->at(parse_rfc3339(time).value_or(0));
     return fmt::format("{} until {}", span.open ? "open" : "closed",
                        span.until == 0 ? "ever" : hours->text(span.until).substr(5));
 }
 
-TEST(TaskHours, AWorkingDayBeginsWithItsStartAndIsOverAtItsEnd) {
+TEST(RunSchedule, AWorkingDayBeginsWithItsStartAndIsOverAtItsEnd) {
     const auto task = scheduled_task("30 9 * * MON-FRI *", "0 16");
     EXPECT_EQ(span_at(task, "2026-03-27T09:29:59+01:00"), "closed until 03-27T09:30:00+01:00");
     EXPECT_EQ(span_at(task, "2026-03-27T09:30:00+01:00"), "open until 03-27T16:00:00+01:00");
@@ -39,7 +39,7 @@ TEST(TaskHours, AWorkingDayBeginsWithItsStartAndIsOverAtItsEnd) {
     EXPECT_EQ(span_at(task, "2026-03-28T12:00:00+01:00"), "closed until 03-30T09:30:00+02:00");
 }
 
-TEST(TaskHours, ANightGoesOnIntoTheNextDayAlsoWhenClocksChange) {
+TEST(RunSchedule, ANightGoesOnIntoTheNextDayAlsoWhenClocksChange) {
     const auto task = scheduled_task("0 22 * * SAT", "30 2");
     EXPECT_EQ(span_at(task, "2026-03-22T01:00:00+01:00"), "open until 03-22T02:30:00+01:00");
     EXPECT_EQ(span_at(task, "2026-03-29T01:00:00+01:00"), "open until 03-29T03:00:00+02:00");
@@ -47,17 +47,17 @@ TEST(TaskHours, ANightGoesOnIntoTheNextDayAlsoWhenClocksChange) {
     EXPECT_EQ(span_at(task, "2026-10-25T02:10:00+01:00"), "closed until 10-31T22:00:00+01:00");
 }
 
-TEST(TaskHours, AStartAtTheEndMakesWholeDays) {
+TEST(RunSchedule, AStartAtTheEndMakesWholeDays) {
     const auto task = scheduled_task("0 0 * * MON-FRI", "0 0", "UTC");
     EXPECT_EQ(span_at(task, "2026-03-27T00:00:00Z"), "open until 03-28T00:00:00Z");
     EXPECT_EQ(span_at(task, "2026-03-28T00:00:00Z"), "closed until 03-30T00:00:00Z");
 }
 
-TEST(TaskHours, AfterItsLastYearItStaysClosed) {
+TEST(RunSchedule, AfterItsLastYearItStaysClosed) {
     EXPECT_EQ(span_at(scheduled_task("0 9 * * * 2025", "0 17")), "closed until ever");
 }
 
-TEST(TaskHours, SaysWhatIsWrong) {
+TEST(RunSchedule, SaysWhatIsWrong) {
     EXPECT_EQ(span_at(scheduled_task("0 30 9 * * *", "0 17")),
               R"(start "0 30 9 * * *": "30" is no hour, expected 0 to 23)");
     EXPECT_EQ(span_at(scheduled_task("0 9 * * *", "0 17 *")),

@@ -241,9 +241,9 @@ void check_csi_block(const TaskGroup& group, const VolumeRequest& volume, Findin
         return findings.add("a csi volume needs attachment_mode and access_mode");
     if (const auto known = check_csi_mode(mode, volume.attachment_mode()); !known)
         return findings.add("{}", known.error().message());
-    if (is_for_readers(mode) && !volume.read_only()) findings.add("{} needs read_only = true", mode);
+    if (is_reader_only_mode(mode) && !volume.read_only()) findings.add("{} needs read_only = true", mode);
     if (volume.sticky()) findings.add("sticky is for host volumes");
-    const bool for_one = is_for_one_node(mode) || (!volume.read_only() && is_for_one_writer(mode));
+    const bool for_one = is_single_node_mode(mode) || (!volume.read_only() && is_single_writer_mode(mode));
     if (for_one && !volume.per_alloc() && group.count() > 1)
         findings.add("{} is for one allocation, and the count is {}: with per_alloc each has its own volume",
                      mode, group.count());

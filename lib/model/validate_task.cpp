@@ -325,7 +325,7 @@ Findings check_task(const Job& job, const TaskGroup& group, const Task& task) {
                          task.lifecycle().hook());
     }
     if (task.has_schedule())
-        if (const auto hours = TaskHours::of(task); !hours)
+        if (const auto hours = RunSchedule::of(task); !hours)
             findings.add("schedule: {}", hours.error().message());
     check_names_inside(task, findings);
     if (task.has_csi_plugin_config() &&

@@ -81,12 +81,12 @@ Result<std::string> read_version(std::string_view output, std::string_view type)
     return version.get<std::string>();
 }
 
-Result<Texts> read_secret(std::string_view output) {
+Result<StringMap> read_secret(std::string_view output) {
     constexpr std::string_view kExample = R"({"result": {"KEY": "VALUE"}})";
     DROVER_TRY(const auto json, answer_in(output, kExample));
     const auto& result = member(json, "result");
     if (!result.is_object()) return wrong_member("result", result, kExample);
-    Texts out;
+    StringMap out;
     for (auto at = result.begin(); at != result.end(); ++at) {
         if (!at->is_string() && !at->is_null())
             return wrong_member("result." + at.key().substr(0, kKeyShownMax), *at, "a string");
@@ -95,12 +95,12 @@ Result<Texts> read_secret(std::string_view output) {
     return out;
 }
 
-Result<MadeVolume> read_made_volume(std::string_view output) {
+Result<CreatedVolume> read_made_volume(std::string_view output) {
     constexpr std::string_view kExample = R"({"path": "/where/it/is", "bytes": 0})";
     DROVER_TRY(const auto json, answer_in(output, kExample));
     const auto &path = member(json, "path"), &bytes = member(json, "bytes");
     if (!path.is_string()) return wrong_member("path", path, kExample);
-    MadeVolume out{.path = path.get<std::string>()};
+    CreatedVolume out{.path = path.get<std::string>()};
     if (!out.path.starts_with('/') || out.path.size() > kPathMax || out.path.find('\0') != std::string::npos)
         return not_as_expected("\"path\" of its answer is no absolute path", kExample);
     if (bytes.is_null()) return out;

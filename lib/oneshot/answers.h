@@ -11,17 +11,17 @@
 
 namespace drover::oneshot {
 
-using Texts = std::map<std::string, std::string>;
+using StringMap = std::map<std::string, std::string>;
 
-struct MadeVolume {
+struct CreatedVolume {
     std::string path;
     int64_t bytes = 0;
 };
 
 // `type`: what the answer must give as its own; empty: it need not say any.
 Result<std::string> read_version(std::string_view output, std::string_view type);
-Result<Texts> read_secret(std::string_view output);
-Result<MadeVolume> read_made_volume(std::string_view output);
+Result<StringMap> read_secret(std::string_view output);
+Result<CreatedVolume> read_made_volume(std::string_view output);
 // The "error" of an answer, cut to a length that fits into an event; empty when there is none.
 std::string read_complaint(std::string_view output);
 

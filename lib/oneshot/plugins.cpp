@@ -100,11 +100,11 @@ std::map<std::string, Result<std::string>> versions(Kind kind, const std::string
     return out;
 }
 
-Result<Texts> fetch_secret(const Call& call, const std::string& path) {
+Result<StringMap> fetch_secret(const Call& call, const std::string& path) {
     return ask_plugin(Kind::Secrets, call, {"fetch", path}, read_secret);
 }
 
-Result<MadeVolume> create_volume(const Call& call) {
+Result<CreatedVolume> create_volume(const Call& call) {
     return ask_plugin(Kind::HostVolume, call, {"create"}, read_made_volume);
 }
 

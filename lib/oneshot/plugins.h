@@ -11,7 +11,7 @@ namespace drover::oneshot {
 
 enum class Kind { Secrets, HostVolume };
 
-constexpr int64_t kWorkNs = 60 * kSecond;
+constexpr int64_t kDefaultTimeoutNs = 60 * kSecond;
 
 // Below the data directory, unless the agent's configuration names others.
 constexpr const char* kCommonPluginDir = "/common_plugins";
@@ -23,17 +23,17 @@ std::map<std::string, Result<std::string>> versions(Kind kind, const std::string
 
 struct Call {
     std::string folder, plugin;
-    Texts environment = {};
+    StringMap environment = {};
     std::function<bool()> given_up = {};  // true: the plugin is ended
     int lock_fd = -1;                     // the plugin holds it as long as it runs
-    int64_t timeout_ns = kWorkNs;
+    int64_t timeout_ns = kDefaultTimeoutNs;
 };
 
 // The plugin does not outlive the calling thread. Nothing of its output but its "error" gets into an error.
-Result<Texts> fetch_secret(const Call& call, const std::string& path);
+Result<StringMap> fetch_secret(const Call& call, const std::string& path);
 
 // These plugins go on when the caller is killed: half a file system is of no use to anybody.
-Result<MadeVolume> create_volume(const Call& call);
+Result<CreatedVolume> create_volume(const Call& call);
 Status delete_volume(const Call& call);
 
 }  // namespace drover::oneshot

@@ -48,7 +48,7 @@ TEST_F(OneShot, EachExecutableIsAskedForItsVersion) {
 TEST_F(OneShot, ASecretIsFetchedByItsPath) {
     auto call = plugin(R"(printf '{"result":{"seen":"%s"},"error":""}' "$1|$2|$CPI_OPERATION|$A|$HOME")");
     call.environment = {{"A", "b"}, {"CPI_OPERATION", "other"}};
-    EXPECT_EQ(fetch_secret(call, "a b;$x").value_or(Texts())["seen"], "fetch|a b;$x|fetch|b|");
+    EXPECT_EQ(fetch_secret(call, "a b;$x").value_or(StringMap())["seen"], "fetch|a b;$x|fetch|b|");
     call.plugin = "../" + folder_.substr(folder_.rfind('/') + 1) + "/p";
     EXPECT_NE(error_of(fetch_secret(call, "x")).find("no executable file"), std::string::npos);
 }

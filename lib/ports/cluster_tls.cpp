@@ -237,31 +237,31 @@ std::shared_ptr<grpc::ServerCredentials> ClusterTls::credentials() const {
     return std::make_shared<Credentials>(identity_);
 }
 
-grpc::Status ClusterTls::admit(const grpc::ServerContextBase& call, For whom) const {
+grpc::Status ClusterTls::admit(const grpc::ServerContextBase& call, AllowedPeers whom) const {
     const auto judged = judge(call, whom);
     if (judged) return grpc::Status::OK;
     warn("server.rpc", "a caller is refused", host_of(call.peer()), judged.error().message());
     return {grpc::StatusCode::UNAUTHENTICATED, judged.error().message()};
 }
 
-Status ClusterTls::judge(const grpc::ServerContextBase& call, For whom) const {
+Status ClusterTls::judge(const grpc::ServerContextBase& call, AllowedPeers whom) const {
     const auto context = call.auth_context();
     const auto refuse = [](std::string why) { return Error(Code::Unauthenticated, std::move(why)); };
     for (const auto& why : context->FindPropertyValues(kRefused)) return refuse({why.data(), why.size()});
     Names names;
     for (const auto& name : context->FindPropertyValues(kName)) names.emplace_back(name.data(), name.size());
-    if (names.empty() && takes_plaintext()) return {};
+    if (names.empty() && accepts_plaintext()) return {};
     if (names.empty()) return refuse("the call came without TLS, and this server takes no others (tls.rpc)");
     const auto server = role("server", region_), client = role("client", region_);
     if (!checks_names_ || has(names, server)) return {};
-    if (whom == For::Servers)
+    if (whom == AllowedPeers::Servers)
         return refuse(fmt::format("the certificate is for {}; expected {}", shown(names), server));
     // Servers of other regions pass on what they are asked.
     const bool elsewhere = std::any_of(names.begin(), names.end(), [](const std::string& name) {
         return starts_with(name, "server.") && ends_with(name, ".nomad");
     });
     if (elsewhere) return {};
-    if (whom == For::Federation)
+    if (whom == AllowedPeers::Federation)
         return refuse(fmt::format("the certificate is for {}; expected that of a server", shown(names)));
     if (has(names, client)) return {};
     return refuse(fmt::format("the certificate is for {}; expected {} or {}", shown(names), client, server));

@@ -59,18 +59,18 @@ class ClusterTls {
     // --- calls from others
 
     std::shared_ptr<grpc::ServerCredentials> credentials() const;  // null: plaintext is all there is
-    bool takes_plaintext() const { return !speaks_ || upgrade_; }
+    bool accepts_plaintext() const { return !speaks_ || upgrade_; }
     bool checks_names() const { return checks_names_; }
-    enum class For { Anybody, Federation, Servers };  // the servers of any region; those of this one
+    enum class AllowedPeers { Any, Federation, Servers };  // the servers of any region; those of this one
     // First of all for each call. What is refused is a line of the log here too.
-    grpc::Status admit(const grpc::ServerContextBase& call, For whom) const;
+    grpc::Status admit(const grpc::ServerContextBase& call, AllowedPeers whom) const;
 
     // A line of the log, but not the same one more than once a minute.
     void warn(std::string_view component, std::string_view message, const std::string& address,
               const std::string& why) const;
 
  private:
-    Status judge(const grpc::ServerContextBase& call, For whom) const;
+    Status judge(const grpc::ServerContextBase& call, AllowedPeers whom) const;
 
     std::shared_ptr<tls::Identity> identity_;  // null: no TLS is configured, here or for HTTP
     std::string region_;

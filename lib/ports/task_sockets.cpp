@@ -14,14 +14,14 @@ Result<std::shared_ptr<TaskSockets>> TaskSockets::create() {
     return std::shared_ptr<TaskSockets>(new TaskSockets(std::move(all)));
 }
 
-Result<TaskSockets::Place> TaskSockets::add(UniqueFd listening, std::string task) {
+Result<TaskSockets::Registration> TaskSockets::add(UniqueFd listening, std::string task) {
     const std::lock_guard lock(mutex_);
     const auto number = ++last_;
     epoll_event event{.events = EPOLLIN, .data = {.u64 = number}};
     if (::epoll_ctl(all_.get(), EPOLL_CTL_ADD, listening.get(), &event) != 0)
         return Error::from_errno("watch the socket");
     sockets_[number] = {std::move(listening), std::move(task)};
-    return Place(this, [self = shared_from_this(), number](const void*) { self->remove(number); });
+    return Registration(this, [self = shared_from_this(), number](const void*) { self->remove(number); });
 }
 
 void TaskSockets::remove(uint64_t number) {
@@ -32,15 +32,15 @@ void TaskSockets::remove(uint64_t number) {
     sockets_.erase(found);
 }
 
-Result<std::optional<TaskSockets::Visitor>> TaskSockets::accept() {
+Result<std::optional<TaskSockets::Accepted>> TaskSockets::accept() {
     const std::lock_guard lock(mutex_);
     epoll_event event{};
-    if (::epoll_wait(all_.get(), &event, 1, 0) != 1) return std::optional<Visitor>();
+    if (::epoll_wait(all_.get(), &event, 1, 0) != 1) return std::optional<Accepted>();
     const uint64_t number = event.data.u64;  // a copy: the event is packed
     const auto& [fd, task] = sockets_.at(number);
     UniqueFd connection(::accept4(fd.get(), nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
-    if (connection) return std::optional(Visitor{std::move(connection), task});
-    if (errno == EAGAIN || errno == ECONNABORTED) return std::optional<Visitor>();  // it is gone again
+    if (connection) return std::optional(Accepted{std::move(connection), task});
+    if (errno == EAGAIN || errno == ECONNABORTED) return std::optional<Accepted>();  // it is gone again
     return Error::from_errno("accept");
 }
 

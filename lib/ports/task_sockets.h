@@ -21,15 +21,15 @@ class TaskSockets : public std::enable_shared_from_this<TaskSockets> {
 
     // `task` is what the server knows its callers by. The socket is closed with the last copy of what is
     // returned.
-    using Place = std::shared_ptr<const void>;
-    Result<Place> add(UniqueFd listening, std::string task);
+    using Registration = std::shared_ptr<const void>;
+    Result<Registration> add(UniqueFd listening, std::string task);
 
     int descriptor() const { return all_.get(); }  // readable when somebody waits at one of them
-    struct Visitor {
+    struct Accepted {
         UniqueFd connection;
         std::string task;
     };
-    Result<std::optional<Visitor>> accept();  // nullopt: nobody waits
+    Result<std::optional<Accepted>> accept();  // nullopt: nobody waits
 
  private:
     struct Socket {

@@ -443,7 +443,7 @@ class Evaluator {
 
 }  // namespace
 
-std::optional<std::string> Run::ask(const Question& question, const std::string& words, Wait wait) {
+std::optional<std::string> Run::ask(const Dependency& question, const std::string& words, Wait wait) {
     if (!asked.contains(question)) {
         constexpr size_t kCopies = 16;  // callers keep a question in several tables, and send it
         spend_bytes(kCopies * (question.name.size() + words.size()));
@@ -453,8 +453,8 @@ std::optional<std::string> Run::ask(const Question& question, const std::string&
     }
     auto answer = sources->answer(question);
     if (!answer) throw Failure{answer.error().message()};
-    if (answer->state == Answer::State::Here) return std::move(answer->text);
-    if (answer->state == Answer::State::Unknown || wait == Wait::ForThing) missing.insert(words);
+    if (answer->state == DependencyData::State::Present) return std::move(answer->text);
+    if (answer->state == DependencyData::State::Unknown || wait == Wait::ForThing) missing.insert(words);
     return std::nullopt;
 }
 

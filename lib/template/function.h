@@ -46,10 +46,10 @@ enum class Wait { ForAnswer, ForThing };
 // One rendering: what it asked, and what it keeps from action to action.
 struct Run {
     Sources* sources = nullptr;
-    std::set<Question> asked;
+    std::set<Dependency> asked;
     std::set<std::string> missing;  // in words
     // What the answer says; nothing while it is missing, or when there is no such thing.
-    std::optional<std::string> ask(const Question& question, const std::string& words, Wait wait);
+    std::optional<std::string> ask(const Dependency& question, const std::string& words, Wait wait);
 
     Value data;  // what the template began with as its dot
     Value scratch;

@@ -15,7 +15,7 @@
 namespace drover::templates {
 namespace {
 
-using Ask = Question::Kind;
+using Ask = Dependency::Kind;
 
 constexpr const char* kKeyPattern = R"(/?(?P<name>[^@?]+)(?:\?(?P<query>[\w\-=&]+))?(?:@(?P<dc>[\w.\-]+))?)";
 constexpr const char* kServicePattern =
@@ -25,12 +25,12 @@ constexpr const char* kPlacePattern =
     R"((?P<name>[\w.\-]*)(?:\?(?P<query>[\w\-=&]+))?(?:@(?P<dc>[\w.\-]+))?(?:~(?P<near>[\w.\-]+))?)";
 
 struct Asked {
-    Question question;
+    Dependency question;
     std::string words;  // "tag.web@dc1~near", as messages have it
     Parts parts;
 };
 
-Asked asked(Question::Kind kind, const std::string& text, const char* pattern, std::string_view function) {
+Asked asked(Dependency::Kind kind, const std::string& text, const char* pattern, std::string_view function) {
     Asked out{.question = {.kind = kind}, .words = {}, .parts = parts_of(text, pattern, function)};
     auto part = [&](std::string_view name) {
         const auto found = out.parts.find(name);
@@ -161,7 +161,7 @@ std::vector<std::string> filters_of(const std::string& words, const std::string&
     return out;
 }
 
-template <Question::Kind kKind>
+template <Dependency::Kind kKind>
 Value health(Call& c) {
     std::vector<std::string> parts;
     for (const auto& part : c.args) parts.push_back(part.text());
@@ -214,7 +214,7 @@ std::string joined(const Call& c) {
     return text;
 }
 
-std::optional<Value> ask_catalogue(Call& c, Question::Kind kind, std::string_view name) {
+std::optional<Value> ask_catalogue(Call& c, Dependency::Kind kind, std::string_view name) {
     const auto place = asked(kind, joined(c), kPlacePattern, name);
     const auto words = place.words.empty() ? std::string(name) : fmt::format("{}({})", name, place.words);
     return ask_json(c, place.question, words, Wait::ForAnswer);

@@ -24,7 +24,7 @@ Value file(Call& c) {
     if (c.text(0).empty()) return "";
     const auto path = trim_space(c.text(0));
     return c.run
-        .ask({.kind = Question::Kind::File, .name = path}, fmt::format("file({})", path), Wait::ForThing)
+        .ask({.kind = Dependency::Kind::File, .name = path}, fmt::format("file({})", path), Wait::ForThing)
         .value_or("");
 }
 

@@ -42,7 +42,7 @@ Value service(Call& c) {
         parts_of(name.text(), R"((?:(?P<tag>[\w=:.\-]+)\.)?(?P<name>[\w\-]+)(?:@(?P<region>[\w.\-]+))?)",
                  "nomad.service");
     const auto& tag = parts.find("tag")->second;
-    Question question{.kind = Question::Kind::Service,
+    Dependency question{.kind = Dependency::Kind::Service,
                       .name = parts.find("name")->second,
                       .region = parts.find("region")->second};
     if (c.size() == 3) question.choose = fmt::format("{}|{}", c.whole(0), c.text(1));
@@ -66,7 +66,7 @@ Value services(Call& c) {
     std::string text;
     for (const auto& part : c.args) text += part.text();
     const auto parts = parts_of(text, R"((?:@(?P<region>[\w.\-]+))?)", "nomad.services");
-    const Question question{.kind = Question::Kind::Services, .region = parts.find("region")->second};
+    const Dependency question{.kind = Dependency::Kind::Services, .region = parts.find("region")->second};
     const auto words =
         question.region.empty() ? "nomad.services" : fmt::format("nomad.services(@{})", question.region);
     const auto json = ask_json(c, question, words, Wait::ForAnswer);
@@ -232,30 +232,30 @@ Value tuples(Call& c) {
     return {std::move(out), kList};
 }
 
-Question variable_question(Call& c, Question::Kind kind, const std::string& text) {
+Dependency variable_question(Call& c, Dependency::Kind kind, const std::string& text) {
     const auto parts =
-        kind == Question::Kind::Variable
+        kind == Dependency::Kind::Variable
             ? parts_of(text, R"(/?(?P<path>[^@]+)(?:@(?P<ns>[\w\-]+))?(?:\.(?P<region>[\w\-]+))?)",
                        "nomad.var.get")
             : parts_of(text, R"(/?(?P<path>[^@]*)(?:@(?P<ns>[\w\-]+|\*))?(?:\.(?P<region>[\w\-]+))?)",
                        "nomad.var.list");
     const auto& place = parts.find("ns")->second;
     auto path = parts.find("path")->second;
-    if (kind == Question::Kind::Variable) path = trim_any(path, "/", Ends::Both);
+    if (kind == Dependency::Kind::Variable) path = trim_any(path, "/", Ends::Both);
     return {.kind = kind,
             .name = std::move(path),
             .place = place.empty() ? c.run.sources->job_namespace() : place,
             .region = parts.find("region")->second};
 }
 
-std::string words_of(std::string_view what, const Question& question) {
+std::string words_of(std::string_view what, const Dependency& question) {
     return fmt::format("nomad.var.{}({}@{}.{})", what, question.name, question.place,
                        question.region.empty() ? "global" : question.region);
 }
 
 Value variable(Call& c) {
     if (c.text(0).empty()) return Value::nil(kItems);
-    const auto question = variable_question(c, Question::Kind::Variable, c.text(0));
+    const auto question = variable_question(c, Dependency::Kind::Variable, c.text(0));
     const auto json = ask_json(c, question, words_of("block", question), Wait::ForThing);
     if (!json) return Value::nil(kItems);
     return items_of(record(*json, {kMetadata, kMetadataFields}), typed(at_path(*json, "Items"), kTextMap));
@@ -263,7 +263,7 @@ Value variable(Call& c) {
 
 Value variable_exists(Call& c) {
     if (c.text(0).empty()) return false;
-    const auto question = variable_question(c, Question::Kind::Variable, c.text(0));
+    const auto question = variable_question(c, Dependency::Kind::Variable, c.text(0));
     return c.run.ask(question, words_of("get", question), Wait::ForAnswer).has_value();
 }
 
@@ -274,7 +274,7 @@ Value variables(Call& c) {
             fmt::format("nomadVarList takes either a single \"prefix\" parameter or none for all available "
                         "variables; got: {}",
                         plain_text(Value(c.args, kTextList)))};
-    const auto question = variable_question(c, Question::Kind::Variables, c.size() == 0 ? "" : c.text(0));
+    const auto question = variable_question(c, Dependency::Kind::Variables, c.size() == 0 ? "" : c.text(0));
     const auto words = words_of("list", question);
     const auto json = ask_json(c, question, words, Wait::ForAnswer);
     if (!json) return {List(), kMetadataList};

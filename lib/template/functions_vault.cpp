@@ -34,8 +34,8 @@ constexpr Field kSecretFields[] = {{"request_id", &kText}, {"lease_id", &kText},
                                    {"renewable", &kBool},  {"data", &kAnyMap},   {"warnings", &kTextList}};
 
 // "path" "key=value"...: with values the path is written to.
-Question question_of(const Call& c, Question::Kind kind) {
-    Question question{.kind = kind, .name = trim_any(trim_space(c.text(0)), "/", Ends::Both)};
+Dependency question_of(const Call& c, Dependency::Kind kind) {
+    Dependency question{.kind = kind, .name = trim_any(trim_space(c.text(0)), "/", Ends::Both)};
     for (const auto& pair : c.from(1)) {
         if (pair.text().empty()) continue;
         const auto equals = pair.text().find('=');
@@ -57,7 +57,7 @@ std::string read_words(const std::string& path) {
 }
 
 // What is written may be secret: a few digits tell it from others.
-std::string write_words(const Question& question) {
+std::string write_words(const Dependency& question) {
     std::map<std::string, std::string> data;
     for (const auto& pair : question.parameters) {
         const auto equals = pair.find('=');
@@ -69,7 +69,7 @@ std::string write_words(const Question& question) {
 }
 
 Value secret(Call& c) {
-    const auto question = question_of(c, Question::Kind::VaultSecret);
+    const auto question = question_of(c, Dependency::Kind::VaultSecret);
     if (question.name.empty())
         throw Failure{fmt::format("vault.read: invalid format: {}", go_quoted(question.name))};
     const auto words = question.parameters.empty() ? read_words(question.name) : write_words(question);
@@ -84,7 +84,7 @@ Value secret(Call& c) {
 
 Value secrets(Call& c) {
     if (c.text(0).empty()) return Value::nil(kTextList);
-    const auto question = question_of(c, Question::Kind::VaultSecrets);
+    const auto question = question_of(c, Dependency::Kind::VaultSecrets);
     const auto json = ask_json(c, question, fmt::format("vault.list({})", question.name), Wait::ForAnswer);
     const auto* keys = json ? at_path(*json, "data.keys") : nullptr;
     if (!keys) return Value::nil(kTextList);
@@ -107,7 +107,7 @@ Value with_line_end(const Value& pem) {
 }
 
 Value certificate(Call& c) {
-    const auto question = question_of(c, Question::Kind::VaultCertificate);
+    const auto question = question_of(c, Dependency::Kind::VaultCertificate);
     const auto json = ask_json(c, question, fmt::format("vault.pki({})", question.name), Wait::ForThing);
     if (!json) return {};
     auto fields = record(*json, {kCertificate, kCertificateFields}).items();

@@ -14,7 +14,7 @@ class GivenSources : public Sources {
  public:
     explicit GivenSources(const Value& given) : given_(given) {}
 
-    Result<Answer> answer(const Question& question) override {
+    Result<DependencyData> answer(const Dependency& question) override {
         constexpr std::string_view kNames[] = {
             "file",        "variable",   "variables", "service",    "services", "key",
             "keys",        "health",     "connect",   "catalogue",  "nodes",    "node",
@@ -25,11 +25,11 @@ class GivenSources : public Sources {
         if (!question.place.empty()) name += "@" + question.place;
         const auto* answers = given_.find("answers");
         const auto* known = answers ? answers->find(name) : nullptr;
-        if (!known) return Answer();
-        if (known->is_nil()) return Answer{Answer::State::Absent};
+        if (!known) return DependencyData();
+        if (known->is_nil()) return DependencyData{DependencyData::State::Absent};
         if (const auto* error = known->kind() == Kind::Map ? known->find("error") : nullptr)
             return make_error(Code::Unknown, "{}", error->text());
-        return Answer{Answer::State::Here, known->is(kText) ? known->text() : to_json(*known)};
+        return DependencyData{DependencyData::State::Present, known->is(kText) ? known->text() : to_json(*known)};
     }
 
     std::optional<std::string> environment(std::string_view name) override {

@@ -61,7 +61,7 @@ Value records(const Value& json, const Record& record, const Type& list) {
     return {std::move(out), list};
 }
 
-std::optional<Value> ask_json(Call& call, const Question& question, const std::string& words, Wait wait) {
+std::optional<Value> ask_json(Call& call, const Dependency& question, const std::string& words, Wait wait) {
     const auto text = call.run.ask(question, words, wait);
     if (!text) return std::nullopt;
     return text->empty() ? Value::nil() : parse_json(*text, Numbers::Digits);

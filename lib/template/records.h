@@ -29,7 +29,7 @@ Value record(const Value& json, const Record& record);
 Value records(const Value& json, const Record& record, const Type& list);
 
 // What an API answered, read; nothing while it is missing. An empty answer is null.
-std::optional<Value> ask_json(Call& call, const Question& question, const std::string& words, Wait wait);
+std::optional<Value> ask_json(Call& call, const Dependency& question, const std::string& words, Wait wait);
 
 // "tag.name@place" by a pattern with named groups, as consul-template's messages call it.
 using Parts = std::map<std::string, std::string, std::less<>>;

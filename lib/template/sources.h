@@ -15,7 +15,7 @@
 namespace drover::templates {
 
 // Something that can change while a task runs. Equal questions have equal answers.
-struct Question {
+struct Dependency {
     enum class Kind {
         File,       // name: the path
         Variable,   // of the cluster: path, namespace, region
@@ -46,14 +46,14 @@ struct Question {
     std::string region;                   // or Consul's node to sort by: near
     std::vector<std::string> parameters;  // "key=value" of Consul's queries and Vault's writes
     std::string choose;
-    auto operator<=>(const Question&) const = default;
+    auto operator<=>(const Dependency&) const = default;
 };
 
-struct Answer {
+struct DependencyData {
     enum class State {
         Unknown,  // not known yet: rendering goes on with nothing, and again once it is known
         Absent,   // there is no such thing
-        Here,
+        Present,
     };
     State state = State::Unknown;
     // A file's or a key's content; else the JSON that the HTTP API of Nomad, Consul or Vault answers.
@@ -64,7 +64,7 @@ class Sources {
  public:
     virtual ~Sources() = default;
     // An error ends the rendering.
-    virtual Result<Answer> answer(const Question& question) = 0;
+    virtual Result<DependencyData> answer(const Dependency& question) = 0;
     // Of the task; and node.*, attr.* and meta.* of the node.
     virtual std::optional<std::string> environment(std::string_view name) = 0;
     virtual int64_t now() = 0;                                      // ns since 1970

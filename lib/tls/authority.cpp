@@ -117,7 +117,7 @@ Result<Authority> Authority::read(std::string_view pem, std::string_view key_pem
     }
     if (X509_check_ca(certificates.front().get()) == 0)
         return make_error(Code::InvalidArgument, "{} is no authority: its certificate may not sign others",
-                          facts_of(certificates.front().get()).subject);
+                          certificate_info(certificates.front().get()).subject);
     return Authority(std::move(certificates.front()), std::move(key));
 }
 
@@ -148,7 +148,7 @@ Result<Certificate> Authority::issue(const std::string& common_name, const std::
     NAME_CONSTRAINTS_free(allowed);
     if (refused != X509_V_OK)
         return make_error(Code::InvalidArgument, "the authority certifies only {}, not {}",
-                          join(facts_of(certificate_.get()).domains, ", "), join(hosts, ", "));
+                          join(certificate_info(certificate_.get()).domains, ", "), join(hosts, ", "));
     return pems_of(made.get(), key.get());
 }
 

@@ -73,7 +73,7 @@ std::vector<std::string> permitted(X509* certificate) {
 }
 
 std::string hosts_of(X509* certificate) {
-    const auto facts = facts_of(certificate);
+    const auto facts = certificate_info(certificate);
     std::vector<std::string> out = facts.names;
     out.insert(out.end(), facts.addresses.begin(), facts.addresses.end());
     if (out.empty()) return "no host";
@@ -129,8 +129,8 @@ Result<KeyPtr> read_key(std::string_view pem) {
     return key;
 }
 
-CertificateFacts facts_of(x509_st* certificate) {
-    CertificateFacts out;
+CertificateInfo certificate_info(x509_st* certificate) {
+    CertificateInfo out;
     const auto* subject = X509_get_subject_name(certificate);
     const auto* issuer = X509_get_issuer_name(certificate);
     out.serial = serial_of(certificate);

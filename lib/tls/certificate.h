@@ -29,14 +29,14 @@ std::string take_error();
 Result<std::vector<X509Ptr>> read_certificates(std::string_view pem);
 Result<KeyPtr> read_key(std::string_view pem);  // never asks for a password
 
-struct CertificateFacts {
+struct CertificateInfo {
     std::string serial;  // decimal
     std::string subject, issuer, common_name, issuer_common_name;
     int64_t expires = 0;  // unix ns
     std::vector<std::string> names, addresses;
     std::vector<std::string> domains;  // of an authority that may certify no others
 };
-CertificateFacts facts_of(x509_st* certificate);
+CertificateInfo certificate_info(x509_st* certificate);
 
 // What verification has found (X509_V_ERR_...) with a certificate, or with one of its issuers (`depth`).
 std::string describe(int error, x509_st* certificate, int depth);

@@ -43,7 +43,7 @@ Result<std::shared_ptr<const Identity::Read>> Identity::Read::from(const Files& 
     for (const auto& authority : authorities) X509_STORE_add_cert(read->trusted, authority.get());
     // Whoever is named as trusted is, also when somebody else has signed that certificate.
     X509_STORE_set_flags(read->trusted, X509_V_FLAG_PARTIAL_CHAIN);
-    read->authority = visible(facts_of(authorities.front().get()).subject);
+    read->authority = visible(certificate_info(authorities.front().get()).subject);
     const auto place = "cert_file " + files.certificate;
     DROVER_TRY(const auto own, read_certificates(read->pems.certificate).context(place));
     DROVER_TRY(const auto key, read_key(read->pems.key).context("key_file " + files.key));
@@ -58,7 +58,7 @@ Result<std::shared_ptr<const Identity::Read>> Identity::Read::from(const Files& 
 
 Result<std::vector<std::string>> Identity::Read::check(std::string_view chain) const {
     DROVER_TRY(const auto shown, read_certificates(chain));
-    const auto facts = facts_of(shown.front().get());
+    const auto facts = certificate_info(shown.front().get());
     STACK_OF(X509)* others = sk_X509_new_null();
     for (size_t i = 1; i < shown.size(); ++i) sk_X509_push(others, shown[i].get());
     X509_STORE_CTX* context = X509_STORE_CTX_new();

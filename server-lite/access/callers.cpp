@@ -17,7 +17,7 @@ constexpr std::string_view kManagement = "management";
 constexpr int64_t kWorkloadLeewayNs = kMinute;
 constexpr size_t kKnownMax = 1u << 15;  // identities come and go
 
-void add_policy(acl::Rights& rights, const State& state, std::string_view name) {
+void add_policy(acl::Permissions& rights, const State& state, std::string_view name) {
     if (const auto policy = state.access_policies.get(name)) rights.add(policy->rules_json());
 }
 
@@ -36,12 +36,12 @@ bool is_attached(const model::ACLPolicy& policy, const std::string& ns, const st
 
 }  // namespace
 
-Callers::Callers(Runtime& runtime, bool enabled)
+TokenResolver::TokenResolver(Runtime& runtime, bool enabled)
     : runtime_(runtime),
       enabled_(enabled),
-      everybody_(std::make_shared<const Caller>(Caller{.rights = acl::Rights(true)})) {}
+      everybody_(std::make_shared<const Caller>(Caller{.rights = acl::Permissions(true)})) {}
 
-Result<CallerPtr> Callers::of(const State& state, const std::string& secret) {
+Result<CallerPtr> TokenResolver::of(const State& state, const std::string& secret) {
     if (!enabled_) return everybody_;
     const Version version = {state.table(TableId::AccessPolicies), state.table(TableId::AccessRoles),
                              state.table(TableId::SigningKeys)};
@@ -73,7 +73,7 @@ Result<CallerPtr> Callers::of(const State& state, const std::string& secret) {
 }
 
 // Tokens come and go all the time. After each change it is looked whether this one is still the same.
-bool Callers::is_so(Known& known, const State& state, const std::string& secret) {
+bool TokenResolver::is_so(Known& known, const State& state, const std::string& secret) {
     const auto tokens = state.table(TableId::AccessTokens);
     if (known.tokens >= tokens) return true;
     const model::ACLToken* token = nullptr;
@@ -83,7 +83,7 @@ bool Callers::is_so(Known& known, const State& state, const std::string& secret)
     return true;
 }
 
-bool Callers::is_over(const Caller& caller, const State& state) const {
+bool TokenResolver::is_over(const Caller& caller, const State& state) const {
     const int64_t until = caller.token      ? caller.token->expiration_time()
                           : caller.workload ? caller.workload->expires
                                             : 0;
@@ -93,7 +93,7 @@ bool Callers::is_over(const Caller& caller, const State& state) const {
     return !record || model::client_terminal(*record->alloc);
 }
 
-Result<CallerPtr> Callers::find_out(const State& state, const std::string& secret) const {
+Result<CallerPtr> TokenResolver::find_out(const State& state, const std::string& secret) const {
     auto caller = std::make_shared<Caller>();
     if (secret.empty()) {
         add_policy(caller->rights, state, kAnonymous);
@@ -109,7 +109,7 @@ Result<CallerPtr> Callers::find_out(const State& state, const std::string& secre
     }
     caller->token = tokens.front();
     if (caller->token->type() == kManagement) {
-        caller->rights = acl::Rights(true);
+        caller->rights = acl::Permissions(true);
         return CallerPtr(std::move(caller));
     }
     for (const auto& name : caller->token->policies()) add_policy(caller->rights, state, name);
@@ -119,7 +119,7 @@ Result<CallerPtr> Callers::find_out(const State& state, const std::string& secre
     return CallerPtr(std::move(caller));
 }
 
-Result<CallerPtr> Callers::find_workload(const State& state, const std::string& token) const {
+Result<CallerPtr> TokenResolver::find_workload(const State& state, const std::string& token) const {
     const auto claims = verify_cluster_token(state, token, runtime_.unix_now(), kWorkloadLeewayNs);
     if (!claims) {  // the caller learns no more than that it is refused
         log::debug("server.access", "a signed identity is refused", {{"why", claims.error().message()}});

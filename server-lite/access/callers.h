@@ -34,7 +34,7 @@ struct Caller {
     RowPtr<AccessTokens> token;
     NodePtr node;
     std::shared_ptr<const Workload> workload;
-    acl::Rights rights;
+    acl::Permissions rights;
 };
 using CallerPtr = std::shared_ptr<const Caller>;
 
@@ -43,9 +43,9 @@ using CallerPtr = std::shared_ptr<const Caller>;
 CallerPtr workload_caller(const State& state, const AllocRecord& record, const std::string& task,
                           Workload workload = {});
 
-class Callers {
+class TokenResolver {
  public:
-    Callers(Runtime& runtime, bool enabled);
+    TokenResolver(Runtime& runtime, bool enabled);
     bool enabled() const { return enabled_; }
     // Without access control everybody may do everything; without a secret it is the policy `anonymous` that
     // counts. PermissionDenied for a secret that nobody has, or that has expired. What was signed for a

@@ -71,14 +71,14 @@ State large_state() {
     return state;
 }
 
-TEST(Callers, AreJudgedWithoutMemory) {
+TEST(TokenResolver, AreJudgedWithoutMemory) {
     auto state = large_state();
-    Callers callers(system_runtime(), true);
-    const auto may = [&](const Judge& judge, const google::protobuf::Message& request) {
+    TokenResolver callers(system_runtime(), true);
+    const auto may = [&](const Authorizer& judge, const google::protobuf::Message& request) {
         const auto caller = callers.of(state, judge.secret(request));
         return caller && judge.may(**caller, state, request);
     };
-    const Judge get(ports::cluster_method("Job.Get")), stop(ports::cluster_method("Job.Deregister")),
+    const Authorizer get(ports::cluster_method("Job.Get")), stop(ports::cluster_method("Job.Deregister")),
         list(ports::cluster_method("Job.List")), nodes(ports::cluster_method("Node.List")),
         variable(ports::cluster_method("Variable.Get")), eval(ports::cluster_method("Eval.Get"));
     cluster::JobGetRequest job;
@@ -111,13 +111,13 @@ TEST(Callers, AreJudgedWithoutMemory) {
     EXPECT_EQ(g_allocations - before, 0u);
 }
 
-TEST(Callers, AChangeCountsFromTheNextRequestOn) {
+TEST(TokenResolver, AChangeCountsFromTheNextRequestOn) {
     State state;
     put_policy(state, "everybody", R"(namespace "*" { policy = "read" })");
     put_policy(state, "team-1", R"(namespace "default" { policy = "write" })");
     put_token(state, 7, 1);
-    Callers callers(system_runtime(), true);
-    const auto submit = acl::Need::parse("submit-job").value();
+    TokenResolver callers(system_runtime(), true);
+    const auto submit = acl::RequiredCapability::parse("submit-job").value();
     const auto may = [&] {
         const auto caller = callers.of(state, secret_of(7));
         return caller && (*caller)->rights.may(submit, "default");

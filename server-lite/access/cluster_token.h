@@ -17,7 +17,7 @@ inline Result<jwt::Claims> verify_cluster_token(const State& state, const std::s
     jwt::Expected expected;
     expected.audiences = {kClusterAudience};
     expected.leeway_ns = leeway_ns;
-    expected.life_without_expiry_ns = 0;
+    expected.default_lifetime_ns = 0;
     return jwt::verify(keys, token, expected, now);
 }
 

@@ -9,7 +9,7 @@ namespace drover::server {
 using google::protobuf::Descriptor;
 using google::protobuf::FieldDescriptor;
 
-const std::string& Judge::Field::of(const Message& request) const {
+const std::string& Authorizer::Field::of(const Message& request) const {
     static const std::string kNone;
     if (!text) return kNone;
     const auto& message = part ? request.GetReflection()->GetMessage(request, part) : request;
@@ -17,7 +17,7 @@ const std::string& Judge::Field::of(const Message& request) const {
     return message.GetReflection()->GetStringReference(message, text, &unused);
 }
 
-Judge::Field Judge::find(const Descriptor& request, std::initializer_list<const char*> parts,
+Authorizer::Field Authorizer::find(const Descriptor& request, std::initializer_list<const char*> parts,
                          const char* name) {
     const auto text_in = [&](const Descriptor& message) -> const FieldDescriptor* {
         const auto* field = message.FindFieldByName(name);
@@ -37,9 +37,9 @@ Judge::Field Judge::find(const Descriptor& request, std::initializer_list<const 
     return {};
 }
 
-Judge::Judge(const google::protobuf::MethodDescriptor& method) {
+Authorizer::Authorizer(const google::protobuf::MethodDescriptor& method) {
     const auto& policy = method.options().GetExtension(cluster::policy);
-    const auto need = acl::Need::parse(policy.right());
+    const auto need = acl::RequiredCapability::parse(policy.right());
     DROVER_ASSERT(need.has_value());
     need_ = *need;
     method_ = method.service()->name() + "." + method.name();
@@ -60,13 +60,13 @@ Judge::Judge(const google::protobuf::MethodDescriptor& method) {
     node_ = find(request, {""}, "node_id");
 }
 
-std::string_view Judge::asked_namespace(const Message& request) const {
+std::string_view Authorizer::asked_namespace(const Message& request) const {
     for (const auto& field : namespaces_)
         if (const auto& name = field.of(request); !name.empty()) return name;
     return "default";
 }
 
-Status Judge::may(const Caller& caller, const State& state, const Message& request) const {
+Status Authorizer::may(const Caller& caller, const State& state, const Message& request) const {
     if (need_.open || need_.each || caller.rights.management()) return {};
     if (need_.client && (caller.node || proves_itself_)) return {};
     if (caller.node && may_as_node(*caller.node, request)) return {};
@@ -76,7 +76,7 @@ Status Judge::may(const Caller& caller, const State& state, const Message& reque
     if (const auto* end = dynamic_cast<const cluster::JobDeregisterRequest*>(&request); end && end->purge())
         need.any_of &= ~*acl::capability(acl::Scope::Namespace, "deregister-job");
     const auto asked = asked_namespace(request);
-    const bool here = asked == "*" ? caller.rights.may_somewhere(need) : caller.rights.may(need, asked);
+    const bool here = asked == "*" ? caller.rights.may_in_any_namespace(need) : caller.rights.may(need, asked);
     if (need_.workload && caller.workload) return {};
     if (need_.workload && asked == "*") return {};  // a list of services, which Sight filters
     if (!of_object_) return here ? Status() : permission_denied();
@@ -95,7 +95,7 @@ Status Judge::may(const Caller& caller, const State& state, const Message& reque
 }
 
 // Lists show what they may, instead of being refused.
-Status Judge::may_use_variable(const Caller& caller, const Message& request) const {
+Status Authorizer::may_use_variable(const Caller& caller, const Message& request) const {
     const auto& path = path_.of(request);
     if (path.empty()) return {};
     auto what = need_.any_of;
@@ -108,7 +108,7 @@ Status Judge::may_use_variable(const Caller& caller, const Message& request) con
 }
 
 // The operator RPCs that a client agent needs: the node list for DNS, and the rest for drain_on_shutdown.
-bool Judge::may_as_node(const model::Node& node, const Message& request) const {
+bool Authorizer::may_as_node(const model::Node& node, const Message& request) const {
     if (method_ == "Node.List" || method_ == "Node.Allocations") return true;  // the latter filters
     if (node_.of(request) != node.id()) return false;
     const auto* drain = dynamic_cast<const cluster::NodeUpdateDrainRequest*>(&request);

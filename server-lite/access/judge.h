@@ -10,11 +10,11 @@
 
 namespace drover::server {
 
-class Judge {
+class Authorizer {
  public:
     using Message = google::protobuf::Message;
 
-    explicit Judge(const google::protobuf::MethodDescriptor& method);
+    explicit Authorizer(const google::protobuf::MethodDescriptor& method);
     bool open() const { return need_.open; }  // nobody is refused, whatever the secret
     const std::string& secret(const Message& request) const { return secret_.of(request); }
     // PermissionDenied; or NotFound, for an object that the caller may know nothing of.
@@ -34,7 +34,7 @@ class Judge {
     bool may_as_node(const model::Node& node, const Message& request) const;
 
     std::string method_;  // "Node.Get"
-    acl::Need need_;
+    acl::RequiredCapability need_;
     bool of_object_;      // its namespace counts, not that of the request
     bool lists_;          // what belongs to the object: nothing, where there is none
     bool proves_itself_;  // a client's call that has its secret, which the endpoint looks at

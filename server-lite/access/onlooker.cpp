@@ -3,7 +3,7 @@
 
 namespace drover::server {
 
-const Caller* Onlooker::caller() const {
+const Caller* Redactor::caller() const {
     if (!caller_) {
         const auto found = callers_.of(state_, secret_);
         caller_ = found ? *found : nullptr;
@@ -11,23 +11,23 @@ const Caller* Onlooker::caller() const {
     return caller_->get();
 }
 
-bool Onlooker::reads(const std::string& ns) const {
-    static const auto kNeed = acl::Need::parse("read-job").value();
+bool Redactor::reads(const std::string& ns) const {
+    static const auto kNeed = acl::RequiredCapability::parse("read-job").value();
     return caller() && caller()->rights.may(kNeed, ns);
 }
 
-bool Onlooker::reads_alloc(const std::string& id) const {
+bool Redactor::reads_alloc(const std::string& id) const {
     if (const auto record = state_.alloc(id)) return reads(record->alloc->namespace_());
     // It was collected, and nobody knows its namespace any more.
     return caller() && caller()->rights.management();
 }
 
-bool Onlooker::reads_nodes() const {
-    static const auto kNeed = acl::Need::parse("node:read").value();
+bool Redactor::reads_nodes() const {
+    static const auto kNeed = acl::RequiredCapability::parse("node:read").value();
     return caller() && caller()->rights.may(kNeed);
 }
 
-void Onlooker::hide_nodes(model::Evaluation& eval) const {
+void Redactor::hide_nodes(model::Evaluation& eval) const {
     if (eval.failed_tg_allocs().empty() || reads_nodes()) return;
     const auto about_nodes = [](const auto& shortage) { return !shortage.what().starts_with("gang "); };
     for (auto& [group, metric] : *eval.mutable_failed_tg_allocs()) {

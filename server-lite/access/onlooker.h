@@ -8,9 +8,9 @@
 
 namespace drover::server {
 
-class Onlooker {
+class Redactor {
  public:
-    Onlooker(Callers& callers, const State& state, const std::string& secret)
+    Redactor(TokenResolver& callers, const State& state, const std::string& secret)
         : callers_(callers), state_(state), secret_(secret) {}
 
     bool reads(const std::string& ns) const;
@@ -34,7 +34,7 @@ class Onlooker {
     const Caller* caller() const;  // null: the secret is nobody's
     bool reads_alloc(const std::string& id) const;
 
-    Callers& callers_;
+    TokenResolver& callers_;
     const State& state_;
     const std::string& secret_;
     mutable std::optional<CallerPtr> caller_;  // most answers never need it

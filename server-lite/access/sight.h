@@ -6,10 +6,10 @@
 
 namespace drover::server {
 
-class Sight {
+class ListFilter {
  public:
     // `ns` as asked for; `need` is what the rows of other namespaces take.
-    Sight(CallerPtr caller, const acl::Need& need, std::string ns)
+    ListFilter(CallerPtr caller, const acl::RequiredCapability& need, std::string ns)
         : caller_(std::move(caller)),
           need_(need),
           namespace_(std::move(ns)),
@@ -19,7 +19,7 @@ class Sight {
     // Whether there may be anything to see. The door asks this itself where a method has one right.
     bool may_look() const {
         if (open_to_node() || need_.scope == acl::Scope::Variables) return true;
-        return everywhere_ ? caller_->rights.may_somewhere(need_) : caller_->rights.may(need_, namespace_);
+        return everywhere_ ? caller_->rights.may_in_any_namespace(need_) : caller_->rights.may(need_, namespace_);
     }
     bool everywhere() const { return everywhere_; }
     const std::string& asked() const { return namespace_; }
@@ -35,7 +35,7 @@ class Sight {
     bool open_to_node() const { return caller_->node && need_.client; }
 
     CallerPtr caller_;
-    acl::Need need_;
+    acl::RequiredCapability need_;
     std::string namespace_;
     bool everywhere_;
 };

@@ -242,7 +242,7 @@ Status read_records(ArchiveReader& in, const raft::RecordSink& sink) {
 
 }  // namespace
 
-Result<Written> write_archive(int fd, cmd::BackupMeta meta, const StateWriting& state,
+Result<ArchiveInfo> write_archive(int fd, cmd::BackupMeta meta, const SnapshotWriter& state,
                               const cmd::KeyBundle* keys) {
     uint64_t size = 0;
     DROVER_CHECK(state([&](std::string_view record) -> Status {
@@ -279,7 +279,7 @@ Result<Written> write_archive(int fd, cmd::BackupMeta meta, const StateWriting& 
         DROVER_CHECK(to.add(sums));
         DROVER_CHECK(to.end());
     }
-    return Written{out.bytes, out.sum.take()};
+    return ArchiveInfo{out.bytes, out.sum.take()};
 }
 
 Result<cmd::BackupMeta> read_archive(int fd, const std::string& file, const raft::RecordSink& record,

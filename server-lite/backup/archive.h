@@ -10,12 +10,12 @@
 
 namespace drover::server {
 
-struct Written {
+struct ArchiveInfo {
     uint64_t bytes = 0;
     std::string sha256;  // of the whole file
 };
 // `meta`: index, term and time. `state` is called twice and writes the same both times.
-Result<Written> write_archive(int fd, cmd::BackupMeta meta, const StateWriting& state,
+Result<ArchiveInfo> write_archive(int fd, cmd::BackupMeta meta, const SnapshotWriter& state,
                               const cmd::KeyBundle* keys = nullptr);
 
 // Hands each record over as it is read from `fd`, which is at the beginning. Only when this returns is it

@@ -26,8 +26,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
 
     const auto key = Key::from(std::string(Key::kBytes, 'k')).value();
     const auto keys = Keyring::open("").value();
-    if (open_key_bundle(bundle, key, *keys)) std::abort();
-    bundle.set_root_keys(seal(key, bytes, bundle.wrapped_key()).value());
-    (void)open_key_bundle(bundle, key, *keys);
+    if (decrypt_key_bundle(bundle, key, *keys)) std::abort();
+    bundle.set_root_keys(encrypt(key, bytes, bundle.wrapped_key()).value());
+    (void)decrypt_key_bundle(bundle, key, *keys);
     return 0;
 }

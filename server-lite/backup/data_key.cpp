@@ -53,7 +53,7 @@ Result<std::string> unwrap_bytes(const std::string& wrapped, const KeyProtection
     const auto [salt, ciphertext] = split_wrapped(wrapped, kScryptPrefix);
     DROVER_TRY(const auto key,
                key_from_passphrase(protection.passphrase_file, base64_decode(salt).value_or("")));
-    if (auto bytes = unseal(key, base64_decode(ciphertext).value_or(""), kScryptPrefix)) return bytes;
+    if (auto bytes = decrypt(key, base64_decode(ciphertext).value_or(""), kScryptPrefix)) return bytes;
     return make_error(Code::InvalidArgument, "{}: wrong passphrase for this snapshot",
                       protection.passphrase_file);
 }
@@ -68,7 +68,7 @@ Result<DataKey> new_data_key(const KeyProtection& protection) {
     }
     DROVER_TRY(const auto salt, Key::random());
     DROVER_TRY(const auto derived, key_from_passphrase(protection.passphrase_file, salt.bytes()));
-    DROVER_TRY(const auto ciphertext, seal(derived, key.bytes(), kScryptPrefix));
+    DROVER_TRY(const auto ciphertext, encrypt(derived, key.bytes(), kScryptPrefix));
     return DataKey{
         key, fmt::format("{}{}:{}", kScryptPrefix, base64_encode(salt.bytes()), base64_encode(ciphertext))};
 }

@@ -17,7 +17,7 @@ struct PlainRootKeys {
 
 Status check_key_decrypts(const State& state, const Keyring& keys, const std::string& id) {
     const auto decrypts = [&](std::string_view sealed, std::string_view about) {
-        auto plain = keys.unseal(id, sealed, about);
+        auto plain = keys.decrypt(id, sealed, about);
         if (plain) wipe(*plain);
         return plain.has_value();
     };
@@ -29,7 +29,7 @@ Status check_key_decrypts(const State& state, const Keyring& keys, const std::st
         return false;
     });
     if (const auto signing = state.signing_keys.get(id);
-        signing && !decrypts(signing->secret(), about_signing_key(id)))
+        signing && !decrypts(signing->secret(), signing_key_aad(id)))
         return make_error(Code::DataLoss, "root key {} does not decrypt its signing key", id);
     return status;
 }
@@ -57,17 +57,17 @@ Status check_root_keys(const State& state, const Keyring& keys) {
     return make_error(Code::FailedPrecondition, "root keys are missing: {}", join(missing, ", "));
 }
 
-Result<cmd::KeyBundle> seal_key_bundle(const State& state, const Keyring& keys, const DataKey& data_key) {
+Result<cmd::KeyBundle> encrypt_key_bundle(const State& state, const Keyring& keys, const DataKey& data_key) {
     PlainRootKeys plain;
     // The check runs on a copy, because `keys` may change meanwhile.
     DROVER_TRY(const auto included, Keyring::open(""));
     for (const auto& id : root_key_ids(state)) {
         DROVER_CHECK(included->copy_from(keys, id));
-        if (included->has(id)) DROVER_CHECK(included->show(id, *plain.list.add_keys()));
+        if (included->has(id)) DROVER_CHECK(included->export_key(id, *plain.list.add_keys()));
     }
     DROVER_CHECK(check_root_keys(state, *included));
     auto bytes = plain.list.SerializeAsString();
-    auto sealed = seal(data_key.key, bytes, data_key.wrapped);
+    auto sealed = encrypt(data_key.key, bytes, data_key.wrapped);
     wipe(bytes);
     if (!sealed) return std::move(sealed).error();
     cmd::KeyBundle bundle;
@@ -76,13 +76,13 @@ Result<cmd::KeyBundle> seal_key_bundle(const State& state, const Keyring& keys, 
     return bundle;
 }
 
-Status open_key_bundle(const cmd::KeyBundle& bundle, const Key& data_key, Keyring& into) {
-    auto bytes = unseal(data_key, bundle.root_keys(), bundle.wrapped_key());
+Status decrypt_key_bundle(const cmd::KeyBundle& bundle, const Key& data_key, Keyring& into) {
+    auto bytes = decrypt(data_key, bundle.root_keys(), bundle.wrapped_key());
     PlainRootKeys plain;
     if (!bytes || !plain.list.ParseFromString(*bytes))
         return Error(Code::InvalidArgument, "keys.json is damaged, or the data key is from another snapshot");
     wipe(*bytes);
-    for (const auto& key : plain.list.keys()) DROVER_CHECK(into.take(key).context("keys.json"));
+    for (const auto& key : plain.list.keys()) DROVER_CHECK(into.import_key(key).context("keys.json"));
     return {};
 }
 

@@ -18,7 +18,7 @@ std::vector<std::string> root_key_ids(const State& state);
 Status check_root_keys(const State& state, const Keyring& keys);
 
 // Encrypts the keys of `state`. Fails if check_root_keys() does.
-Result<cmd::KeyBundle> seal_key_bundle(const State& state, const Keyring& keys, const DataKey& data_key);
-Status open_key_bundle(const cmd::KeyBundle& bundle, const Key& data_key, Keyring& into);
+Result<cmd::KeyBundle> encrypt_key_bundle(const State& state, const Keyring& keys, const DataKey& data_key);
+Status decrypt_key_bundle(const cmd::KeyBundle& bundle, const Key& data_key, Keyring& into);
 
 }  // namespace drover::server

@@ -21,7 +21,7 @@ class KeyBundleTest : public ::testing::Test {
         auto variable = std::make_shared<cmd::StoredVariable>();
         variable->mutable_meta()->set_path("under/" + key_id);
         variable->set_key_id(key_id);
-        variable->set_items(keys_->seal(key_id, "secret", Variables::key(*variable)).value());
+        variable->set_items(keys_->encrypt(key_id, "secret", Variables::key(*variable)).value());
         state_.variables.put(variable);
     }
     bool check_reports(const std::string& text) const {
@@ -38,9 +38,9 @@ TEST_F(KeyBundleTest, CarriesTheKeysOfTheStateAndNoOthers) {
     add_variable(add_key("active"));
     add_variable(add_key("inactive"));
     const auto unrelated = keys_->make(new_uuid()).value();
-    const auto bundle = seal_key_bundle(state_, *keys_, data_key_).value();
-    EXPECT_FALSE(open_key_bundle(bundle, Key::random().value(), *other_));
-    ASSERT_TRUE(open_key_bundle(bundle, data_key_.key, *other_));
+    const auto bundle = encrypt_key_bundle(state_, *keys_, data_key_).value();
+    EXPECT_FALSE(decrypt_key_bundle(bundle, Key::random().value(), *other_));
+    ASSERT_TRUE(decrypt_key_bundle(bundle, data_key_.key, *other_));
     EXPECT_TRUE(check_root_keys(state_, *other_));
     EXPECT_FALSE(other_->has(unrelated));
 }
@@ -51,7 +51,7 @@ TEST_F(KeyBundleTest, NamesEveryMissingKeyThatIsInUse) {
     add_variable(removed);
     for (const auto& id : {used, add_key("active"), add_key("prepublished")}) EXPECT_TRUE(check_reports(id));
     for (const auto& id : {removed, add_key("inactive")}) EXPECT_FALSE(check_reports(id));
-    EXPECT_FALSE(seal_key_bundle(state_, *other_, data_key_));
+    EXPECT_FALSE(encrypt_key_bundle(state_, *other_, data_key_));
 }
 
 TEST_F(KeyBundleTest, AWrongKeyWithTheRightIdIsRejected) {

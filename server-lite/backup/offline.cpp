@@ -186,7 +186,7 @@ Result<VerifiedSnapshot> verify_snapshot(int fd, const std::string& file, const 
     DROVER_TRY(const auto keys, Keyring::open(""));
     if (!bundle.wrapped_key().empty()) {
         DROVER_TRY(const auto data_key, unwrap_data_key(bundle.wrapped_key(), protection));
-        DROVER_CHECK(open_key_bundle(bundle, data_key, *keys).context(file));
+        DROVER_CHECK(decrypt_key_bundle(bundle, data_key, *keys).context(file));
     }
     if (const auto checked = check_root_keys(saved, *keys); !checked)
         return make_error(Code::FailedPrecondition,
@@ -201,7 +201,7 @@ Result<VerifiedSnapshot> verify_snapshot(int fd, const std::string& file, const 
     return verified;
 }
 
-Status read_saved_state(int fd, const std::string& file, const std::string& filter, const TextSink& text) {
+Status read_snapshot_state(int fd, const std::string& file, const std::string& filter, const TextSink& text) {
     StateReader reader;
     DROVER_TRY(const auto meta, read_archive(fd, file, reader));
     return write_json(reader.take(), filter, model::json::encode(meta), text);

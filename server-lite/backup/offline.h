@@ -54,6 +54,6 @@ struct VerifiedSnapshot {
 Result<VerifiedSnapshot> verify_snapshot(int fd, const std::string& file, const KeyProtection& protection);
 
 // As read_log_state; of each table the rows that the expression fits.
-Status read_saved_state(int fd, const std::string& file, const std::string& filter, const TextSink& text);
+Status read_snapshot_state(int fd, const std::string& file, const std::string& filter, const TextSink& text);
 
 }  // namespace drover::server

@@ -72,7 +72,7 @@ Result<std::vector<std::string>> check_restorable(Core& core, int fd, const clus
     const bool has_keys = !bundle.wrapped_key().empty();
     if (has_keys && !request.data_key().empty()) {
         DROVER_TRY(const auto data_key, Key::from(request.data_key()));
-        DROVER_CHECK(open_key_bundle(bundle, data_key, keys));
+        DROVER_CHECK(decrypt_key_bundle(bundle, data_key, keys));
     }
     auto ids = root_key_ids(saved);
     DROVER_CHECK(gather_root_keys(core, ids, keys));
@@ -134,7 +134,7 @@ Result<uint64_t> replicate_snapshot(Core& core, int fd, uint64_t term, const std
 
 }  // namespace
 
-Result<Written> save_snapshot(Core& core, const State& state, int fd,
+Result<ArchiveInfo> save_snapshot(Core& core, const State& state, int fd,
                               const std::optional<DataKey>& data_key) {
     cmd::BackupMeta meta;
     meta.set_index(state.index);
@@ -143,7 +143,7 @@ Result<Written> save_snapshot(Core& core, const State& state, int fd,
     cmd::KeyBundle bundle;
     if (data_key) {
         DROVER_TRY(bundle,
-                   seal_key_bundle(state, *core.keyring, *data_key).context("read this server's keystore"));
+                   encrypt_key_bundle(state, *core.keyring, *data_key).context("read this server's keystore"));
     }
     return write_archive(
         fd, std::move(meta), [&](const raft::RecordSink& sink) { return write_state(state, sink); },

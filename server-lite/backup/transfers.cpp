@@ -63,7 +63,7 @@ Result<Transfers::File*> Transfers::find(const std::string& id, int64_t now) {
 Result<std::string> Transfers::read(const std::string& id, uint64_t offset, int64_t now) {
     const std::lock_guard lock(mutex_);
     DROVER_TRY(auto* file, find(id, now));
-    std::string data(kPieceBytes, '\0');
+    std::string data(kChunkBytes, '\0');
     const auto count = ::pread(file->fd.get(), data.data(), data.size(), static_cast<off_t>(offset));
     if (count < 0) return Error::from_errno("read a saved state");
     data.resize(static_cast<size_t>(count));

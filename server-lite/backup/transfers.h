@@ -15,7 +15,7 @@ namespace drover::server {
 
 class Transfers {
  public:
-    static constexpr size_t kPieceBytes = 1u << 20;
+    static constexpr size_t kChunkBytes = 1u << 20;
 
     // `dir`: where there is room; empty: that of temporary files.
     explicit Transfers(std::string dir) : dir_(std::move(dir)) {}

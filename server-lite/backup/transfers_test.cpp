@@ -16,9 +16,9 @@ Status offer_bytes(Transfers& files, const std::string& id, const std::string& b
 
 TEST(Transfers, TheLastPieceEndsADownload) {
     Transfers files("");
-    ASSERT_TRUE(offer_bytes(files, "a", std::string(Transfers::kPieceBytes, 'x') + "end"));
-    EXPECT_EQ(files.read("a", 0, 0).value().size(), Transfers::kPieceBytes);
-    EXPECT_EQ(files.read("a", Transfers::kPieceBytes, 0).value(), "end");
+    ASSERT_TRUE(offer_bytes(files, "a", std::string(Transfers::kChunkBytes, 'x') + "end"));
+    EXPECT_EQ(files.read("a", 0, 0).value().size(), Transfers::kChunkBytes);
+    EXPECT_EQ(files.read("a", Transfers::kChunkBytes, 0).value(), "end");
     EXPECT_FALSE(files.read("a", 0, 0));
 }
 

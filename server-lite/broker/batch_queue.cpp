@@ -82,7 +82,7 @@ void BatchQueue::finished(const std::string& eval_id) {
     if (in_turn_ && in_turn_->id() == eval_id) in_turn_ = nullptr;
 }
 
-void BatchQueue::room_on(const std::set<std::string>& nodes, uint64_t index) {
+void BatchQueue::capacity_freed_on(const std::set<std::string>& nodes, uint64_t index) {
     const std::lock_guard lock(mutex_);
     newest_ = index;
     look_ = true;
@@ -92,14 +92,14 @@ void BatchQueue::room_on(const std::set<std::string>& nodes, uint64_t index) {
     vague_until_ = index;
 }
 
-void BatchQueue::room_in(const std::string& quota, uint64_t index) {
+void BatchQueue::quota_freed(const std::string& quota, uint64_t index) {
     const std::lock_guard lock(mutex_);
     if (quota.empty()) return;
     quotas_[quota] = newest_ = index;
     look_ = true;
 }
 
-void BatchQueue::room_anywhere(uint64_t index) {
+void BatchQueue::capacity_freed_anywhere(uint64_t index) {
     const std::lock_guard lock(mutex_);
     vague_until_ = newest_ = index;
     look_ = true;
@@ -179,7 +179,7 @@ uint64_t BatchQueue::turn() const {
     return in_turn_ ? turns_ : 0;
 }
 
-std::vector<EvalPtr> BatchQueue::lose_patience(uint64_t turn) {
+std::vector<EvalPtr> BatchQueue::expire_turn(uint64_t turn) {
     const std::lock_guard lock(mutex_);
     if (turn == turns_) in_turn_ = nullptr;
     return std::exchange(arrivals_, {});
@@ -196,7 +196,7 @@ size_t BatchQueue::count(const std::function<bool(const model::Evaluation&)>& wh
         std::ranges::count_if(queue_, [&](const auto& entry) { return which(*entry.second.eval); }));
 }
 
-void BatchQueue::tell_place(model::Evaluation& eval,
+void BatchQueue::set_queue_position(model::Evaluation& eval,
                             const std::function<bool(const std::string&)>& counts) const {
     if (eval.status() != model::kEvalStatusBlocked || !takes(eval)) return;
     const Rank rank = rank_of(eval);

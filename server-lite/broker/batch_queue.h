@@ -25,9 +25,9 @@ class BatchQueue {
     void remove(const JobId& job);
     void finished(const std::string& eval_id);  // ends its turn, if it has it
 
-    void room_on(const std::set<std::string>& nodes, uint64_t index);
-    void room_in(const std::string& quota, uint64_t index);
-    void room_anywhere(uint64_t index);
+    void capacity_freed_on(const std::set<std::string>& nodes, uint64_t index);
+    void quota_freed(const std::string& quota, uint64_t index);
+    void capacity_freed_anywhere(uint64_t index);
 
     // A job that was just submitted would take the room that is being shared out. True: it is kept until
     // then.
@@ -36,12 +36,12 @@ class BatchQueue {
     std::vector<EvalPtr> next(const State& state);
     uint64_t turn() const;  // its number; 0: nobody has one
     // Lets go all that was held back, and ends that turn if it still lasts: its evaluation may be stuck.
-    std::vector<EvalPtr> lose_patience(uint64_t turn);
+    std::vector<EvalPtr> expire_turn(uint64_t turn);
 
     size_t size() const;
     size_t count(const std::function<bool(const model::Evaluation&)>& which) const;
     // Among the jobs of the namespaces that count.
-    void tell_place(model::Evaluation& eval, const std::function<bool(const std::string&)>& counts) const;
+    void set_queue_position(model::Evaluation& eval, const std::function<bool(const std::string&)>& counts) const;
 
  private:
     using Rank = std::tuple<int64_t, uint64_t, JobId>;

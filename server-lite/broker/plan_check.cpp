@@ -47,7 +47,7 @@ std::string refusal(const State& state, const std::string& node_id, const OnNode
 std::string quota_refusal(const State& state, const cmd::Plan& plan) {
     const auto job = state.job(plan.namespace_(), plan.job_id());
     if (!job || plan.placements().empty()) return {};
-    QuotaRoom room(state, *job);
+    QuotaHeadroom room(state, *job);
     if (room.name().empty()) return {};
     for (const auto& stop : plan.stops())
         if (const auto record = state.alloc(stop.alloc_id())) room.leaves(*record);

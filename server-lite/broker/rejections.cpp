@@ -17,7 +17,7 @@ void forget_before(std::deque<int64_t>& times, int64_t oldest) {
 
 }  // namespace
 
-std::vector<cmd::Command> Rejections::count(const State& state, const CheckedPlan& plan, int64_t now) {
+std::vector<cmd::Command> RejectionTracker::count(const State& state, const CheckedPlan& plan, int64_t now) {
     std::vector<cmd::Command> out;
     if (plan.refused.empty() || plan.over_quota) return out;
     std::erase_if(times_, [&](const auto& of) { return of.second.back() <= now - window_ns_; });

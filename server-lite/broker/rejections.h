@@ -11,9 +11,9 @@
 
 namespace drover::server {
 
-class Rejections {
+class RejectionTracker {
  public:
-    Rejections(int64_t threshold, int64_t window_ns) : threshold_(threshold), window_ns_(window_ns) {}
+    RejectionTracker(int64_t threshold, int64_t window_ns) : threshold_(threshold), window_ns_(window_ns) {}
 
     // What makes those nodes ineligible that have reached the threshold with this plan. `now` is unix time.
     std::vector<cmd::Command> count(const State& state, const CheckedPlan& plan, int64_t now);

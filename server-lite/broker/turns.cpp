@@ -3,20 +3,20 @@
 
 namespace drover::server {
 
-void Turns::refused(int placements) {
+void PlanThrottle::refused(int placements) {
     if (placements < kLarge) return;
     const std::lock_guard lock(mutex_);
     until_ = runtime_.mono_now() + kLasts;
 }
 
-bool Turns::needed_for(const model::Job& job) const {
+bool PlanThrottle::needed_for(const model::Job& job) const {
     int64_t count = 0;
     for (const auto& group : job.task_groups()) count += group.count();
     const std::lock_guard lock(mutex_);
     return count >= kLarge && runtime_.mono_now() < until_;
 }
 
-Turns::Turn Turns::take() {
+PlanThrottle::Turn PlanThrottle::take() {
     std::unique_lock lock(mutex_);
     const uint64_t mine = asked_++;
     runtime_.wait(
@@ -24,7 +24,7 @@ Turns::Turn Turns::take() {
     return Turn(this);
 }
 
-void Turns::End::operator()(Turns* turns) const {
+void PlanThrottle::End::operator()(PlanThrottle* turns) const {
     const std::lock_guard lock(turns->mutex_);
     ++turns->served_;
     turns->ended_.notify_all();

@@ -13,17 +13,17 @@
 
 namespace drover::server {
 
-class Turns {
+class PlanThrottle {
  public:
     static constexpr int kLarge = 100;               // allocations
     static constexpr int64_t kLasts = 10 * kSecond;  // after a collision; then workers try together again
 
     struct End {
-        void operator()(Turns* turns) const;
+        void operator()(PlanThrottle* turns) const;
     };
-    using Turn = std::unique_ptr<Turns, End>;
+    using Turn = std::unique_ptr<PlanThrottle, End>;
 
-    explicit Turns(Runtime& runtime) : runtime_(runtime) {}
+    explicit PlanThrottle(Runtime& runtime) : runtime_(runtime) {}
 
     void refused(int placements);  // of one plan
     bool needed_for(const model::Job& job) const;

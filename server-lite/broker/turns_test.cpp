@@ -16,24 +16,24 @@ model::Job job_with_counts(std::initializer_list<int> counts) {
     return job;
 }
 
-TEST(Turns, AreForLargeJobsForAWhileAfterALargeCollision) {
+TEST(PlanThrottle, AreForLargeJobsForAWhileAfterALargeCollision) {
     SimulatedRuntime runtime(1);
-    Turns turns(runtime);
-    const auto large = job_with_counts({Turns::kLarge - 1, 1});
-    turns.refused(Turns::kLarge - 1);
+    PlanThrottle turns(runtime);
+    const auto large = job_with_counts({PlanThrottle::kLarge - 1, 1});
+    turns.refused(PlanThrottle::kLarge - 1);
     EXPECT_FALSE(turns.needed_for(large));
-    turns.refused(Turns::kLarge);
+    turns.refused(PlanThrottle::kLarge);
     EXPECT_TRUE(turns.needed_for(large));
-    EXPECT_FALSE(turns.needed_for(job_with_counts({Turns::kLarge - 1})));
-    runtime.run_for(Turns::kLasts + 1);
+    EXPECT_FALSE(turns.needed_for(job_with_counts({PlanThrottle::kLarge - 1})));
+    runtime.run_for(PlanThrottle::kLasts + 1);
     EXPECT_FALSE(turns.needed_for(large));
 }
 
-TEST(Turns, ComeOneAtATimeInTheOrderAskedFor) {
+TEST(PlanThrottle, ComeOneAtATimeInTheOrderAskedFor) {
     SimulatedRuntime runtime(1);
-    Turns turns(runtime);
+    PlanThrottle turns(runtime);
     const auto workers = runtime.waiting_pool(3);
-    std::vector<Turns::Turn> given(3);
+    std::vector<PlanThrottle::Turn> given(3);
     for (auto& turn : given) {
         workers->post([&] { turn = turns.take(); });
         runtime.run_for(kSecond);

@@ -163,7 +163,7 @@ struct Writer {
     }
 
     const raft::LogDir dir;
-    raft::Diary machine;
+    raft::RecordingFsm machine;
     raft::Terms terms;
     std::unique_ptr<EtcdLog> log;
     std::string error;  // why there is none

@@ -57,7 +57,7 @@ Status grant_csi_claim(const State& state, const cmd::CSIChange::Claim& asked, C
     const auto& claim = asked.claim();
     if (const auto record = state.alloc(claim.alloc_id()); !record || model::client_terminal(*record->alloc))
         return make_error(Code::FailedPrecondition, "allocation {} has ended", short_id(claim.alloc_id()));
-    if (auto why = model::csi_claim_waits(volume, claim); !why.empty())
+    if (auto why = model::csi_claim_blocked_reason(volume, claim); !why.empty())
         return Error(Code::FailedPrecondition, std::move(why));
     if (!model::find_csi_claim(volume, claim.alloc_id())) *volume.add_claims() = claim;
     if (!model::find_csi_attachment(volume, claim.node_id())) *volume.add_attachments() = asked.attachment();

@@ -18,7 +18,7 @@ Status namespace_change(StateWriter& w, const cmd::NamespaceChange& change) {
         if (name == model::kNamespaceDefault)
             return make_error(Code::InvalidArgument, "can not delete default namespace");
         if (!state.namespaces.get(name)) return make_error(Code::InvalidArgument, "namespace not found");
-        if (const auto left = leftovers(state, name); !left.empty())
+        if (const auto left = namespace_contents(state, name); !left.empty())
             return make_error(Code::FailedPrecondition, "namespace \"{}\" has {}", name, join(left, ", "));
     }
     for (const auto& name : change.removed_quotas()) {

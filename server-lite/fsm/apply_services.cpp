@@ -24,7 +24,7 @@ Status service_update(StateWriter& w, const cmd::ServiceUpdate& command) {
     const auto& services = w.state().services;
     for (const auto& id : command.removed())
         if (const auto found = services.get(id); found && (node_id.empty() || found->node_id() == node_id))
-            w.remove<Services>(id);
+            w.remove<ServiceRegistrations>(id);
     if (is_gone(w.state(), node_id)) return {};
     const auto node = w.state().node(node_id);
     std::set<std::string> given;
@@ -46,11 +46,11 @@ Status service_update(StateWriter& w, const cmd::ServiceUpdate& command) {
         if (before && google::protobuf::util::MessageDifferencer::Equals(*before, service))
             continue;  // sent again, to be sure
         service.set_modify_index(w.index());
-        w.put<Services>(std::make_shared<const model::ServiceRegistration>(std::move(service)));
+        w.put<ServiceRegistrations>(std::make_shared<const model::ServiceRegistration>(std::move(service)));
     }
     if (command.all())
-        for (const auto& service : services.in(Services::ByNode, node_id))
-            if (!given.contains(service->id())) w.remove<Services>(service->id());
+        for (const auto& service : services.in(ServiceRegistrations::ByNode, node_id))
+            if (!given.contains(service->id())) w.remove<ServiceRegistrations>(service->id());
     return {};
 }
 

@@ -19,7 +19,7 @@ namespace drover::server {
 class Fsm final : public raft::StateMachine {
  public:
     // A large snapshot is read in parts, by `parallel`.
-    explicit Fsm(StateStore& store, Parallel parallel = in_turn)
+    explicit Fsm(StateStore& store, Parallel parallel = run_serially)
         : store_(store), parallel_(std::move(parallel)) {}
 
     // Called after a batch is published, with all that it changed; must not block. Not during replay: set it
@@ -28,7 +28,7 @@ class Fsm final : public raft::StateMachine {
     // The same for a command that has put another state in the place of the former.
     void set_restored(std::function<void()> hook) { restored_ = std::move(hook); }
 
-    Proposals& proposals() { return proposals_; }
+    ProposalCache& proposals() { return proposals_; }
 
     std::vector<Status> apply(std::span<const raft::Entry> entries) override;
     std::function<Status(const raft::RecordSink&)> capture() override;
@@ -51,7 +51,7 @@ class Fsm final : public raft::StateMachine {
 
     StateStore& store_;
     const Parallel parallel_;
-    Proposals proposals_;
+    ProposalCache proposals_;
     std::function<void(const Changes&)> hook_;
     std::function<void()> restored_;
     std::optional<Incoming> incoming_;

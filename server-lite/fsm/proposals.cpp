@@ -3,20 +3,20 @@
 
 namespace drover::server {
 
-uint64_t Proposals::keep(std::string bytes, Command command) {
+uint64_t ProposalCache::keep(std::string bytes, Command command) {
     const std::lock_guard lock(mutex_);
     waiting_.emplace(++tickets_, Kept{std::move(bytes), std::move(command)});
     return tickets_;
 }
 
-Proposals::Command Proposals::forget(uint64_t ticket) {
+ProposalCache::Command ProposalCache::forget(uint64_t ticket) {
     const std::lock_guard lock(mutex_);
     const auto kept = (taken_.contains(ticket) ? taken_ : waiting_).extract(ticket);
     return kept ? kept.mapped().command : nullptr;
 }
 
 // Entries come in the order of their tickets, unless one proposing thread has overtaken another.
-Proposals::Command Proposals::take(std::string_view bytes) {
+ProposalCache::Command ProposalCache::take(std::string_view bytes) {
     constexpr int kOvertakenMax = 32;
     const std::lock_guard lock(mutex_);
     auto one = waiting_.begin();

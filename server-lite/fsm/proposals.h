@@ -15,7 +15,7 @@ class Command;
 
 namespace drover::server {
 
-class Proposals {
+class ProposalCache {
  public:
     using Command = std::shared_ptr<cmd::Command>;
 

@@ -142,7 +142,7 @@ State StateReader::take(uint64_t changed_at) {
     return std::move(state_);
 }
 
-StateWriting StateReader::capture() {
+SnapshotWriter StateReader::capture() {
     settle();
     return [state = state_, pool = pool_](const raft::RecordSink& sink) {
         return write_state(state, sink, pool);

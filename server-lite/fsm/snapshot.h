@@ -26,7 +26,7 @@ struct RowLists<std::tuple<T...>> {
     }
 };
 
-using StateWriting = std::function<Status(const raft::RecordSink&)>;
+using SnapshotWriter = std::function<Status(const raft::RecordSink&)>;
 
 // A record that has been parsed: most of the work with it, for which no other record is needed.
 struct ParsedRecord {
@@ -40,14 +40,14 @@ struct ParsedRecord {
 // A state of which not all records have come yet.
 class StateReader {
  public:
-    explicit StateReader(Parallel parallel = in_turn) : parallel_(std::move(parallel)) {}
+    explicit StateReader(Parallel parallel = run_serially) : parallel_(std::move(parallel)) {}
     // DataLoss: not what can stand here; Unimplemented: of a newer version.
     Status add(ParsedRecord record);
     uint64_t index() const { return state_.index; }
     // All have come. With `changed_at` all that it has counts as changed then.
     State take(uint64_t changed_at = 0);
     // What has come so far: who is given these records can go on with those that follow.
-    StateWriting capture();
+    SnapshotWriter capture();
 
  private:
     template <class T>

@@ -306,7 +306,7 @@ void StateWriter::put_alloc(const model::Allocation& alloc, JobPtr job, bool han
     const JobId of(brief.ns, brief.job_id);
     count_summary(before.get(), *record, of);
     count_deployment(before.get(), *record);
-    if (brief.client_terminal) remove_services(Services::ByAlloc, brief.id);
+    if (brief.client_terminal) remove_services(ServiceRegistrations::ByAlloc, brief.id);
     stale_.insert(of);
     note(Allocs::kId, std::move(before), record);
 }
@@ -377,13 +377,13 @@ void StateWriter::remove_alloc(const std::string& id) {
     if (!found) return;
     count_resources(found.get(), nullptr, nullptr);
     on_node(found->brief.node_id).placed.push_back(id);
-    remove_services(Services::ByAlloc, id);
+    remove_services(ServiceRegistrations::ByAlloc, id);
     remove<Allocs>(id);
 }
 
-void StateWriter::remove_services(Services::Group group, std::string_view of) {
+void StateWriter::remove_services(ServiceRegistrations::Group group, std::string_view of) {
     if (s_.services.empty()) return;
-    for (const auto& service : s_.services.in(group, of)) remove<Services>(service->id());
+    for (const auto& service : s_.services.in(group, of)) remove<ServiceRegistrations>(service->id());
 }
 
 // ---- nodes, deployments, configuration
@@ -393,12 +393,12 @@ void StateWriter::put_node(model::Node node) {
     node.set_create_index(before ? before->create_index() : index_);
     node.set_modify_index(index_);
     if (node.status() == model::kNodeStatusDown || node.status() == model::kNodeStatusDisconnected)
-        remove_services(Services::ByNode, node.id());
+        remove_services(ServiceRegistrations::ByNode, node.id());
     put<Nodes>(freeze(std::move(node)));
 }
 
 void StateWriter::remove_node(const std::string& id) {
-    remove_services(Services::ByNode, id);
+    remove_services(ServiceRegistrations::ByNode, id);
     remove<Nodes>(id);
 }
 

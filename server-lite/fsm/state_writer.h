@@ -76,7 +76,7 @@ class StateWriter {
     // any more.
     void count_child(const model::Job& child, std::string_view before, std::string_view after);
     void forget_purged(const JobId& id);
-    void remove_services(Services::Group group, std::string_view of);
+    void remove_services(ServiceRegistrations::Group group, std::string_view of);
     std::string job_status(const model::Job& job) const;
 
     State& s_;

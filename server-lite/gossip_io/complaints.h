@@ -10,7 +10,7 @@
 
 namespace drover::server::gossip {
 
-class Complaints {
+class ThrottledLog {
  public:
     void note(const std::string& reason, const std::string& from) {
         constexpr size_t kReasonsMax = 10;

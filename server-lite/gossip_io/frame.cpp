@@ -13,7 +13,7 @@ constexpr size_t kMagicBytes = 4;
 Result<std::string> encode(const Packet& packet, const Keys& keys) {
     std::string plain = packet.SerializeAsString();
     if (!keys.any()) return std::string(kPlain) + plain;
-    DROVER_TRY(auto sealed, keys.seal(plain, kSealed));
+    DROVER_TRY(auto sealed, keys.encrypt(plain, kSealed));
     return std::string(kSealed) + sealed;
 }
 
@@ -36,7 +36,7 @@ Result<Packet> decode(std::string_view frame, const Keys& keys) {
     if (head == kSealed) {
         if (!keys.any())
             return make_error(Code::PermissionDenied, "it is encrypted, and this server has no gossip key");
-        DROVER_TRY(opened, keys.unseal(body, kSealed));
+        DROVER_TRY(opened, keys.decrypt(body, kSealed));
     }
     Packet packet;
     const std::string_view plain = head == kSealed ? std::string_view(opened) : body;

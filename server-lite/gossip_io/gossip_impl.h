@@ -88,7 +88,7 @@ class Gossip::Impl {
     std::string memory() const { return o.dir.empty() ? "" : join_path(o.dir, "gossip.members"); }
 
     Keys keys_;
-    Complaints complaints_;
+    ThrottledLog complaints_;
     udp::socket udp_{io};
     tcp::acceptor tcp_{io};
     udp::endpoint from_;

@@ -108,13 +108,13 @@ Status Keys::keep(std::vector<Key> keys) {
     return {};
 }
 
-Result<std::string> Keys::seal(std::string_view plain, std::string_view about) const {
-    return server::seal(keys_.at(0), plain, about);
+Result<std::string> Keys::encrypt(std::string_view plain, std::string_view about) const {
+    return server::encrypt(keys_.at(0), plain, about);
 }
 
-Result<std::string> Keys::unseal(std::string_view sealed, std::string_view about) const {
+Result<std::string> Keys::decrypt(std::string_view sealed, std::string_view about) const {
     for (const Key& key : keys_)
-        if (auto plain = server::unseal(key, sealed, about)) return plain;
+        if (auto plain = server::decrypt(key, sealed, about)) return plain;
     return make_error(Code::PermissionDenied, "it is encrypted with a key that this server does not have");
 }
 

@@ -22,8 +22,8 @@ class Keys {
     // install, use or remove; the file is written before it is in force. `list` does nothing.
     Status act(const std::string& action, const std::string& key);
 
-    Result<std::string> seal(std::string_view plain, std::string_view about) const;
-    Result<std::string> unseal(std::string_view sealed, std::string_view about) const;
+    Result<std::string> encrypt(std::string_view plain, std::string_view about) const;
+    Result<std::string> decrypt(std::string_view sealed, std::string_view about) const;
 
  private:
     Status keep(std::vector<Key> keys);

@@ -61,7 +61,7 @@ void KeyExchange::give(const std::string& key_id, Quorum quorum, std::function<v
         if (auto all = check_no_server_stopped(*core_.store.snapshot(), peers); !all)
             return done(std::move(all));
     auto gift = std::make_shared<Gift>();
-    if (auto key = core_.keyring->show(key_id, gift->key); !key) return done(std::move(key).error());
+    if (auto key = core_.keyring->export_key(key_id, gift->key); !key) return done(std::move(key).error());
     gift->until = core_.runtime.mono_now() + kKeyAnswerNs;
     gift->quorum = quorum;
     gift->done = std::move(done);
@@ -121,7 +121,7 @@ void KeyExchange::look() {
         if (!core_.keyring->load(id))
             missing.push_back(id);
         else if (!leads)  // which settles its own, and may be taking this one out
-            core_.keyring->settle(id, Keyring::Fate::Stays);
+            core_.keyring->settle(id, Keyring::Resolution::Keep);
     });
     auto others = core_.log->peers();
     std::erase_if(others, [own = core_.log->standing().id](const auto& peer) { return peer.id == own; });
@@ -162,7 +162,7 @@ void KeyExchange::changed(const Changes& changes) {
             // Since the removal, an operator may have put the file back, or restored a state that uses it.
             if ((replayed && core_.keyring->was_loaded(id)) || core_.store.snapshot()->root_keys.find(id))
                 return;
-            core_.keyring->settle(id, Keyring::Fate::Goes);
+            core_.keyring->settle(id, Keyring::Resolution::Discard);
         });
     }
 }
@@ -176,7 +176,7 @@ void KeyExchange::fetch(const std::string& address, const std::vector<std::strin
             if (!response) return done(Error(Code::Unavailable, response.error().message()));
             Status status;
             for (auto& key : *static_cast<cluster::RootKeysFetched&>(**response).mutable_keys()) {
-                if (auto stored = into.take(key); !stored) status = std::move(stored);
+                if (auto stored = into.import_key(key); !stored) status = std::move(stored);
                 wipe(*key.mutable_key());
             }
             done(std::move(status));
@@ -187,7 +187,7 @@ void KeyExchange::fetched(const std::string& address, const std::vector<std::str
                           const Status& status) {
     for (const auto& id : ids) {
         if (!core_.keyring->has(id)) continue;
-        core_.keyring->settle(id, Keyring::Fate::Stays);
+        core_.keyring->settle(id, Keyring::Resolution::Keep);
         log::info("server.keyring", "got a root key from another server",
                   {{"key", id}, {"address", address}});
     }

@@ -23,7 +23,7 @@ void tell(std::string_view what, const std::string& key_id, const Status& status
 
 }  // namespace
 
-void KeyKeeper::begin(const State& state) {
+void KeyRotator::begin(const State& state) {
     auto& keyring = *term_.core.keyring;
     // At once, although it renames a file or two: what is proposed from now on makes pending keys of its own.
     keyring.settle_all([&](const std::string& id) { return state.root_keys.find(id) != nullptr; });
@@ -37,11 +37,11 @@ void KeyKeeper::begin(const State& state) {
     term_.post([this] { look(); });
 }
 
-void KeyKeeper::changed(const Effects& effects) {
+void KeyRotator::changed(const Effects& effects) {
     if (effects.root_keys) term_.post([this] { look(); });
 }
 
-void KeyKeeper::active(Done then) {
+void KeyRotator::active(Done then) {
     // Another key beside one that others have would leave each server with a part of the variables.
     const auto current = term_.core.store.snapshot()->active_root_key();
     if (current && !term_.core.keyring->has(current->key_id()) && !alone())
@@ -71,11 +71,11 @@ void KeyKeeper::active(Done then) {
     });
 }
 
-bool KeyKeeper::alone() const {
+bool KeyRotator::alone() const {
     return term_.core.log->peers().size() <= 1;
 }
 
-void KeyKeeper::rotate(const Rotation& rotation, Done done) {
+void KeyRotator::rotate(const Rotation& rotation, Done done) {
     auto made = term_.core.keyring->make(term_.core.runtime.new_uuid());
     if (!made) return done(std::move(made).error());
     if (!term_.core.key_exchange) return propose_new(rotation, *made, std::move(done));
@@ -89,11 +89,11 @@ void KeyKeeper::rotate(const Rotation& rotation, Done done) {
         [this, self = term_.shared_from_this(), rotation, id = *made, done = std::move(done)](Status given) {
             if (given) return propose_new(rotation, id, done);
             const Result<uint64_t> refused = given.error();
-            settle_later(id, refused, Keyring::Fate::Stays, [refused, done] { done(refused.error()); });
+            settle_later(id, refused, Keyring::Resolution::Keep, [refused, done] { done(refused.error()); });
         });
 }
 
-void KeyKeeper::propose_new(const Rotation& rotation, const std::string& id, Done done) {
+void KeyRotator::propose_new(const Rotation& rotation, const std::string& id, Done done) {
     const auto current = term_.core.store.snapshot()->active_root_key();
     const int64_t now = term_.core.runtime.unix_now();
     cmd::Command command;
@@ -107,26 +107,26 @@ void KeyKeeper::propose_new(const Rotation& rotation, const std::string& id, Don
     key.set_publish_time(rotation.publish_time);
     key.set_state(rotation.publish_time > now ? "prepublished" : "active");
     term_.propose(std::move(command), [this, id, done = std::move(done)](Result<uint64_t> index) {
-        settle_later(id, index, Keyring::Fate::Stays, [id, index, done] {
+        settle_later(id, index, Keyring::Resolution::Keep, [id, index, done] {
             if (!index) return done(index.error());
             done(id);
         });
     });
 }
 
-void KeyKeeper::remove(const std::string& key_id, bool force, std::function<void(Result<uint64_t>)> done) {
+void KeyRotator::remove(const std::string& key_id, bool force, std::function<void(Result<uint64_t>)> done) {
     if (auto retired = term_.core.keyring->retire(key_id); !retired) return done(std::move(retired).error());
     cmd::Command command;
     command.mutable_root_key_remove()->set_key_id(key_id);
     command.mutable_root_key_remove()->set_force(force);
     term_.propose(std::move(command), [this, key_id, done = std::move(done)](Result<uint64_t> index) {
-        settle_later(key_id, index, Keyring::Fate::Goes, [index, done] { done(index); });
+        settle_later(key_id, index, Keyring::Resolution::Discard, [index, done] { done(index); });
     });
 }
 
-void KeyKeeper::settle_later(const std::string& key_id, const Result<uint64_t>& index, Keyring::Fate fate,
+void KeyRotator::settle_later(const std::string& key_id, const Result<uint64_t>& index, Keyring::Resolution fate,
                              std::function<void()> then) {
-    const auto refused = fate == Keyring::Fate::Stays ? Keyring::Fate::Goes : Keyring::Fate::Stays;
+    const auto refused = fate == Keyring::Resolution::Keep ? Keyring::Resolution::Discard : Keyring::Resolution::Keep;
     // Of what a stop or the end of the term cuts off nobody knows whether it is in the log: the next begin()
     // does.
     const bool unknown = !index && index.error().code() == Code::Cancelled;
@@ -139,7 +139,7 @@ void KeyKeeper::settle_later(const std::string& key_id, const Result<uint64_t>& 
     if (!term_.core.pool.post(settle)) settle();
 }
 
-void KeyKeeper::look() {
+void KeyRotator::look() {
     const auto state = term_.core.store.snapshot();
     const int64_t now = term_.core.runtime.unix_now();
     const int64_t lifetime = term_.core.config.root_key_rotation_threshold();
@@ -181,7 +181,7 @@ void KeyKeeper::look() {
     if (!busy && !old_key.empty()) reseal(old_key, "");
 }
 
-void KeyKeeper::publish(const State& state, const model::RootKeyMeta& key) {
+void KeyRotator::publish(const State& state, const model::RootKeyMeta& key) {
     cmd::Command command;
     auto& set = *command.mutable_root_key_set();
     *set.mutable_key() = key;
@@ -190,7 +190,7 @@ void KeyKeeper::publish(const State& state, const model::RootKeyMeta& key) {
     term_.propose_with_retry(std::move(command), "publish a root key", [this] { look(); });
 }
 
-void KeyKeeper::reseal(const std::string& old_key, const std::string& after) {
+void KeyRotator::reseal(const std::string& old_key, const std::string& after) {
     const auto state = term_.core.store.snapshot();
     const auto active = state->active_root_key();
     cmd::Command command;
@@ -202,8 +202,8 @@ void KeyKeeper::reseal(const std::string& old_key, const std::string& after) {
         const auto about = Variables::key(*variable);
         if (about <= after) return true;  // it could not be read the first time
         last = about;
-        auto plain = term_.core.keyring->unseal(old_key, variable->items(), about);
-        auto sealed = plain ? term_.core.keyring->seal(active->key_id(), *plain, about)
+        auto plain = term_.core.keyring->decrypt(old_key, variable->items(), about);
+        auto sealed = plain ? term_.core.keyring->encrypt(active->key_id(), *plain, about)
                             : Result<std::string>(plain.error());
         if (plain) wipe(*plain);
         if (!sealed) {
@@ -231,7 +231,7 @@ void KeyKeeper::reseal(const std::string& old_key, const std::string& after) {
     });
 }
 
-void KeyKeeper::finish(const std::string& old_key) {
+void KeyRotator::finish(const std::string& old_key) {
     const auto key = term_.core.store.snapshot()->root_keys.get(old_key);
     if (!key || key->state() != "rekeying") return;
     cmd::Command command;

@@ -15,7 +15,7 @@
 
 namespace drover::server {
 
-class KeyKeeper final : public Duty {
+class KeyRotator final : public Duty {
  public:
     using Done = std::function<void(Result<std::string> key_id)>;
 
@@ -37,7 +37,7 @@ class KeyKeeper final : public Duty {
     // Is something to be done? Asked whenever the keys have changed, and now and then.
     void look();
     // The entry about a key is in the log, or was refused: so its file gets `fate`, or the other one.
-    void settle_later(const std::string& key_id, const Result<uint64_t>& index, Keyring::Fate fate,
+    void settle_later(const std::string& key_id, const Result<uint64_t>& index, Keyring::Resolution fate,
                       std::function<void()> then);
     void publish(const State& state, const model::RootKeyMeta& key);
     void reseal(const std::string& old_key, const std::string& after);

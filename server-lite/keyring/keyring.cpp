@@ -131,7 +131,7 @@ Result<std::string> Keyring::make(std::string id) {
     return id;
 }
 
-Status Keyring::take(const cluster::RootKeyBytes& given) {
+Status Keyring::import_key(const cluster::RootKeyBytes& given) {
     const auto& id = given.key_id();
     if (!is_uuid(id) || given.algorithm() != kKeyAlgorithm || given.key().size() != Key::kBytes)
         return make_error(Code::InvalidArgument,
@@ -151,7 +151,7 @@ Status Keyring::take(const cluster::RootKeyBytes& given) {
     return store(id, key);
 }
 
-Status Keyring::show(const std::string& id, cluster::RootKeyBytes& to) const {
+Status Keyring::export_key(const std::string& id, cluster::RootKeyBytes& to) const {
     DROVER_TRY(const auto key, find(id));
     to.set_key_id(id);
     to.set_algorithm(std::string(kKeyAlgorithm));
@@ -161,8 +161,8 @@ Status Keyring::show(const std::string& id, cluster::RootKeyBytes& to) const {
 
 Status Keyring::copy_from(const Keyring& other, const std::string& id) {
     cluster::RootKeyBytes key;
-    if (!other.show(id, key)) return {};
-    auto taken = take(key);
+    if (!other.export_key(id, key)) return {};
+    auto taken = import_key(key);
     wipe(*key.mutable_key());
     return taken;
 }
@@ -208,9 +208,9 @@ Status Keyring::retire(const std::string& id) {
     return dir_.empty() || !keys_.contains(id) ? Status() : sync_dir(dir_);
 }
 
-void Keyring::settle(const std::string& id, Fate fate) {
+void Keyring::settle(const std::string& id, Resolution fate) {
     std::lock_guard lock(mutex_);
-    if (fate == Fate::Stays) {
+    if (fate == Resolution::Keep) {
         // Still pending after a failure, it is settled by the next start.
         if (auto moved = move(id, false); !moved)
             log::warn("server.keyring", "a root key's file keeps its name",
@@ -233,7 +233,7 @@ void Keyring::settle_all(const std::function<bool(const std::string&)>& known) {
         for (const auto& [id, held] : keys_)
             if (held.pending) pending.push_back(id);
     }
-    for (const auto& id : pending) settle(id, known(id) ? Fate::Stays : Fate::Goes);
+    for (const auto& id : pending) settle(id, known(id) ? Resolution::Keep : Resolution::Discard);
 }
 
 bool Keyring::has(const std::string& id) const {
@@ -250,16 +250,16 @@ Result<std::shared_ptr<const Key>> Keyring::find(const std::string& id) const {
     return found->second.key;
 }
 
-Result<std::string> Keyring::seal(const std::string& id, std::string_view plain,
+Result<std::string> Keyring::encrypt(const std::string& id, std::string_view plain,
                                   std::string_view about) const {
     DROVER_TRY(auto key, find(id));
-    return server::seal(*key, plain, about);
+    return server::encrypt(*key, plain, about);
 }
 
-Result<std::string> Keyring::unseal(const std::string& id, std::string_view sealed,
+Result<std::string> Keyring::decrypt(const std::string& id, std::string_view sealed,
                                     std::string_view about) const {
     DROVER_TRY(auto key, find(id));
-    return server::unseal(*key, sealed, about);
+    return server::decrypt(*key, sealed, about);
 }
 
 }  // namespace drover::server

@@ -42,23 +42,23 @@ class Keyring {
 
     Result<std::string> make(std::string id);  // the id
     // From another server, and for one. What is here is never replaced.
-    Status take(const cluster::RootKeyBytes& given);
-    Status show(const std::string& id, cluster::RootKeyBytes& to) const;
+    Status import_key(const cluster::RootKeyBytes& given);
+    Status export_key(const std::string& id, cluster::RootKeyBytes& to) const;
     Status copy_from(const Keyring& other, const std::string& id);  // does nothing if `other` lacks the key
     // Like has(), but also finds a file that an operator added after open().
     bool load(const std::string& id);
     // Whether the key came from a file that this process did not write.
     bool was_loaded(const std::string& id) const;
     Status retire(const std::string& id);
-    enum class Fate { Stays, Goes };
-    void settle(const std::string& id, Fate fate);
+    enum class Resolution { Keep, Discard };
+    void settle(const std::string& id, Resolution fate);
     // After a start, when the state is complete.
     void settle_all(const std::function<bool(const std::string& id)>& known);
 
     bool has(const std::string& id) const;
     // DataLoss when the key is not here; not NotFound, which is what a variable is that was never written.
-    Result<std::string> seal(const std::string& id, std::string_view plain, std::string_view about) const;
-    Result<std::string> unseal(const std::string& id, std::string_view sealed, std::string_view about) const;
+    Result<std::string> encrypt(const std::string& id, std::string_view plain, std::string_view about) const;
+    Result<std::string> decrypt(const std::string& id, std::string_view sealed, std::string_view about) const;
 
  private:
     struct Held {

@@ -22,19 +22,19 @@ std::unique_ptr<Keyring> ring(const std::string& dir) {
 TEST(Keyring, ASecretComesBackOnlyWithItsKeyAndForItsPlace) {
     const auto keys = ring("");
     const auto id = *keys->make(new_uuid()), other = *keys->make(new_uuid());
-    const auto sealed = *keys->seal(id, "pass=s3cret", "web");
+    const auto sealed = *keys->encrypt(id, "pass=s3cret", "web");
     EXPECT_EQ(sealed.find("s3cret"), std::string::npos);
-    EXPECT_NE(sealed, *keys->seal(id, "pass=s3cret", "web")) << "equal secrets must not look alike";
-    EXPECT_EQ(*keys->unseal(id, sealed, "web"), "pass=s3cret");
-    EXPECT_EQ(keys->unseal(id, sealed, "db").error().code(), Code::DataLoss);
-    EXPECT_EQ(keys->unseal(other, sealed, "web").error().code(), Code::DataLoss);
+    EXPECT_NE(sealed, *keys->encrypt(id, "pass=s3cret", "web")) << "equal secrets must not look alike";
+    EXPECT_EQ(*keys->decrypt(id, sealed, "web"), "pass=s3cret");
+    EXPECT_EQ(keys->decrypt(id, sealed, "db").error().code(), Code::DataLoss);
+    EXPECT_EQ(keys->decrypt(other, sealed, "web").error().code(), Code::DataLoss);
     for (size_t i = 0; i < sealed.size(); ++i) {
         auto damaged = sealed;
         damaged[i] = static_cast<char>(damaged[i] ^ 1);
-        EXPECT_FALSE(keys->unseal(id, damaged, "web")) << i;
-        EXPECT_FALSE(keys->unseal(id, sealed.substr(0, i), "web")) << i;
+        EXPECT_FALSE(keys->decrypt(id, damaged, "web")) << i;
+        EXPECT_FALSE(keys->decrypt(id, sealed.substr(0, i), "web")) << i;
     }
-    EXPECT_EQ(*keys->unseal(id, *keys->seal(id, "", ""), ""), "");
+    EXPECT_EQ(*keys->decrypt(id, *keys->encrypt(id, "", ""), ""), "");
 }
 
 TEST(Keyring, AKeyOfAnotherServerReplacesNone) {
@@ -42,18 +42,18 @@ TEST(Keyring, AKeyOfAnotherServerReplacesNone) {
     const auto theirs = ring(dir.path + "/a"), ours = ring(dir.path + "/b");
     const auto id = *theirs->make(new_uuid());
     cluster::RootKeyBytes key;
-    ASSERT_TRUE(theirs->show(id, key));
-    ASSERT_TRUE(ours->take(key));
-    EXPECT_TRUE(ours->take(key));
-    EXPECT_EQ(*ring(dir.path + "/b")->unseal(id, *theirs->seal(id, "x", ""), ""), "x") << "it is on the disk";
+    ASSERT_TRUE(theirs->export_key(id, key));
+    ASSERT_TRUE(ours->import_key(key));
+    EXPECT_TRUE(ours->import_key(key));
+    EXPECT_EQ(*ring(dir.path + "/b")->decrypt(id, *theirs->encrypt(id, "x", ""), ""), "x") << "it is on the disk";
     auto other = key;
     (*other.mutable_key())[0] ^= 1;
-    EXPECT_EQ(ours->take(other).error().code(), Code::AlreadyExists);
+    EXPECT_EQ(ours->import_key(other).error().code(), Code::AlreadyExists);
     other.set_key_id("../../etc/x");
-    EXPECT_EQ(ours->take(other).error().code(), Code::InvalidArgument);
+    EXPECT_EQ(ours->import_key(other).error().code(), Code::InvalidArgument);
     other.set_key_id(new_uuid());
     other.set_key("short");
-    EXPECT_EQ(ours->take(other).error().code(), Code::InvalidArgument);
+    EXPECT_EQ(ours->import_key(other).error().code(), Code::InvalidArgument);
 }
 
 // The process is killed before, or after, the log has the entry that makes or removes a key.
@@ -68,15 +68,15 @@ TEST(Keyring, AfterACrashTheLogDecidesAboutAKey) {
         kept = *keys->make(new_uuid());
         removed = *keys->make(new_uuid());
         for (const auto& id : {kept, removed}) {
-            keys->settle(id, Keyring::Fate::Stays);
+            keys->settle(id, Keyring::Resolution::Keep);
             ASSERT_TRUE(keys->retire(id));
         }
-        sealed = *keys->seal(kept, "x", "");
+        sealed = *keys->encrypt(kept, "x", "");
     }
     {
         const auto keys = ring(store);
         keys->settle_all([&](const std::string& id) { return id == made || id == kept; });
-        EXPECT_EQ(*keys->unseal(kept, sealed, ""), "x");
+        EXPECT_EQ(*keys->decrypt(kept, sealed, ""), "x");
     }
     const auto keys = ring(store);
     // Settled: what the state knows now does not matter any more.
@@ -115,7 +115,7 @@ TEST(Keyring, ADamagedFileCostsOnlyItsOwnKey) {
         ASSERT_TRUE(write_file(fmt::format("{}/{}.json", dir.path, bad), text));
         const auto keys = ring(dir.path);
         EXPECT_TRUE(keys->has(good));
-        const auto refused = keys->seal(bad, "x", "");
+        const auto refused = keys->encrypt(bad, "x", "");
         ASSERT_FALSE(refused) << text;
         EXPECT_NE(refused.error().message().find(bad + ".json is missing or damaged"), std::string::npos);
     }

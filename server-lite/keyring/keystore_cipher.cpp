@@ -66,7 +66,7 @@ Status KeystoreCipher::unlock(const cmd::KeyFile& file) {
 Status KeystoreCipher::put_key(const Key& key, cmd::KeyFile& file) const {
     file.set_wrapped_key(active_);
     if (encrypts()) {
-        DROVER_TRY(*file.mutable_key(), seal(data_keys_.at(active_), key.bytes(), file.key_id()));
+        DROVER_TRY(*file.mutable_key(), encrypt(data_keys_.at(active_), key.bytes(), file.key_id()));
     } else {
         file.set_key(std::string(key.bytes()));
     }
@@ -79,7 +79,7 @@ Result<Key> KeystoreCipher::get_key(const cmd::KeyFile& file) const {
     if (data_key == data_keys_.end())
         return Error(Code::FailedPrecondition,
                      "the key is encrypted by Vault: restart the server to read it");
-    DROVER_TRY(auto bytes, unseal(data_key->second, file.key(), file.key_id()));
+    DROVER_TRY(auto bytes, decrypt(data_key->second, file.key(), file.key_id()));
     return key_from_secret(bytes);
 }
 

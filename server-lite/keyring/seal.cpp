@@ -59,7 +59,7 @@ void wipe(std::string& secret) {
     secret.clear();
 }
 
-Result<std::string> seal(const Key& key, std::string_view plain, std::string_view about) {
+Result<std::string> encrypt(const Key& key, std::string_view plain, std::string_view about) {
     std::string out(kNonceBytes + plain.size() + kTagBytes, '\0');
     unsigned char* nonce = raw(out.data());
     unsigned char* text = nonce + kNonceBytes;
@@ -76,7 +76,7 @@ Result<std::string> seal(const Key& key, std::string_view plain, std::string_vie
     return out;
 }
 
-Result<std::string> unseal(const Key& key, std::string_view sealed, std::string_view about) {
+Result<std::string> decrypt(const Key& key, std::string_view sealed, std::string_view about) {
     if (sealed.size() < kNonceBytes + kTagBytes)
         return make_error(Code::DataLoss, "{} encrypted bytes are no whole text", sealed.size());
     const auto text = sealed.substr(kNonceBytes, sealed.size() - kNonceBytes - kTagBytes);

@@ -32,8 +32,8 @@ void wipe(std::string& secret);
 
 // `about` is not secret and not kept, but must be the same again: what was sealed for one place cannot
 // be passed off as that of another.
-Result<std::string> seal(const Key& key, std::string_view plain, std::string_view about);
+Result<std::string> encrypt(const Key& key, std::string_view plain, std::string_view about);
 // DataLoss when it is not what seal() made with this key about this.
-Result<std::string> unseal(const Key& key, std::string_view sealed, std::string_view about);
+Result<std::string> decrypt(const Key& key, std::string_view sealed, std::string_view about);
 
 }  // namespace drover::server

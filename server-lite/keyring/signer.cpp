@@ -10,7 +10,7 @@
 
 namespace drover::server {
 
-std::string about_signing_key(const std::string& id) {
+std::string signing_key_aad(const std::string& id) {
     return pair_key("signing key", id);
 }
 
@@ -48,7 +48,7 @@ Result<jwt::SigningKey> Signer::open(const cmd::SigningKey& stored) {
     const std::lock_guard lock(mutex_);
     if (const auto known = open_.find(stored.key_id()); known != open_.end()) return known->second;
     const auto& id = stored.key_id();
-    DROVER_TRY(auto secret, term_.core.keyring->unseal(id, stored.secret(), about_signing_key(id)));
+    DROVER_TRY(auto secret, term_.core.keyring->decrypt(id, stored.secret(), signing_key_aad(id)));
     auto key = jwt::SigningKey::read(secret);
     wipe(secret);
     if (key) open_.emplace(id, *key);
@@ -59,7 +59,7 @@ void Signer::make(const std::string& root_key, std::function<void(Status)> done)
     const auto key = jwt::SigningKey::make(root_key);
     if (!key) return done(key.error());
     auto secret = key->secret();
-    auto sealed = term_.core.keyring->seal(root_key, secret, about_signing_key(root_key));
+    auto sealed = term_.core.keyring->encrypt(root_key, secret, signing_key_aad(root_key));
     wipe(secret);
     if (!sealed) return done(std::move(sealed).error());
     cmd::Command command;

@@ -17,7 +17,7 @@
 namespace drover::server {
 
 // The associated data with which root key `id` encrypts its signing key.
-std::string about_signing_key(const std::string& id);
+std::string signing_key_aad(const std::string& id);
 
 class Signer final : public Duty {
  public:

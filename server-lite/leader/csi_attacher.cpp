@@ -105,7 +105,7 @@ void CsiAttacher::attempt(const std::string& key, const std::string& node_id, in
     *request.mutable_volume_capability() =
         model::csi_capability(*volume, claim.mode(), claim.mount_options());
     request.set_readonly(controller->supports_read_only_attach() &&
-                         model::is_for_readers(claim.mode().access_mode()));
+                         model::is_reader_only_mode(claim.mode().access_mode()));
     *request.mutable_secrets() = volume->secrets();
     *request.mutable_volume_context() = volume->context();
     term_.csi_calls.call<csi::ControllerPublishVolumeResponse>(

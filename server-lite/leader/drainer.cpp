@@ -13,7 +13,7 @@ namespace {
 // Leaves after all others. A storage plugin counts as a system job: it has to unmount their volumes.
 bool is_system(const AllocRecord& record) {
     return record.job->type() == model::kJobTypeSystem ||
-           model::mounts_for_others(*record.job, record.alloc->task_group());
+           model::runs_csi_node_plugin(*record.job, record.alloc->task_group());
 }
 // Not stopped, and not told to move.
 bool stays(const model::Allocation& alloc) {

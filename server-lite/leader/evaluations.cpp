@@ -46,7 +46,7 @@ void Evaluations::end() {
 // What waited for room is tried again: room may have come while nobody looked.
 void Evaluations::restore(const State& state) {
     if (!broker.enabled()) return;
-    batch.room_anywhere(state.index);
+    batch.capacity_freed_anywhere(state.index);
     state.evals.each([&](std::string_view, const EvalPtr& eval) {
         if (eval->status() == model::kEvalStatusBlocked && BatchQueue::takes(*eval))
             block(eval, state);
@@ -73,14 +73,14 @@ void Evaluations::changed(const Effects& effects) {
             untrack({eval->namespace_(), eval->job_id()});
     }
     for (const auto& computed_class : effects.freed_classes) blocked.unblock(computed_class, state.index);
-    if (!effects.freed_classes.empty()) batch.room_on(effects.nodes, state.index);
+    if (!effects.freed_classes.empty()) batch.capacity_freed_on(effects.nodes, state.index);
     for (const auto& quota : effects.freed_quotas) {
         blocked.unblock_quota(quota, state.index);
-        batch.room_in(quota, state.index);
+        batch.quota_freed(quota, state.index);
     }
     if (effects.rules_changed) {
         blocked.unblock("", state.index);  // a class that is hopeless to none
-        batch.room_anywhere(state.index);
+        batch.capacity_freed_anywhere(state.index);
     }
     serve_batch(state);
     for (const auto& eval : effects.evals)
@@ -114,7 +114,7 @@ void Evaluations::serve_batch(const State& state) {
     if (turn == 0 || batch_watched_.exchange(true)) return;
     term_.after(kBatchPatience, [this, turn] {
         batch_watched_ = false;
-        for (auto& eval : batch.lose_patience(turn)) broker.enqueue(std::move(eval), now());
+        for (auto& eval : batch.expire_turn(turn)) broker.enqueue(std::move(eval), now());
         serve_batch(*term_.core.store.snapshot());
     });
 }

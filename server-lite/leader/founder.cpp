@@ -8,7 +8,7 @@
 namespace drover::server {
 
 // Earlier releases knew of none. What they have stored in one, it is in from now on.
-void Founder::write_namespaces(const State& state) {
+void Bootstrapper::write_namespaces(const State& state) {
     const auto first = state.namespaces.get(model::kNamespaceDefault);
     if (first->create_index() != 0) return;
     std::set<std::string> names;
@@ -25,7 +25,7 @@ void Founder::write_namespaces(const State& state) {
                              [this] { write_namespaces(*term_.core.store.snapshot()); });
 }
 
-void Founder::begin(const State& state) {
+void Bootstrapper::begin(const State& state) {
     write_namespaces(state);
     if (state.cluster_id.empty()) {
         cmd::Command command;

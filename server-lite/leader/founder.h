@@ -6,7 +6,7 @@
 
 namespace drover::server {
 
-class Founder final : public Duty {
+class Bootstrapper final : public Duty {
  public:
     using Duty::Duty;
     void begin(const State& state) override;

@@ -28,7 +28,7 @@ TEST_F(FounderTest, GivesWhatIsInNoNamespaceOneOnce) {
     job_.set_namespace_("attic");
     State old;
     Changes ignored;
-    ASSERT_TRUE(apply_command(old, 1, job_comes(), ignored));
+    ASSERT_TRUE(apply_command(old, 1, register_job_command(), ignored));
     cmd::Command variable, key;
     key.mutable_root_key_set()->mutable_key()->set_key_id("k");
     key.mutable_root_key_set()->mutable_key()->set_state("active");
@@ -58,7 +58,7 @@ TEST_F(FounderTest, GivesWhatIsInNoNamespaceOneOnce) {
     removal.mutable_namespace_change()->add_removed_namespaces("attic");
     put(removal);
     lead_anew();
-    put(node_comes());
+    put(register_node_command());
     EXPECT_FALSE(found("attic"));
     EXPECT_TRUE(core_->store.snapshot()->job("attic", "web"));
 }

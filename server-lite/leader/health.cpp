@@ -15,7 +15,7 @@ constexpr int64_t kAskEveryNs = kSecond;
 constexpr int64_t kEtcdContactNs = 3 * kSecond;
 }  // namespace
 
-struct Health::Asked {
+struct HealthMonitor::Asked {
     std::mutex mutex;
     bool over = false;
     std::map<std::string, std::shared_ptr<ports::CancelToken>> open;  // by id: not answered yet
@@ -36,15 +36,15 @@ struct Health::Asked {
     }
 };
 
-Health::Health(Term& term) : Duty(term), asked_(std::make_shared<Asked>()) {}
-Health::~Health() = default;
+HealthMonitor::HealthMonitor(Term& term) : Duty(term), asked_(std::make_shared<Asked>()) {}
+HealthMonitor::~HealthMonitor() = default;
 
-void Health::begin(const State& /*state*/) {
+void HealthMonitor::begin(const State& /*state*/) {
     began_ = term_.core.runtime.mono_now();
     term_.post([this] { look(); });
 }
 
-void Health::end() {
+void HealthMonitor::end() {
     std::vector<std::shared_ptr<ports::CancelToken>> open;
     {
         const std::lock_guard lock(asked_->mutex);
@@ -54,7 +54,7 @@ void Health::end() {
     for (const auto& cancel : open) cancel->cancel();
 }
 
-void Health::look() {
+void HealthMonitor::look() {
     const auto health = now();
     const auto mono = term_.core.runtime.mono_now();
     {
@@ -73,7 +73,7 @@ void Health::look() {
     term_.after(kAskEveryNs, [this] { look(); });
 }
 
-void Health::ask(const std::string& id, const std::string& address) {
+void HealthMonitor::ask(const std::string& id, const std::string& address) {
     asked_->forget(id);
     if (address.empty()) return;
     const auto cancel = std::make_shared<ports::CancelToken>();
@@ -103,7 +103,7 @@ void Health::ask(const std::string& id, const std::string& address) {
         cancel);
 }
 
-void Health::fill(cluster::OperatorHealth& out) const {
+void HealthMonitor::fill(cluster::OperatorHealth& out) const {
     const auto& core = term_.core;
     const auto standing = core.log->standing();
     const auto members = server_members(core);
@@ -142,7 +142,7 @@ void Health::fill(cluster::OperatorHealth& out) const {
         if (server.leader()) server.set_last_index(leader_index);
 }
 
-cluster::OperatorHealth Health::now() const {
+cluster::OperatorHealth HealthMonitor::now() const {
     cluster::OperatorHealth out;
     fill(out);
     auto config = term_.core.store.snapshot()->autopilot();
@@ -170,14 +170,14 @@ cluster::OperatorHealth Health::now() const {
     return out;
 }
 
-std::map<std::string, uint32_t> Health::feature_levels() const {
+std::map<std::string, uint32_t> HealthMonitor::feature_levels() const {
     std::map<std::string, uint32_t> levels;
     const std::lock_guard lock(asked_->mutex);
     for (const auto& [id, answer] : asked_->answers) levels[id] = answer.feature_level();
     return levels;
 }
 
-bool Health::may_vote(const std::string& server_id) const {
+bool HealthMonitor::may_vote(const std::string& server_id) const {
     const auto now = term_.core.runtime.mono_now();
     const auto wanted = must_be_stable(term_.core.store.snapshot()->autopilot(), now - began_);
     if (wanted == 0) return true;

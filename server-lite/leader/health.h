@@ -17,10 +17,10 @@ class ServerChannel;
 
 namespace drover::server {
 
-class Health final : public Duty {
+class HealthMonitor final : public Duty {
  public:
-    explicit Health(Term& term);
-    ~Health() override;
+    explicit HealthMonitor(Term& term);
+    ~HealthMonitor() override;
     void begin(const State& state) override;
     void end() override;
 

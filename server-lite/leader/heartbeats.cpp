@@ -112,7 +112,7 @@ void Heartbeats::mark_down(const std::string& node_id) {
     const auto node = state->node(node_id);
     if (!node || node->status() == model::kNodeStatusDown) return;
     // A node for which some job waits is only disconnected, and looked at again until none does.
-    const bool waited_for = is_waited_for(*state, *node, term_.core.runtime.unix_now());
+    const bool waited_for = awaits_reconnect(*state, *node, term_.core.runtime.unix_now());
     if (waited_for) start(node_id, term_.core.config.min_heartbeat_ttl());
     if (waited_for && node->status() == model::kNodeStatusDisconnected) return;
     log::warn("server.heartbeat", "node TTL expired", {{"node_id", node_id}});

@@ -11,38 +11,38 @@ constexpr size_t kOriginsMax = 4096;
 constexpr int kOriginStepsMax = 64;
 }  // namespace
 
-void Journeys::changed(const Effects& effects) {
+void AllocTracer::changed(const Effects& effects) {
     auto& core = term_.core;
     for (const auto& record : effects.placed) {
         const auto& alloc = record->brief;
-        core.measures.took(Measures::Latency::Placement,
-                           alloc.create_time - origin_of(*effects.state, alloc).asked);
+        core.measures.observe(ServerMetrics::Latency::Placement,
+                           alloc.create_time - origin_of(*effects.state, alloc).requested);
     }
-    std::vector<Journey> journeys;
+    std::vector<AllocTrace> journeys;
     for (const auto& record : effects.begun) {
         const auto& alloc = record->brief;
         const auto& origin = origin_of(*effects.state, alloc);
         if (alloc.client_status != model::kAllocClientFailed)
-            core.measures.took(Measures::Latency::Start, alloc.modify_time - origin.asked);
+            core.measures.observe(ServerMetrics::Latency::Start, alloc.modify_time - origin.requested);
         if (core.traces) journeys.push_back({record, origin});
     }
     if (!journeys.empty()) core.traces->send(std::move(journeys));
 }
 
 // Goes back from the evaluation that placed it, through those that waited for room, as far as they are kept.
-const Origin& Journeys::origin_of(const State& state, const AllocBrief& alloc) {
+const Origin& AllocTracer::origin_of(const State& state, const AllocBrief& alloc) {
     const std::string eval_id(alloc.eval_id);
     if (const auto known = origins_.find(eval_id); known != origins_.end()) return known->second;
     Origin origin{alloc.create_time, 0, ""};
     auto eval = state.eval(eval_id);
     for (int step = 0; eval && step < kOriginStepsMax; ++step) {
-        origin.asked = std::max(eval->create_time(), eval->wait_until());
+        origin.requested = std::max(eval->create_time(), eval->wait_until());
         origin.trigger = eval->triggered_by();
         if (origin.trigger != model::kTriggerQueuedAllocs && origin.trigger != model::kTriggerMaxPlans) break;
         origin.blocked = eval->create_time();
         if (const auto known = origins_.find(eval->previous_eval()); known != origins_.end()) {
             const auto& earlier = known->second;
-            origin = {earlier.asked, earlier.blocked != 0 ? earlier.blocked : origin.blocked,
+            origin = {earlier.requested, earlier.blocked != 0 ? earlier.blocked : origin.blocked,
                       earlier.trigger};
             break;
         }

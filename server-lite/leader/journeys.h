@@ -10,7 +10,7 @@
 
 namespace drover::server {
 
-class Journeys final : public Duty {
+class AllocTracer final : public Duty {
  public:
     using Duty::Duty;
     void begin(const State& /*state*/) override {}

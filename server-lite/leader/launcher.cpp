@@ -27,7 +27,7 @@ cmd::JobLaunch periodic_launch(const Core& core, const model::Job& parent, int64
     return launch;
 }
 
-void Launcher::begin(const State& /*state*/) {
+void PeriodicDispatcher::begin(const State& /*state*/) {
     term_.post([this] {
         term_.core.store.snapshot()->jobs.each([&](std::string_view, const JobPtr& job) {
             if (model::is_periodic(*job)) look({job->namespace_(), job->id()});
@@ -35,15 +35,15 @@ void Launcher::begin(const State& /*state*/) {
     });
 }
 
-void Launcher::changed(const Effects& effects) {
+void PeriodicDispatcher::changed(const Effects& effects) {
     for (const auto& id : effects.periodic_jobs) term_.post([this, id] { look(id); });
 }
 
-void Launcher::wait(const JobId& id, int64_t time) {
+void PeriodicDispatcher::wait(const JobId& id, int64_t time) {
     timers_[id] = term_.after(std::min(time, kLookAgain), [this, id] { look(id); });
 }
 
-void Launcher::look(const JobId& id) {
+void PeriodicDispatcher::look(const JobId& id) {
     const std::lock_guard lock(mutex_);
     if (const auto timer = timers_.extract(id)) term_.cancel(timer.mapped());
     const auto state = term_.core.store.snapshot();

@@ -16,7 +16,7 @@ struct Core;
 // A job that is `parent` once, at this time (unix ns), and its evaluation.
 cmd::JobLaunch periodic_launch(const Core& core, const model::Job& parent, int64_t at);
 
-class Launcher final : public Duty {
+class PeriodicDispatcher final : public Duty {
  public:
     using Duty::Duty;
     void begin(const State& state) override;

@@ -58,8 +58,8 @@ void PlanApplier::apply(const std::vector<Pending*>& batch) {
         const int asked = pending->plan.placements_size();
         auto checked = check_plan(working, std::move(pending->plan));
         const int64_t judged = core.runtime.mono_now();
-        core.measures.took(Measures::Timer::PlanEvaluate, judged - began);
-        core.measures.add(Measures::Count::NodesRejected, checked.refused.size());
+        core.measures.observe(ServerMetrics::Timer::PlanEvaluate, judged - began);
+        core.measures.add(ServerMetrics::Count::NodesRejected, checked.refused.size());
         for (const auto& [node, reason] : checked.refused)
             log::debug("server.planner", "plan for node rejected",
                        {{"node_id", node}, {"reason", reason}, {"eval_id", checked.accepted.eval_id()}});
@@ -80,7 +80,7 @@ void PlanApplier::apply(const std::vector<Pending*>& batch) {
         const bool last = pending == batch.back();
         if (!last) ahead = command;
         term_.propose(std::move(command), [this, pending, result, judged](Result<uint64_t> index) {
-            if (index) term_.core.measures.since(Measures::Timer::PlanApply, judged);
+            if (index) term_.core.measures.since(ServerMetrics::Timer::PlanApply, judged);
             answer(*pending,
                    index ? Result<PlanResult>(result) : Result<PlanResult>(std::move(index).error()));
         });

@@ -44,7 +44,7 @@ class PlanApplier final : public Duty {
     PlanQueue<Pending*> queue_;
     size_t unanswered_ = 0;  // of the batch that is under way
     bool over_ = false;
-    std::optional<Rejections> rejections_;  // with plan_rejection_tracker; of whoever applies a batch
+    std::optional<RejectionTracker> rejections_;  // with plan_rejection_tracker; of whoever applies a batch
 };
 
 }  // namespace drover::server

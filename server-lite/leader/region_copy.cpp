@@ -48,14 +48,14 @@ void copy_namespaces(const State& state, const cluster::ReplicationResponse& sai
     copy_table<Quotas>(state, said.quotas(), *change.mutable_quotas(), quotas);
     // What is needed now goes after a later answer.
     for (const auto& name : namespaces)
-        if (leftovers(state, name).empty()) change.add_removed_namespaces(name);
+        if (namespace_contents(state, name).empty()) change.add_removed_namespaces(name);
     for (const auto& name : quotas)
         if (state.namespaces.in(Namespaces::ByQuota, name).empty()) change.add_removed_quotas(name);
 }
 
 }  // namespace
 
-std::optional<std::vector<cmd::Command>> changes_to_copy(const State& state,
+std::optional<std::vector<cmd::Command>> replication_commands(const State& state,
                                                          const cluster::ReplicationResponse& said) {
     std::vector<cmd::Command> out(1);
     copy_namespaces(state, said, *out[0].mutable_namespace_change());
@@ -98,7 +98,7 @@ std::optional<std::vector<cmd::Command>> changes_to_copy(const State& state,
     return out;
 }
 
-void RegionCopy::begin(const State& /*state*/) {
+void RegionReplicator::begin(const State& /*state*/) {
     const auto& core = term_.core;
     if (core.authoritative_region == core.region) return;
     if (core.callers.enabled() && core.options.config->acl().replication_token().empty())
@@ -110,7 +110,7 @@ void RegionCopy::begin(const State& /*state*/) {
         term_.post([this] { ask(0); });
 }
 
-void RegionCopy::end() {
+void RegionReplicator::end() {
     std::shared_ptr<ports::CancelToken> question;
     {
         std::lock_guard lock(mutex_);
@@ -120,7 +120,7 @@ void RegionCopy::end() {
     if (question) question->cancel();
 }
 
-void RegionCopy::ask(uint64_t since) {
+void RegionReplicator::ask(uint64_t since) {
     auto* cluster = term_.core.cluster.load();
     if (!cluster) {  // it has only begun
         term_.after(kRestNs, [this, since] { ask(since); });
@@ -145,18 +145,18 @@ void RegionCopy::ask(uint64_t since) {
         question);
 }
 
-void RegionCopy::take(uint64_t since, const cluster::ReplicationResponse& said) {
+void RegionReplicator::take(uint64_t since, const cluster::ReplicationResponse& said) {
     if (!said.access_control() && term_.core.callers.enabled())
         return fail(Error(Code::FailedPrecondition, "access control is off in the authoritative region"));
     // It may be another cluster by now, with a shorter log.
     auto commands =
-        said.meta().index() < since ? std::nullopt : changes_to_copy(*term_.core.store.snapshot(), said);
+        said.meta().index() < since ? std::nullopt : replication_commands(*term_.core.store.snapshot(), said);
     const uint64_t next = commands ? said.meta().index() : 0;
     if (!commands) commands.emplace();
     write(std::make_shared<const std::vector<cmd::Command>>(std::move(*commands)), 0, next);
 }
 
-void RegionCopy::write(std::shared_ptr<const std::vector<cmd::Command>> commands, size_t next,
+void RegionReplicator::write(std::shared_ptr<const std::vector<cmd::Command>> commands, size_t next,
                        uint64_t since) {
     if (next == commands->size()) {
         {
@@ -174,7 +174,7 @@ void RegionCopy::write(std::shared_ptr<const std::vector<cmd::Command>> commands
     });
 }
 
-void RegionCopy::fail(const Error& error) {
+void RegionReplicator::fail(const Error& error) {
     int64_t pause;
     {
         std::lock_guard lock(mutex_);

@@ -20,10 +20,10 @@ class CancelToken;
 namespace drover::server {
 
 // What makes this state the same; pure. nullopt: tokens are missing here that were not sent again.
-std::optional<std::vector<cmd::Command>> changes_to_copy(const State& state,
+std::optional<std::vector<cmd::Command>> replication_commands(const State& state,
                                                          const cluster::ReplicationResponse& said);
 
-class RegionCopy final : public Duty {
+class RegionReplicator final : public Duty {
  public:
     using Duty::Duty;
     void begin(const State& state) override;

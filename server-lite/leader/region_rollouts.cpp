@@ -23,25 +23,25 @@ JobPtr job_in_regions(const State& state, const DeploymentPtr& deployment) {
 
 }  // namespace
 
-void RegionRollouts::begin(const State& state) {
+void MultiregionWatcher::begin(const State& state) {
     state.deployments.each([&](std::string_view, const DeploymentPtr& one) { watch(state, one->id()); });
 }
 
-void RegionRollouts::changed(const Effects& effects) {
+void MultiregionWatcher::changed(const Effects& effects) {
     for (const auto& id : effects.deployments) watch(*effects.state, id);
 }
 
-void RegionRollouts::watch(const State& state, const std::string& deployment_id) {
+void MultiregionWatcher::watch(const State& state, const std::string& deployment_id) {
     if (!job_in_regions(state, state.deployment(deployment_id))) return;
     const std::lock_guard lock(mutex_);
     if (watched_.insert(deployment_id).second) term_.post([this, deployment_id] { ask(deployment_id); });
 }
 
-void RegionRollouts::ask_later(const std::string& deployment_id) {
+void MultiregionWatcher::ask_later(const std::string& deployment_id) {
     term_.after(kAskRegionsNs, [this, deployment_id] { ask(deployment_id); });
 }
 
-void RegionRollouts::ask(const std::string& deployment_id) {
+void MultiregionWatcher::ask(const std::string& deployment_id) {
     const auto state = term_.core.store.snapshot();
     const auto job = job_in_regions(*state, state->deployment(deployment_id));
     if (!job) {
@@ -74,7 +74,7 @@ void RegionRollouts::ask(const std::string& deployment_id) {
     }
 }
 
-void RegionRollouts::decide(const std::string& deployment_id, std::vector<std::string> statuses) {
+void MultiregionWatcher::decide(const std::string& deployment_id, std::vector<std::string> statuses) {
     const auto state = term_.core.store.snapshot();
     const auto deployment = state->deployment(deployment_id);
     const auto job = job_in_regions(*state, deployment);

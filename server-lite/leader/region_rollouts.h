@@ -12,7 +12,7 @@
 
 namespace drover::server {
 
-class RegionRollouts final : public Duty {
+class MultiregionWatcher final : public Duty {
  public:
     using Duty::Duty;
     void begin(const State& state) override;

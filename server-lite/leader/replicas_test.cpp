@@ -31,7 +31,7 @@ struct ReplicaServer {
         core->keyring = std::move(*keyring);
         raft::RaftLogOptions options;
         options.dir = dir.path;
-        options.founds = false;
+        options.bootstraps = false;
         auto log = raft::RaftLog::open(std::move(options), core->runtime, &network, core->fsm);
         ASSERT_TRUE(log) << log.error().message();
         ASSERT_TRUE(core->start(std::move(*log)));
@@ -119,7 +119,7 @@ TEST_F(Replicas, OnlyTheLeaderSendsAllocationsAlong) {
     poll.mutable_query()->set_allow_stale(true);
     poll.mutable_query()->set_min_index(replicas[0].core->store.snapshot()->usage_of(node.id()).placed_index);
     run("second");
-    std::deque<Door> doors;
+    std::deque<RpcRouter> doors;
     for (auto& replica : replicas) {
         auto& door = doors.emplace_back(*replica.core, nullptr);
         EXPECT_TRUE(eventually([&] {  // another may begin to lead meanwhile

@@ -34,7 +34,7 @@ bool is_serving(const State& state, const model::TaskGroup& group, const model::
     if (alloc.client_status() != model::kAllocClientRunning || !runs_well(group, alloc)) return false;
     if (group.update().health_check() != "checks") return true;
     return std::ranges::all_of(
-        state.services.in(Services::ByAlloc, alloc.id()), [](const ServicePtr& service) {
+        state.services.in(ServiceRegistrations::ByAlloc, alloc.id()), [](const ServicePtr& service) {
             return service->status().empty() || service->status() == model::kServicePassing;
         });
 }
@@ -76,12 +76,12 @@ std::vector<AllocPtr> restart_peers(const State& state, const model::Job& job,
 
 }  // namespace
 
-void RestartTurns::begin(const State& /*state*/) {
+void RollingRestart::begin(const State& /*state*/) {
     const std::lock_guard lock(mutex_);
     term_start_ = term_.core.runtime.unix_now();
 }
 
-bool RestartTurns::is_down(const State& state, const model::TaskGroup& group, const model::Allocation& alloc,
+bool RollingRestart::is_down(const State& state, const model::TaskGroup& group, const model::Allocation& alloc,
                            int64_t now) const {
     // A change before this term may have been a turn that the previous leader granted.
     const int64_t stable_for =
@@ -90,7 +90,7 @@ bool RestartTurns::is_down(const State& state, const model::TaskGroup& group, co
            !is_serving(state, group, alloc);
 }
 
-std::string RestartTurns::blocker(const State& state, const model::Job& job, const model::TaskGroup& group,
+std::string RollingRestart::blocker(const State& state, const model::Job& job, const model::TaskGroup& group,
                                   const model::Allocation& alloc, int64_t now) const {
     // Restarting an allocation that is not serving costs no capacity, and may be what repairs it.
     if (alloc.client_status() != model::kAllocClientUnknown && !is_serving(state, group, alloc)) return "";
@@ -101,7 +101,7 @@ std::string RestartTurns::blocker(const State& state, const model::Job& job, con
     return "";
 }
 
-void RestartTurns::take(const std::string& alloc_id, const Done& done) {
+void RollingRestart::take(const std::string& alloc_id, const Done& done) {
     std::unique_lock lock(mutex_);
     const auto state = term_.core.store.snapshot();
     const auto record = state->alloc(alloc_id);

@@ -15,7 +15,7 @@
 
 namespace drover::server {
 
-class RestartTurns final : public Duty {
+class RollingRestart final : public Duty {
  public:
     using Duty::Duty;
     void begin(const State& state) override;

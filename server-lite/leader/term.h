@@ -61,23 +61,23 @@ class Term final : public std::enable_shared_from_this<Term> {
 
     Core& core;
 
-    Founder founder{*this};
+    Bootstrapper founder{*this};
     PlanApplier plans{*this};
     Evaluations evaluations{*this};
     Workers workers{*this};
     Heartbeats heartbeats{*this};
     VariableLocks locks{*this};
-    KeyKeeper keys{*this};
+    KeyRotator keys{*this};
     Signer signer{*this};
     DeploymentWatcher deployments{*this};
     Drainer drainer{*this};
-    RestartTurns restarts{*this};
+    RollingRestart restarts{*this};
     Janitor janitor{*this};
-    Launcher launcher{*this};
-    Health health{*this};
-    RegionCopy copy{*this};
-    RegionRollouts regions{*this};
-    Journeys journeys{*this};
+    PeriodicDispatcher launcher{*this};
+    HealthMonitor health{*this};
+    RegionReplicator copy{*this};
+    MultiregionWatcher regions{*this};
+    AllocTracer journeys{*this};
     CsiCalls csi_calls{*this};
     CsiAttacher csi_attacher{*this};
     UpgradeWatcher upgrades{*this};

@@ -47,27 +47,27 @@ class ThreadedTermTest : public TermTest {
 
 TEST_F(TermTest, TakesNothingWhileItDoesNotLead) {
     start();
-    put(node_comes());
+    put(register_node_command());
     const auto old = core_->term();
     log_->lose();
     EXPECT_FALSE(core_->leader());
     std::promise<Code> refused, of_old_term;
-    core_->propose(job_comes(),
+    core_->propose(register_job_command(),
                    [&](const Result<uint64_t>& index) { refused.set_value(index.error().code()); });
     EXPECT_EQ(testing::await(refused.get_future()), Code::Unavailable);
     EXPECT_EQ(old->plans.submit({}).error().code(), Code::Cancelled);
     log_->regain();
     // What was decided in one term does not get into the log in another.
-    old->propose(job_comes(),
+    old->propose(register_job_command(),
                  [&](const Result<uint64_t>& index) { of_old_term.set_value(index.error().code()); });
     EXPECT_EQ(testing::await(of_old_term.get_future()), Code::Cancelled);
-    put(job_comes());
+    put(register_job_command());
 }
 
 TEST_F(TermTest, PlacesWhatWasAskedForInAnEarlierOne) {
     start();
-    put(node_comes());
-    put(job_comes());
+    put(register_node_command());
+    put(register_job_command());
     evaluate();
     change_terms();
     EXPECT_TRUE(eventually([&] { return placed() == 1; }));
@@ -75,20 +75,20 @@ TEST_F(TermTest, PlacesWhatWasAskedForInAnEarlierOne) {
 
 TEST_F(TermTest, GivesRoomToWhatHasWaitedSinceAnEarlierOne) {
     start();
-    put(job_comes());
+    put(register_job_command());
     evaluate();
-    ASSERT_TRUE(eventually([&] { return waits_for_room(); }));
+    ASSERT_TRUE(eventually([&] { return is_blocked(); }));
     change_terms();
-    put(node_comes());
+    put(register_node_command());
     EXPECT_TRUE(eventually([&] { return placed() == 1; }));
 }
 
 TEST_F(TermTest, EndsADrainThatBeganInAnEarlierOne) {
     start();
-    put(job_comes());
-    put(node_comes());
+    put(register_job_command());
+    put(register_node_command());
     put(placement());
-    put(drain_begins());
+    put(drain_command());
     change_terms();
     EXPECT_TRUE(eventually([&] { return alloc()->alloc->desired_transition().migrate(); }));
     cmd::Command finishes;
@@ -102,8 +102,8 @@ TEST_F(TermTest, EndsADrainThatBeganInAnEarlierOne) {
 
 TEST_F(TermTest, FailsADeploymentWhoseTimeEndedInAnEarlierOne) {
     start();
-    put(job_comes());
-    put(node_comes());
+    put(register_job_command());
+    put(register_node_command());
     auto command = rollout();
     auto& group = command.mutable_plan()->mutable_deployment()->mutable_task_groups()->at("g");
     group.set_progress_deadline(kMillisecond);
@@ -115,8 +115,8 @@ TEST_F(TermTest, FailsADeploymentWhoseTimeEndedInAnEarlierOne) {
 
 TEST_F(TermTest, PromotesCanariesThatBecameHealthyInAnEarlierOne) {
     start();
-    put(job_comes());
-    put(node_comes());
+    put(register_job_command());
+    put(register_node_command());
     auto command = rollout();
     auto& deployment = *command.mutable_plan()->mutable_deployment();
     deployment.set_job_create_index(came_at());
@@ -143,8 +143,8 @@ TEST_F(TermTest, PromotesCanariesThatBecameHealthyInAnEarlierOne) {
 TEST_F(TermTest, MissesANodeThatWentSilentInAnEarlierOne) {
     start(testing::options(
         "", [](auto& config) { config.mutable_server()->set_failover_heartbeat_ttl(50 * kMillisecond); }));
-    put(job_comes());
-    put(node_comes());
+    put(register_job_command());
+    put(register_node_command());
     put(placement());
     core_->term()->heartbeats.reset(node_.id());
     change_terms();
@@ -178,8 +178,8 @@ TEST_F(TermTest, EndsALockThatWasTakenInAnEarlierOne) {
 
 TEST_F(TermTest, KnowsNothingOfATurnThatDidNotGetIntoTheLog) {
     start();
-    put(job_comes());
-    put(node_comes());
+    put(register_job_command());
+    put(register_node_command());
     put(placement());
     const auto take = [&](Term& term) {
         std::promise<Result<cluster::TakeTurnResponse>> answer;
@@ -213,8 +213,8 @@ TEST_F(ThreadedTermTest, MakesAKeyThatTheNextOneUses) {
 // A server that fell behind gets the state from another one, and then leads.
 TEST_F(TermTest, BeginsWithAStateThatWasInstalledWhileItFollowed) {
     start();
-    put(node_comes());
-    put(job_comes());
+    put(register_node_command());
+    put(register_job_command());
     cmd::Command asks;
     *asks.mutable_eval_upsert()->add_evals() = core_->new_eval(job_, model::kTriggerJobRegister);
     std::vector<std::string> records;
@@ -245,9 +245,9 @@ TEST_F(TermTest, BeginsWithAStateThatWasInstalledWhileItFollowed) {
 TEST_F(ThreadedTermTest, LosesNothingWhileTermsComeAndGoUnderLoad) {
     constexpr int kTerms = 300, kJobs = 80, kCount = 3;
     start();
-    put(node_comes());
+    put(register_node_command());
     const auto leaving = std::exchange(*node_.mutable_id(), runtime_.new_uuid());
-    put(node_comes());
+    put(register_node_command());
     std::atomic<bool> registered{false};
     std::thread terms([&] {
         for (int i = 0; i < kTerms || !registered; ++i) {

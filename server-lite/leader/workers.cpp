@@ -16,12 +16,12 @@ void share_time(cmd::Plan& plan, int64_t spent) {
 }
 
 // One that was blocked has waited for room, not for a worker.
-void measure_delivery(Measures& measures, const model::Evaluation& eval, Now taken, Now done) {
-    measures.took(Measures::Timer::BrokerProcess, done.mono - taken.mono);
+void measure_delivery(ServerMetrics& measures, const model::Evaluation& eval, Now taken, Now done) {
+    measures.observe(ServerMetrics::Timer::BrokerProcess, done.mono - taken.mono);
     if (eval.status() != model::kEvalStatusPending) return;
     const int64_t due = std::max(eval.modify_time(), eval.wait_until());
-    measures.took(Measures::Timer::BrokerWait, taken.unix - due);
-    measures.took(Measures::Timer::BrokerResponse, done.unix - due);
+    measures.observe(ServerMetrics::Timer::BrokerWait, taken.unix - due);
+    measures.observe(ServerMetrics::Timer::BrokerResponse, done.unix - due);
 }
 
 }  // namespace
@@ -59,7 +59,7 @@ void Workers::process(const EvalBroker::Delivery& delivery) {
     const int attempts = attempts_max(delivery.eval->type());
     bool refused = false;
     const auto job = core.store.snapshot()->job(delivery.eval->namespace_(), delivery.eval->job_id());
-    Turns::Turn turn;
+    PlanThrottle::Turn turn;
     for (int attempt = 0; attempt < attempts; ++attempt) {
         if (!turn && job && turns_.needed_for(*job)) {
             if (!broker.pause(id, delivery.token)) return;  // waiting is not being slow
@@ -79,7 +79,7 @@ void Workers::process(const EvalBroker::Delivery& delivery) {
         const bool more = decision.more;
         const int64_t decided = core.runtime.mono_now();
         share_time(decision.plan, decided - began.mono);
-        core.measures.took(Measures::scheduling(eval->type()), decided - began.mono);
+        core.measures.observe(ServerMetrics::scheduling(eval->type()), decided - began.mono);
         if (still_waits(*eval, decision)) {
             evaluations.block_again(std::make_shared<const model::Evaluation>(std::move(decision.eval)));
             broker.ack(id, delivery.token, evaluations.now());
@@ -88,7 +88,7 @@ void Workers::process(const EvalBroker::Delivery& delivery) {
         // However long the log takes: another worker would not see this plan, and place everything once more.
         if (!broker.pause(id, delivery.token)) return;
         auto result = term_.plans.submit(std::move(decision.plan));
-        core.measures.since(Measures::Timer::PlanSubmit, decided);
+        core.measures.since(ServerMetrics::Timer::PlanSubmit, decided);
         if (!result) {
             if (result.error().code() != Code::Cancelled)
                 log::error("server.worker", "failed to submit plan",

@@ -18,7 +18,7 @@ class Workers final : public Duty {
     void process(const EvalBroker::Delivery& delivery);
     void give_up(const EvalBroker::Delivery& delivery);
 
-    Turns turns_;
+    PlanThrottle turns_;
 };
 
 }  // namespace drover::server

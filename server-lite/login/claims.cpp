@@ -115,7 +115,7 @@ model::LoginClaims mapped_claims(const model::ACLAuthMethodConfig& config, const
     return out;
 }
 
-Status check_blanks(std::string_view text, bool of_name) {
+Status check_placeholders(std::string_view text, bool of_name) {
     std::string unknown;
     filled(text, [&](const std::string& blank) -> std::optional<std::string> {
         const bool of_method = of_name && (blank == "auth_method_type" || blank == "auth_method_name");

@@ -13,7 +13,7 @@ model::LoginClaims mapped_claims(const model::ACLAuthMethodConfig& config, const
 // What the text of a rule or a token's name may have in it is ${value.x}, and for names ${auth_method_name}
 // and
 // ${auth_method_type}.
-Status check_blanks(std::string_view text, bool of_name);
+Status check_placeholders(std::string_view text, bool of_name);
 Status check_selector(const std::string& selector);
 
 // A token without ids and times. InvalidArgument when no binding rule is for this one.

@@ -80,9 +80,9 @@ TEST_F(Logins, NamesOfTokensAreWhatIsClaimed) {
     };
     EXPECT_EQ(name("${value.who} <b>"), "JWT ${value.who} <b>!");
     EXPECT_EQ(name(std::string(251, 'x') + "ä"), "JWT " + std::string(251, 'x'));  // no half letter
-    EXPECT_TRUE(check_blanks("${value.x}-${auth_method_name}", true));
-    EXPECT_FALSE(check_blanks("${auth_method_name}", false));
-    EXPECT_FALSE(check_blanks("${user}", true));
+    EXPECT_TRUE(check_placeholders("${value.x}-${auth_method_name}", true));
+    EXPECT_FALSE(check_placeholders("${auth_method_name}", false));
+    EXPECT_FALSE(check_placeholders("${user}", true));
     EXPECT_FALSE(check_selector("claims.x == 1"));
 }
 
@@ -109,7 +109,7 @@ TEST_F(Logins, AreCopiedToOtherRegions) {
     auto& method = *said.add_auth_methods() = method_;
     method.set_modify_index(99);
     for (int round = 0; round < 2; ++round) {
-        const auto commands = changes_to_copy(state_, said);
+        const auto commands = replication_commands(state_, said);
         ASSERT_TRUE(commands);
         EXPECT_EQ(commands->empty(), round == 1);  // then they are the same
         for (const auto& command : *commands) apply(command);
@@ -120,7 +120,7 @@ TEST_F(Logins, AreCopiedToOtherRegions) {
     EXPECT_TRUE(state_.access_tokens.get("own") && state_.access_tokens.get("stays"));
     EXPECT_FALSE(state_.access_tokens.get("gone"));
     said.add_same_tokens("never heard of");
-    EXPECT_FALSE(changes_to_copy(state_, said));
+    EXPECT_FALSE(replication_commands(state_, said));
 }
 
 }  // namespace

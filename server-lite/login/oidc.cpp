@@ -45,7 +45,7 @@ std::string query_of(const std::vector<std::pair<std::string, std::string>>& fie
     return out;
 }
 
-std::string url_of_login(const Discovery& provider, const model::ACLAuthMethodConfig& config,
+std::string url_of_login(const OidcDiscovery& provider, const model::ACLAuthMethodConfig& config,
                          const cluster::OidcUrlRequest& request, const std::string& verifier,
                          const std::string& state) {
     std::string digest(SHA256_DIGEST_LENGTH, '\0');
@@ -76,7 +76,7 @@ Result<std::string> open_state(const Core& core, const cluster::OidcCompleteRequ
     if (dot == std::string::npos) return not_ours();
     const auto sealed = from_base64_url(std::string_view(request.state()).substr(dot + 1));
     if (!sealed) return not_ours();
-    const auto plain = core.keyring->unseal(request.state().substr(0, dot), *sealed, about_login(request));
+    const auto plain = core.keyring->decrypt(request.state().substr(0, dot), *sealed, about_login(request));
     if (!plain) return not_ours();
     const auto blank = plain->find(' ');
     const auto until = parse_int(std::string_view(*plain).substr(0, blank));
@@ -84,7 +84,7 @@ Result<std::string> open_state(const Core& core, const cluster::OidcCompleteRequ
     return plain->substr(blank + 1);
 }
 
-Result<jwt::Claims> ask_provider(Providers& providers, http::Request request, const std::string& ca) {
+Result<jwt::Claims> ask_provider(IdentityProviders& providers, http::Request request, const std::string& ca) {
     const auto url = request.url;
     request.headers.emplace_back("Accept", "application/json");
     DROVER_TRY(const auto answer, providers.call(std::move(request), ca));
@@ -102,7 +102,7 @@ Result<jwt::Claims> ask_provider(Providers& providers, http::Request request, co
 }
 
 // The code is good for one try.
-Result<jwt::Claims> exchange_code(Providers& providers, const Discovery& provider,
+Result<jwt::Claims> exchange_code(IdentityProviders& providers, const OidcDiscovery& provider,
                                   const model::ACLAuthMethodConfig& config,
                                   const cluster::OidcCompleteRequest& request, const std::string& verifier) {
     const auto &id = config.oidc_client_id(), &secret = config.oidc_client_secret();
@@ -124,7 +124,7 @@ Result<jwt::Claims> exchange_code(Providers& providers, const Discovery& provide
 }
 
 // What the provider tells more of somebody than is signed.
-Status add_user_info(Providers& providers, const Discovery& provider,
+Status add_user_info(IdentityProviders& providers, const OidcDiscovery& provider,
                      const model::ACLAuthMethodConfig& config, const std::string& access_token,
                      jwt::Claims& claims) {
     if (config.oidc_disable_user_info() || provider.user_info.empty() || access_token.empty()) return {};
@@ -132,7 +132,7 @@ Status add_user_info(Providers& providers, const Discovery& provider,
     asked.url = provider.user_info;
     asked.headers = {{"Authorization", "Bearer " + access_token}};
     DROVER_TRY(const auto more, ask_provider(providers, std::move(asked), discovery_ca(config)));
-    if (text_in(more, "sub") != text_in(claims, "sub"))
+    if (string_claim(more, "sub") != string_claim(claims, "sub"))
         return Error(Code::Unauthenticated, "the provider's userinfo is of somebody else");
     for (const auto& [name, value] : more.items())
         if (!claims.contains(name)) claims[name] = value;
@@ -142,9 +142,9 @@ Status add_user_info(Providers& providers, const Discovery& provider,
 }  // namespace
 
 void oidc_url(Core& core, const AuthMethodPtr& method, const cluster::OidcUrlRequest& request,
-              Later<std::string> done) {
+              ResultCallback<std::string> done) {
     discover(*core.providers, method,
-             [&core, method, request, done = std::move(done)](Result<Discovery> provider) {
+             [&core, method, request, done = std::move(done)](Result<OidcDiscovery> provider) {
                  if (!provider) return done(std::move(provider).error());
                  if (provider->login.empty() || provider->token.empty())
                      return done(make_error(
@@ -157,7 +157,7 @@ void oidc_url(Core& core, const AuthMethodPtr& method, const cluster::OidcUrlReq
                          if (!key) return done(key.error());
                          const auto verifier = core.runtime.new_uuid() + core.runtime.new_uuid();
                          const auto until = core.runtime.unix_now() + kAwayNs;
-                         const auto sealed = core.keyring->seal(*key, fmt::format("{} {}", until, verifier),
+                         const auto sealed = core.keyring->encrypt(*key, fmt::format("{} {}", until, verifier),
                                                                 about_login(request));
                          if (!sealed) return done(sealed.error());
                          done(url_of_login(provider, method->config(), request, verifier,
@@ -167,27 +167,27 @@ void oidc_url(Core& core, const AuthMethodPtr& method, const cluster::OidcUrlReq
 }
 
 void oidc_complete(Core& core, const AuthMethodPtr& method, const cluster::OidcCompleteRequest& request,
-                   Later<jwt::Claims> done) {
+                   ResultCallback<jwt::Claims> done) {
     auto verifier = open_state(core, request);
     if (!verifier) return done(std::move(verifier).error());
     auto& providers = *core.providers;
     const auto go_on = [&core, &providers, method, request, verifier = *verifier,
-                        done](const Discovery& provider) {
+                        done](const OidcDiscovery& provider) {
         const auto& config = method->config();
         const auto tokens = exchange_code(providers, provider, config, request, verifier);
         if (!tokens) return done(tokens.error());
         const auto then = [&providers, method, provider, nonce = request.client_nonce(),
-                           access = text_in(*tokens, "access_token"), done](Result<jwt::Claims> claims) {
+                           access = string_claim(*tokens, "access_token"), done](Result<jwt::Claims> claims) {
             if (!claims) return done(std::move(claims));
-            if (text_in(*claims, "nonce") != nonce)
+            if (string_claim(*claims, "nonce") != nonce)
                 return done(Error(Code::Unauthenticated, "the provider's token is of another login (nonce)"));
             auto more = add_user_info(providers, provider, method->config(), access, *claims);
             more ? done(std::move(claims)) : done(std::move(more).error());
         };
-        check_proof(providers, core.runtime, method, text_in(*tokens, "id_token"), {config.oidc_client_id()},
+        verify_jwt(providers, core.runtime, method, string_claim(*tokens, "id_token"), {config.oidc_client_id()},
                     then);
     };
-    discover(providers, method, [&providers, go_on, done](Result<Discovery> provider) {
+    discover(providers, method, [&providers, go_on, done](Result<OidcDiscovery> provider) {
         if (!provider) return done(std::move(provider).error());
         // Not here: this may be the thread of somebody who does not wait for providers.
         if (auto posted = providers.post([go_on, provider = *provider] { go_on(provider); }); !posted)

@@ -15,9 +15,9 @@ namespace drover::server {
 
 // Where to send the browser.
 void oidc_url(Core& core, const AuthMethodPtr& method, const cluster::OidcUrlRequest& request,
-              Later<std::string> done);
+              ResultCallback<std::string> done);
 // The claims of who has come back. Errors as of check_proof().
 void oidc_complete(Core& core, const AuthMethodPtr& method, const cluster::OidcCompleteRequest& request,
-                   Later<jwt::Claims> done);
+                   ResultCallback<jwt::Claims> done);
 
 }  // namespace drover::server

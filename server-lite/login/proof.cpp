@@ -16,12 +16,12 @@ struct Trusted {
     std::string issuer;  // empty: any
 };
 
-Result<Discovery> read_discovery(const std::string& url, const std::string& text) {
+Result<OidcDiscovery> read_discovery(const std::string& url, const std::string& text) {
     const auto said = jwt::Claims::parse(text, nullptr, false);
     if (!said.is_object())
         return make_error(Code::Aborted, "{}: the provider's answer is no JSON object", url);
-    Discovery out{text_in(said, "issuer"), text_in(said, "jwks_uri"), text_in(said, "authorization_endpoint"),
-                  text_in(said, "token_endpoint"), text_in(said, "userinfo_endpoint")};
+    OidcDiscovery out{string_claim(said, "issuer"), string_claim(said, "jwks_uri"), string_claim(said, "authorization_endpoint"),
+                  string_claim(said, "token_endpoint"), string_claim(said, "userinfo_endpoint")};
     const auto without_slash = [](std::string_view address) {
         return address.ends_with('/') ? address.substr(0, address.size() - 1) : address;
     };
@@ -35,8 +35,8 @@ Result<Discovery> read_discovery(const std::string& url, const std::string& text
     return out;
 }
 
-void read_keys(Providers& providers, const std::string& url, const std::string& ca, int64_t age_ns,
-               std::string issuer, Later<Trusted> done) {
+void read_keys(IdentityProviders& providers, const std::string& url, const std::string& ca, int64_t age_ns,
+               std::string issuer, ResultCallback<Trusted> done) {
     providers.read(
         url, ca, age_ns,
         [url, issuer = std::move(issuer), done = std::move(done)](const Result<std::string>& text) {
@@ -47,7 +47,7 @@ void read_keys(Providers& providers, const std::string& url, const std::string& 
         });
 }
 
-void trusted_keys(Providers& providers, const AuthMethodPtr& method, int64_t age_ns, Later<Trusted> done) {
+void trusted_keys(IdentityProviders& providers, const AuthMethodPtr& method, int64_t age_ns, ResultCallback<Trusted> done) {
     const auto& config = method->config();
     const auto& pems = config.jwt_validation_pub_keys();
     if (!pems.empty()) {
@@ -57,7 +57,7 @@ void trusted_keys(Providers& providers, const AuthMethodPtr& method, int64_t age
     if (!config.jwks_url().empty())
         return read_keys(providers, config.jwks_url(), config.jwks_ca_cert(), age_ns, "", std::move(done));
     discover(providers, method,
-             [&providers, ca = discovery_ca(config), age_ns, done = std::move(done)](Result<Discovery> said) {
+             [&providers, ca = discovery_ca(config), age_ns, done = std::move(done)](Result<OidcDiscovery> said) {
                  if (!said) return done(std::move(said).error());
                  read_keys(providers, said->keys, ca, age_ns, said->issuer, done);
              });
@@ -84,12 +84,12 @@ Result<jwt::Claims> believe(const model::ACLAuthMethodConfig& config, const Trus
     expected.audiences = {config.bound_audiences().begin(), config.bound_audiences().end()};
     expected.algorithms = {config.signing_algs().begin(), config.signing_algs().end()};
     expected.leeway_ns = leeway(config.clock_skew_leeway(), kMinute);
-    expected.life_without_expiry_ns = std::max<int64_t>(1, leeway(config.expiration_leeway(), 150 * kSecond));
+    expected.default_lifetime_ns = std::max<int64_t>(1, leeway(config.expiration_leeway(), 150 * kSecond));
     DROVER_TRY(auto claims, jwt::verify(trusted.keys, token, expected, now));
     if (!audiences.empty() && !is_for(claims, audiences))
         return make_error(Code::Unauthenticated, "the token is not for \"{}\"", join(audiences, ", "));
     const auto& issuers = config.bound_issuer();
-    const auto issuer = text_in(claims, "iss");
+    const auto issuer = string_claim(claims, "iss");
     if (!issuers.empty() && std::find(issuers.begin(), issuers.end(), issuer) == issuers.end())
         return make_error(Code::Unauthenticated, "the token's issuer is \"{}\"; \"{}\" is expected",
                           issuer.substr(0, 200), join({issuers.begin(), issuers.end()}, ", "));
@@ -103,12 +103,12 @@ std::string discovery_ca(const model::ACLAuthMethodConfig& config) {
     return join({pems.begin(), pems.end()}, "\n");
 }
 
-std::string text_in(const jwt::Claims& object, const char* name) {
+std::string string_claim(const jwt::Claims& object, const char* name) {
     const auto found = object.find(name);
     return found != object.end() && found->is_string() ? found->get<std::string>() : "";
 }
 
-void discover(Providers& providers, const AuthMethodPtr& method, Later<Discovery> done) {
+void discover(IdentityProviders& providers, const AuthMethodPtr& method, ResultCallback<OidcDiscovery> done) {
     const auto& url = method->config().oidc_discovery_url();
     providers.read(url + (url.ends_with('/') ? "" : "/") + ".well-known/openid-configuration",
                    discovery_ca(method->config()), kDiscoveryNs,
@@ -117,8 +117,8 @@ void discover(Providers& providers, const AuthMethodPtr& method, Later<Discovery
                    });
 }
 
-void check_proof(Providers& providers, Runtime& runtime, const AuthMethodPtr& method, std::string token,
-                 std::vector<std::string> audiences, Later<jwt::Claims> done) {
+void verify_jwt(IdentityProviders& providers, Runtime& runtime, const AuthMethodPtr& method, std::string token,
+                 std::vector<std::string> audiences, ResultCallback<jwt::Claims> done) {
     const auto check = [&runtime, method, token = std::move(token),
                         audiences = std::move(audiences)](const Trusted& trusted) {
         return believe(method->config(), trusted, token, audiences, runtime.unix_now());

@@ -11,20 +11,20 @@ namespace drover::server {
 
 using AuthMethodPtr = RowPtr<AuthMethods>;
 template <class T>
-using Later = std::function<void(Result<T>)>;  // on any thread
+using ResultCallback = std::function<void(Result<T>)>;  // on any thread
 
 // What an OIDC provider says of itself.
-struct Discovery {
+struct OidcDiscovery {
     std::string issuer, keys, login, token, user_info;  // but for the first these are addresses
     bool secret_in_body = false;                        // it takes the client's secret nowhere else
 };
 std::string discovery_ca(const model::ACLAuthMethodConfig& config);  // of the provider's own certificate
-std::string text_in(const jwt::Claims& object, const char* name);    // empty when there is none
-void discover(Providers& providers, const AuthMethodPtr& method, Later<Discovery> done);
+std::string string_claim(const jwt::Claims& object, const char* name);    // empty when there is none
+void discover(IdentityProviders& providers, const AuthMethodPtr& method, ResultCallback<OidcDiscovery> done);
 
 // The claims. Unauthenticated: not believed; Aborted: its keys cannot be had. It must be for one of
 // the method's audiences, and for one of these, where there are any.
-void check_proof(Providers& providers, Runtime& runtime, const AuthMethodPtr& method, std::string token,
-                 std::vector<std::string> audiences, Later<jwt::Claims> done);
+void verify_jwt(IdentityProviders& providers, Runtime& runtime, const AuthMethodPtr& method, std::string token,
+                 std::vector<std::string> audiences, ResultCallback<jwt::Claims> done);
 
 }  // namespace drover::server

@@ -14,18 +14,18 @@ constexpr size_t kDocumentsMax = 64;
 
 }  // namespace
 
-Providers::Providers(Runtime& runtime) : runtime_(runtime), pool_(runtime.pool(kProviderThreads)) {}
+IdentityProviders::IdentityProviders(Runtime& runtime) : runtime_(runtime), pool_(runtime.pool(kProviderThreads)) {}
 
-Providers::~Providers() {
+IdentityProviders::~IdentityProviders() {
     stop();
 }
 
-void Providers::stop() {
+void IdentityProviders::stop() {
     canceller_.cancel();
     pool_->stop();
 }
 
-Status Providers::post(std::function<void()> work) {
+Status IdentityProviders::post(std::function<void()> work) {
     {
         std::lock_guard lock(mutex_);
         if (posted_ >= kPostedMax)
@@ -40,7 +40,7 @@ Status Providers::post(std::function<void()> work) {
     return taken ? Status() : Error(Code::Cancelled, "the server is shutting down");
 }
 
-Result<http::Response> Providers::call(http::Request request, const std::string& ca) {
+Result<http::Response> IdentityProviders::call(http::Request request, const std::string& ca) {
     http::ClientOptions options;
     options.tls.ca_pem = ca;
     request.canceller = &canceller_;
@@ -50,7 +50,7 @@ Result<http::Response> Providers::call(http::Request request, const std::string&
     return make_error(Code::Aborted, "{} cannot be asked: {}", url, answer.error().message());
 }
 
-void Providers::read(const std::string& url, const std::string& ca, int64_t age_ns, Done done) {
+void IdentityProviders::read(const std::string& url, const std::string& ca, int64_t age_ns, Done done) {
     const Key key(url, ca);
     std::string known;
     {
@@ -76,7 +76,7 @@ void Providers::read(const std::string& url, const std::string& ca, int64_t age_
     }
 }
 
-void Providers::fetch(const Key& key) {
+void IdentityProviders::fetch(const Key& key) {
     http::Request request;
     request.url = key.first;
     request.headers = {{"Accept", "application/json"}};
@@ -96,7 +96,7 @@ void Providers::fetch(const Key& key) {
 }
 
 // The caller holds the mutex.
-void Providers::forget_some() {
+void IdentityProviders::forget_some() {
     while (documents_.size() > kDocumentsMax) {
         auto oldest = documents_.end();
         for (auto it = documents_.begin(); it != documents_.end(); ++it)

@@ -14,10 +14,10 @@
 
 namespace drover::server {
 
-class Providers {
+class IdentityProviders {
  public:
-    explicit Providers(Runtime& runtime);
-    ~Providers();
+    explicit IdentityProviders(Runtime& runtime);
+    ~IdentityProviders();
     void stop();  // what is under way ends with an error
 
     // A document that was fetched less than `age_ns` ago, or now. `ca` is PEM: whom to trust, empty: the

@@ -47,10 +47,10 @@ struct Shaky {
     static constexpr bool kStored = false;
     static Result<std::unique_ptr<Consensus>> open(const std::string&, uint64_t, StateMachine& machine) {
         DROVER_TRY(auto log, RaftLog::open({}, system_runtime(), nullptr, machine));
-        return std::unique_ptr<Consensus>(std::make_unique<ShakyLog>(std::move(log)));
+        return std::unique_ptr<Consensus>(std::make_unique<FaultyLog>(std::move(log)));
     }
-    static void lose(Consensus& log) { static_cast<ShakyLog&>(log).lose(); }
-    static void regain(Consensus& log) { static_cast<ShakyLog&>(log).regain(); }
+    static void lose(Consensus& log) { static_cast<FaultyLog&>(log).lose(); }
+    static void regain(Consensus& log) { static_cast<FaultyLog&>(log).regain(); }
 };
 
 using Engines = ::testing::Types<Raft, Shaky, etcd::EtcdEngine>;
@@ -60,7 +60,7 @@ class Conformance : public ::testing::Test {
  protected:
     void SetUp() override { ASSERT_NO_FATAL_FAILURE(open()); }
     void open(uint64_t threshold = 8192) {
-        machine = std::make_unique<Diary>();
+        machine = std::make_unique<RecordingFsm>();
         auto opened = Engine::open(dir.path, threshold, *machine);
         ASSERT_TRUE(opened) << opened.error().message();
         log = std::move(*opened);
@@ -79,7 +79,7 @@ class Conformance : public ::testing::Test {
     }
 
     LogDir dir;
-    std::unique_ptr<Diary> machine;
+    std::unique_ptr<RecordingFsm> machine;
     Terms terms;
     std::unique_ptr<Consensus> log;  // ends first
 };
@@ -241,7 +241,7 @@ TYPED_TEST(Conformance, StopsAtAnEntryThatThisServerCannotRead) {
     EXPECT_FALSE(propose(*this->log, "b"));
     if (!TypeParam::kStored) return;
     this->close();
-    this->machine = std::make_unique<Diary>();
+    this->machine = std::make_unique<RecordingFsm>();
     const auto again = TypeParam::open(this->dir.path, 8192, *this->machine);
     ASSERT_FALSE(again);
     EXPECT_NE(again.error().message().find("nobody can read this"), std::string::npos);
@@ -250,7 +250,7 @@ TYPED_TEST(Conformance, StopsAtAnEntryThatThisServerCannotRead) {
 // Writes "1", "2", ... until killed; each acknowledged number goes into the pipe.
 template <class Engine>
 [[noreturn]] void write_until_killed(const std::string& dir, int pipe, uint64_t threshold) {
-    Diary machine;
+    RecordingFsm machine;
     Terms terms;
     auto log = Engine::open(dir, threshold, machine);
     if (!log) ::_exit(3);
@@ -348,7 +348,7 @@ TYPED_TEST(LocalDiskConformance, NamesADiskThatIsReadOnlyAndOpensWhenItIsNotAnyM
     const auto& path = this->dir.path;
     if (::mount(path.c_str(), path.c_str(), nullptr, MS_BIND, nullptr) != 0) GTEST_SKIP() << "no mounts here";
     EXPECT_EQ(::mount(nullptr, path.c_str(), nullptr, MS_REMOUNT | MS_BIND | MS_RDONLY, nullptr), 0);
-    Diary machine;
+    RecordingFsm machine;
     const auto refused = TypeParam::open(path, 8192, machine);
     EXPECT_FALSE(refused);
     if (!refused)

@@ -31,7 +31,7 @@ Result<std::unique_ptr<RaftLog>> open(const std::string& dir, uint64_t threshold
 TEST(LogFiles, NobodyElseMayReadItsFiles) {
     LogDir dir;
     ASSERT_TRUE(write_file(dir.path + "/raft.db", "", 0644));
-    Diary machine;
+    RecordingFsm machine;
     auto log = open(dir.path, 2, machine);
     ASSERT_TRUE(log) << log.error().message();
     for (int i = 1; i <= 5; ++i) ASSERT_TRUE(propose(**log, std::to_string(i)));
@@ -47,7 +47,7 @@ TEST(LogFiles, NobodyElseMayReadItsFiles) {
 
 TEST(LogFiles, ALargeStateIsNotWrittenAgainForAFewSmallEntries) {
     LogDir dir;
-    Diary machine;
+    RecordingFsm machine;
     auto log = open(dir.path, 2, machine);
     ASSERT_TRUE(log) << log.error().message();
     const auto captures = [&] {
@@ -66,14 +66,14 @@ TEST(LogFiles, ALargeStateIsNotWrittenAgainForAFewSmallEntries) {
 }
 
 std::string open_error(const std::string& dir) {
-    Diary machine;
+    RecordingFsm machine;
     auto log = open(dir, 8192, machine);
     return log ? "" : log.error().message();
 }
 
 // Fills a log, with a snapshot when the threshold is small, and closes it.
 void fill(const std::string& dir, int entries, uint64_t threshold) {
-    Diary machine;
+    RecordingFsm machine;
     auto log = open(dir, threshold, machine);
     ASSERT_TRUE(log);
     for (int i = 1; i <= entries; ++i)
@@ -122,7 +122,7 @@ TEST(LogFiles, ACopyOfALoneServerLeadsUnlessItExpectsPeers) {
             EXPECT_TRUE(write_file_durable(copy.path + name, *read_file(original.path + name)));
         return RaftStore::open(copy.path, "").value()->take_stored().state.recovering;
     }));
-    Diary unused, machine;
+    RecordingFsm unused, machine;
     const auto refused =
         RaftLog::open({.dir = copy.path, .expects_peers = true}, system_runtime(), nullptr, unused);
     ASSERT_FALSE(refused);
@@ -154,7 +154,7 @@ TEST(LogFiles, DoesNotBelieveTheLengthOfARecord) {
 
 TEST(LogFiles, TriesASnapshotThatFailedAgainButNotWithEachEntry) {
     LogDir dir;
-    Diary machine;
+    RecordingFsm machine;
     machine.captures_failing = 1;
     auto log = open(dir.path, 10, machine);
     ASSERT_TRUE(log);
@@ -178,7 +178,7 @@ TEST(LogFiles, OfTheFirstReleaseOpenWholeAndStayAsTheyAreUntilTheyAreWrittenTo) 
         const auto bytes = *read_file(dir.path + "/raft.db");
         return bytes.find("kind INTEGER") == std::string::npos ? 1 : 2;
     };
-    Diary machine;
+    RecordingFsm machine;
     {
         RaftLogOptions options;
         options.dir = dir.path;
@@ -188,14 +188,14 @@ TEST(LogFiles, OfTheFirstReleaseOpenWholeAndStayAsTheyAreUntilTheyAreWrittenTo) 
     }
     EXPECT_EQ(format(), 1);
     {
-        Diary again;
+        RecordingFsm again;
         auto log = open(dir.path, 8192, again);
         ASSERT_TRUE(log) << log.error().message();
         EXPECT_GT((*log)->standing().term, 3u);
         EXPECT_TRUE(propose(**log, "e"));
     }
     EXPECT_EQ(format(), 2);
-    Diary last;
+    RecordingFsm last;
     auto log = open(dir.path, 8192, last);
     ASSERT_TRUE(log) << log.error().message();
     auto commands = last.read();

@@ -21,7 +21,7 @@ namespace drover::server::raft {
 using test_support::eventually;
 
 // Its value at place N is what stood in entry N + 1.
-class Diary final : public StateMachine {
+class RecordingFsm final : public StateMachine {
  public:
     std::vector<Status> apply(std::span<const Entry> entries) override {
         std::lock_guard lock(mutex);

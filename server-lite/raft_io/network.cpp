@@ -66,7 +66,7 @@ class GrpcNetwork::Inbox final : public raftwire::Peers::CallbackService {
             Inbox& inbox_;
             raftwire::Envelope envelope_;
         };
-        return new Reader(*this, tls_.admit(*context, ports::ClusterTls::For::Servers));
+        return new Reader(*this, tls_.admit(*context, ports::ClusterTls::AllowedPeers::Servers));
     }
 
  private:

@@ -115,7 +115,7 @@ void RaftLog::start(std::string address, Leadership& leadership) {
                           message = std::move(message)]() mutable { receive(from, std::move(message)); },
                          LogThread::kEventsMax);
         });
-    if (options_.founds && core_->log().last_index() == 0)
+    if (options_.bootstraps && core_->log().last_index() == 0)
         if (auto founded = found({self_}); !founded) give_up(founded.error());
     // Nobody else could lead a server alone: it does when this returns.
     if (alone() && !thread_.gave_up()) {

@@ -23,7 +23,7 @@ struct RaftLogOptions {
     uint64_t snapshot_threshold = 8192;  // applied entries between two snapshots
     uint64_t trailing_entries = 10'240;  // kept behind one, for servers that are a little late
     // A new log is that of a cluster of one; else it waits for bootstrap() or a leader.
-    bool founds = true;
+    bool bootstraps = true;
     int64_t tick_ns = 50'000'000;  // a follower misses its leader after 10 to 20 of them
     // Simulations let time pass here before entries or a vote are written, or fail that write.
     std::function<Status()> before_write = {};

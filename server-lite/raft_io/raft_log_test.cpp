@@ -23,11 +23,11 @@ Result<uint64_t> result_of(const std::function<void(Consensus::Done)>& call) {
 }
 
 struct Node {
-    explicit Node(bool founds = false) { options.dir = dir.path, options.founds = founds; }
+    explicit Node(bool bootstraps = false) { options.dir = dir.path, options.bootstraps = bootstraps; }
     ~Node() { stop(); }
 
     void start() {
-        machine = std::make_unique<Diary>();
+        machine = std::make_unique<RecordingFsm>();
         network = std::make_unique<GrpcNetwork>();
         ASSERT_NO_FATAL_FAILURE(listen());
         auto opened = RaftLog::open(options, system_runtime(), network.get(), *machine);
@@ -68,7 +68,7 @@ struct Node {
     LogDir dir;
     RaftLogOptions options;
     std::string address;
-    std::unique_ptr<Diary> machine;
+    std::unique_ptr<RecordingFsm> machine;
     Terms terms;
     std::unique_ptr<GrpcNetwork> network;
     std::unique_ptr<grpc::Server> listener;

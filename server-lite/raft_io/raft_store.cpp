@@ -16,7 +16,7 @@ namespace {
 
 // Format 1 is the first release's: entries of a server alone, with a checksum over the command.
 constexpr int64_t kRaftFormat = 2;
-constexpr size_t kPieceBytes = 1u << 20;
+constexpr size_t kChunkBytes = 1u << 20;
 constexpr uint64_t kCommitEvery = 256;  // entries between two notes of what is committed
 
 struct Query {
@@ -412,11 +412,11 @@ Status RaftStore::fill(InstallSnapshot& piece) const {
     const auto file = path("snapshot");
     const UniqueFd fd(::open(file.c_str(), O_RDONLY | O_CLOEXEC));
     if (!fd) return Error::from_errno(fmt::format("open {}", file));
-    piece.data.resize(kPieceBytes);
-    const auto count = ::pread(fd.get(), piece.data.data(), kPieceBytes, static_cast<off_t>(piece.offset));
+    piece.data.resize(kChunkBytes);
+    const auto count = ::pread(fd.get(), piece.data.data(), kChunkBytes, static_cast<off_t>(piece.offset));
     if (count < 0) return Error::from_errno(fmt::format("read {}", file));
     piece.data.resize(static_cast<size_t>(count));
-    piece.last = static_cast<size_t>(count) < kPieceBytes;
+    piece.last = static_cast<size_t>(count) < kChunkBytes;
     return {};
 }
 

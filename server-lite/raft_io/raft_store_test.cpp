@@ -180,7 +180,7 @@ TEST_F(Stores, FinishAnInstallationThatWasCutOff) {
     EXPECT_EQ(stored.snapshot.index, 90u);
     EXPECT_EQ(stored.snapshot.members, (Members{{"b", "10.0.0.2:4647", true}}));
     EXPECT_TRUE(stored.entries.empty());
-    Diary machine;
+    RecordingFsm machine;
     ASSERT_TRUE((*store)->restore(machine));
     EXPECT_EQ(machine.read(), std::vector<std::string>{"state"});
 }

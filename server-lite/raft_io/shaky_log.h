@@ -15,10 +15,10 @@
 
 namespace drover::server::raft {
 
-class ShakyLog final : public Consensus, private Leadership {
+class FaultyLog final : public Consensus, private Leadership {
  public:
-    explicit ShakyLog(std::unique_ptr<Consensus> log) : log_(std::move(log)) {}
-    ~ShakyLog() override { log_->stop(); }
+    explicit FaultyLog(std::unique_ptr<Consensus> log) : log_(std::move(log)) {}
+    ~FaultyLog() override { log_->stop(); }
 
     // Both return when the leader was told.
     void lose() {

@@ -231,7 +231,7 @@ void register_access_endpoints(Endpoints& e) {
         DROVER_CHECK(enabled(core));
         return core.callers.of(s, r.query().auth_token());
     };
-    const auto on_the_node = acl::Need::parse("alloc-node-exec").value();
+    const auto on_the_node = acl::RequiredCapability::parse("alloc-node-exec").value();
     const auto tokens = [](const auto&) { return Keys{watch::table(TableId::AccessTokens)}; };
     const auto policies = [](const auto&) { return Keys{watch::table(TableId::AccessPolicies)}; };
     const auto roles = [](const auto&) { return Keys{watch::table(TableId::AccessRoles)}; };
@@ -259,7 +259,7 @@ void register_access_endpoints(Endpoints& e) {
     e.read<JudgeRequest, JudgeResponse>(
         "Access.Judge", [](const auto&) { return Keys{}; },
         [&core, on_the_node](const JudgeRequest& r, const State& s, auto& out) -> Result<uint64_t> {
-            const auto need = acl::Need::parse(r.right());
+            const auto need = acl::RequiredCapability::parse(r.right());
             if (!need) return invalid(fmt::format("right \"{}\" is none", r.right()));
             DROVER_TRY(const auto who, core.callers.of(s, r.query().auth_token()));
             auto alloc = s.alloc(r.alloc_id());

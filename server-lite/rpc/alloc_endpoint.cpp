@@ -10,8 +10,8 @@
 namespace drover::server {
 namespace {
 
-Status alloc_list(const cluster::AllocListRequest& r, const State& s, const Sight& sight,
-                  const Onlooker& onlooker, cluster::AllocListResponse& out) {
+Status alloc_list(const cluster::AllocListRequest& r, const State& s, const ListFilter& sight,
+                  const Redactor& onlooker, cluster::AllocListResponse& out) {
     static const Filter::View kViews[] = {{model::Job::descriptor(), "Job"},
                                           {model::Allocation::descriptor(), ""},
                                           {model::AllocationListStub::descriptor(), ""}};
@@ -76,7 +76,7 @@ void register_alloc_endpoints(Endpoints& e) {
             return record->brief.modify_index;
         });
     e.list<AllocListRequest, AllocListResponse>(
-        "Alloc.List", {TableId::Allocs}, [&e](const auto& r, const State& s, const Sight& sight, auto& out) {
+        "Alloc.List", {TableId::Allocs}, [&e](const auto& r, const State& s, const ListFilter& sight, auto& out) {
             return alloc_list(r, s, sight, e.onlooker(r.query(), s), out);
         });
     e.poll<AllocGetManyRequest, AllocGetManyResponse>(

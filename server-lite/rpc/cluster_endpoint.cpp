@@ -128,8 +128,8 @@ void node_metrics(const State& state, const std::string& id, cluster::MetricsRes
     gauge(out, "client.allocations.terminal", labels, terminal);
 }
 
-void job_metrics(const State& state, const acl::Rights& rights, cluster::MetricsResponse& out) {
-    static const auto kRead = acl::Need::parse("read-job").value();
+void job_metrics(const State& state, const acl::Permissions& rights, cluster::MetricsResponse& out) {
+    static const auto kRead = acl::RequiredCapability::parse("read-job").value();
     std::map<std::string, int64_t> by_status = {{"pending", 0}, {"running", 0}, {"dead", 0}};
     state.jobs.each([&](std::string_view, const JobPtr& job) {
         ++by_status[job->status()];
@@ -166,7 +166,7 @@ void consensus_metrics(Core& core, cluster::MetricsResponse& out) {
     ports::add_gauge(out, "nomad.autopilot.failure_tolerance", {}, health.failure_tolerance());
     for (const auto& other : health.servers())
         if (!other.leader() && other.last_contact() >= 0)
-            core.measures.took(Measures::Timer::LastContact, other.last_contact());
+            core.measures.observe(ServerMetrics::Timer::LastContact, other.last_contact());
 }
 
 void node_status_metrics(const State& state, cluster::MetricsResponse& out) {
@@ -176,8 +176,8 @@ void node_status_metrics(const State& state, cluster::MetricsResponse& out) {
     for (const auto& [status, count] : by_status) gauge(out, "nomad.nodes", {{"status", status}}, count);
 }
 
-void name_readable_namespaces(const State& state, const acl::Rights& rights, cluster::MetricsResponse& out) {
-    static const auto kRead = acl::Need::parse("read-job").value();
+void name_readable_namespaces(const State& state, const acl::Permissions& rights, cluster::MetricsResponse& out) {
+    static const auto kRead = acl::RequiredCapability::parse("read-job").value();
     state.namespaces.each([&](std::string_view, const RowPtr<Namespaces>& one) {
         if (rights.may(kRead, one->name()))
             ports::add_counter(out, ports::kReadableNamespace, {{"namespace", one->name()}}, 1);
@@ -187,7 +187,7 @@ void name_readable_namespaces(const State& state, const acl::Rights& rights, clu
 cluster::MetricsResponse metrics(Core& core, const cluster::MetricsRequest& r) {
     const auto state = core.store.snapshot();
     cluster::MetricsResponse out;
-    static const auto kReadNodes = acl::Need::parse("node:read").value();
+    static const auto kReadNodes = acl::RequiredCapability::parse("node:read").value();
     // Everybody is answered; whoever has a secret that is none, as those who have none.
     auto caller = core.callers.of(*state, r.auth_token());
     if (!caller) caller = core.callers.of(*state, "");

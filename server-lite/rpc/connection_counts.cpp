@@ -49,7 +49,7 @@ int64_t count_connections(const std::string& table, uint16_t port, const std::st
     return count;
 }
 
-int64_t ConnectionCounts::too_many(int connection) {
+int64_t ConnectionLimiter::too_many(int connection) {
     if (most_ == 0) return 0;
     const auto peer = peer_of(connection);
     if (peer.address.empty()) return 0;

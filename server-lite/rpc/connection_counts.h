@@ -11,10 +11,10 @@ namespace drover::server {
 
 class Runtime;
 
-class ConnectionCounts {
+class ConnectionLimiter {
  public:
     // `most` of each address; 0: no limit.
-    ConnectionCounts(Runtime& runtime, uint16_t port, int64_t most)
+    ConnectionLimiter(Runtime& runtime, uint16_t port, int64_t most)
         : runtime_(runtime), port_(port), most_(most) {}
 
     // 0 when this connection, which was just accepted, may stay; else how many its address has with it.

@@ -13,7 +13,7 @@ namespace drover::server {
 namespace {
 
 // The kernel's own table: connections of this process, of which some are closed.
-TEST(ConnectionCounts, CountsWhatIsOpen) {
+TEST(ConnectionLimiter, CountsWhatIsOpen) {
     const UniqueFd listener(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
     sockaddr_in address{};
     address.sin_family = AF_INET;
@@ -36,7 +36,7 @@ TEST(ConnectionCounts, CountsWhatIsOpen) {
     EXPECT_EQ(count(), 5);
     ends.resize(4);
     EXPECT_EQ(count(), 2);
-    ConnectionCounts callers(system_runtime(), ntohs(address.sin_port), 1);
+    ConnectionLimiter callers(system_runtime(), ntohs(address.sin_port), 1);
     for (int i = 0; i < 5; ++i)
         EXPECT_EQ(callers.too_many(ends[1].get()), 0);  // this machine may have any number
 }

@@ -50,7 +50,7 @@ CSIVolumeWriteResponse csi_volume_written(const CSIVolumeWriteRequest& r, const 
     response.mutable_meta()->set_index(index);
     for (const auto& asked : r.volumes())
         if (const auto volume = state.csi_volumes.get(pair_key(namespace_of(r.write()), asked.id())))
-            *response.add_volumes() = shown_csi_volume(*volume);
+            *response.add_volumes() = redacted_csi_volume(*volume);
     return response;
 }
 

@@ -13,7 +13,7 @@ namespace {
 using cluster::CSIQuery;
 
 model::CSIVolume with_its_plugin(const model::CSIVolume& stored, const model::CSIPlugin& plugin) {
-    auto volume = shown_csi_volume(stored);
+    auto volume = redacted_csi_volume(stored);
     volume.set_provider(plugin.provider());
     volume.set_provider_version(plugin.version());
     volume.set_controller_required(plugin.controller_required());
@@ -28,14 +28,14 @@ model::CSIVolume with_its_plugin(const model::CSIVolume& stored, const model::CS
 
 // Those of the ids whose jobs the caller may read.
 template <class Answer>
-void add_csi_allocs(const Onlooker& onlooker, const State& state, const std::set<std::string>& ids,
+void add_csi_allocs(const Redactor& onlooker, const State& state, const std::set<std::string>& ids,
                     Answer& out) {
     for (const auto& id : ids)
         if (const auto record = state.alloc(id); record && onlooker.reads(record->alloc->namespace_()))
             *out.add_allocations() = onlooker.shown(alloc_stub(*record));
 }
 
-Status list_csi_volumes(const CSIQuery& r, const State& s, const Sight& sight,
+Status list_csi_volumes(const CSIQuery& r, const State& s, const ListFilter& sight,
                         cluster::CSIVolumesResponse& out) {
     static const Filter::View kViews[] = {{model::CSIVolume::descriptor(), ""}};
     DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
@@ -59,7 +59,7 @@ Status list_csi_volumes(const CSIQuery& r, const State& s, const Sight& sight,
     return page.status();
 }
 
-Status list_csi_plugins(const CSIQuery& r, const State& s, const Sight&, cluster::CSIPluginsResponse& out) {
+Status list_csi_plugins(const CSIQuery& r, const State& s, const ListFilter&, cluster::CSIPluginsResponse& out) {
     for (auto& [id, plugin] : csi_plugins(s)) {
         if (!id.starts_with(r.query().prefix())) continue;
         plugin.clear_controllers();  // for who may read it
@@ -100,7 +100,7 @@ Result<cmd::Command> detach_by_hand(const Core& core, const cluster::CSIRequest&
 Status may_read_plugins(const Core& core, const std::string& token) {
     if (!core.callers.enabled()) return {};
     DROVER_TRY(const auto caller, core.callers.of(*core.store.snapshot(), token));
-    return caller->rights.may(acl::Need::parse("plugin:read").value()) ? Status() : permission_denied();
+    return caller->rights.may(acl::RequiredCapability::parse("plugin:read").value()) ? Status() : permission_denied();
 }
 
 void register_csi_endpoints(Endpoints& e) {

@@ -68,7 +68,7 @@ void claim_csi_volume(Core& core, const std::shared_ptr<const CSIClaimRequest>& 
     if (!volume) return done(make_error(Code::FailedPrecondition, "it was deregistered"));
     if (const auto* granted = model::find_csi_claim(*volume, r->alloc_id()))
         return done(claim_stands(*volume, *granted));
-    if (auto why = model::csi_claim_waits(*volume, *claim); !why.empty())
+    if (auto why = model::csi_claim_blocked_reason(*volume, *claim); !why.empty())
         return done(claim_waits(std::move(why)));
     const auto plugin = (*node)->csi_node_plugins().find(volume->plugin_id());
     if (plugin == (*node)->csi_node_plugins().end() || plugin->second.node_info().id().empty())

@@ -21,7 +21,7 @@ Result<ExternalIds> external_ids(const Core& core, const std::string& token, con
                                  std::string_view capability) {
     const auto state = core.store.snapshot();
     DROVER_TRY(const auto caller, core.callers.of(*state, token));
-    const auto need = acl::Need::parse(capability).value();
+    const auto need = acl::RequiredCapability::parse(capability).value();
     ExternalIds ids;
     state->csi_volumes.each([&](std::string_view, const RowPtr<CsiVolumes>& volume) {
         if (volume->plugin_id() != plugin_id) return;

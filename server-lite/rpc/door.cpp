@@ -59,7 +59,7 @@ Error shutting_down() {
 }  // namespace
 
 // One call on its way. At any time one thing has it: an endpoint, another server, or those that wait.
-struct Door::Visit {
+struct RpcRouter::Visit {
     Visit(const google::protobuf::MethodDescriptor& m, std::shared_ptr<const Message> r, int h, Done d)
         : method(m),
           policy(m.options().GetExtension(cluster::policy)),
@@ -120,7 +120,7 @@ struct Door::Visit {
     }
 };
 
-Door::Door(Core& core, Region region)
+RpcRouter::RpcRouter(Core& core, Region region)
     : core_(core),
       endpoints_(std::make_unique<Endpoints>(core, *this)),
       region_(std::move(region)),
@@ -128,11 +128,11 @@ Door::Door(Core& core, Region region)
     for (const auto* method : endpoints_->methods()) judges_.emplace(method, *method);
 }
 
-Door::~Door() {
+RpcRouter::~RpcRouter() {
     stop();
 }
 
-void Door::call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
+void RpcRouter::call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
                 int hops, Done done, const std::shared_ptr<ports::CancelToken>& cancel) {
     const auto& policy = method.options().GetExtension(cluster::policy);
     const bool write = policy.answers() == cluster::LEADER && !is_clients(policy);
@@ -155,7 +155,7 @@ void Door::call(const google::protobuf::MethodDescriptor& method, std::shared_pt
     enter(visit);
 }
 
-void Door::enter(const VisitPtr& visit) {
+void RpcRouter::enter(const VisitPtr& visit) {
     if (visit->is_cancelled()) return visit->done(Error(Code::Cancelled, "cancelled"));
     if (visit->policy.answers() == cluster::ITSELF) return answer(visit);
     if (!visit->region.empty()) {
@@ -191,7 +191,7 @@ void Door::enter(const VisitPtr& visit) {
     try_again_later(visit, Error(Code::Unavailable, std::string(ports::kNoLeader)));
 }
 
-bool Door::answer_again(const VisitPtr& visit) {
+bool RpcRouter::answer_again(const VisitPtr& visit) {
     const auto index = core_.store.snapshot()->done_at(visit->request_id);
     if (!index) return false;
     auto response = endpoints_->again(visit->method, *visit->request, *index);
@@ -201,7 +201,7 @@ bool Door::answer_again(const VisitPtr& visit) {
 }
 
 // Whether the caller may do this, as far as this server knows.
-Status Door::judge(const Visit& visit) const {
+Status RpcRouter::judge(const Visit& visit) const {
     if (!core_.callers.enabled()) return {};
     const auto judge = judges_.find(&visit.method);
     if (judge == judges_.end() || judge->second.open()) return {};
@@ -210,7 +210,7 @@ Status Door::judge(const Visit& visit) const {
     return judge->second.may(*caller, *state, *visit.request);
 }
 
-void Door::answer(const VisitPtr& visit) {
+void RpcRouter::answer(const VisitPtr& visit) {
     if (auto allowed = judge(*visit); !allowed) return visit->done(std::move(allowed).error());
     if (answer_again(visit)) return;
     const auto attempt = visit->new_attempt();
@@ -225,7 +225,7 @@ void Door::answer(const VisitPtr& visit) {
         attempt);
 }
 
-uint64_t Door::add_blocked(const VisitPtr& visit, std::shared_ptr<ports::CancelToken> attempt) {
+uint64_t RpcRouter::add_blocked(const VisitPtr& visit, std::shared_ptr<ports::CancelToken> attempt) {
     const auto now = core_.runtime.mono_now();
     const std::lock_guard lock(mutex_);
     blocked_[++last_blocked_] = {std::move(attempt), !visit->any_server, now};
@@ -235,13 +235,13 @@ uint64_t Door::add_blocked(const VisitPtr& visit, std::shared_ptr<ports::CancelT
 }
 
 // Returns false if check_blocked has interrupted the query.
-bool Door::remove_blocked(uint64_t id) {
+bool RpcRouter::remove_blocked(uint64_t id) {
     const std::lock_guard lock(mutex_);
     return blocked_.erase(id) > 0;
 }
 
 // Interrupts the queries that wait for a change which this server may never see.
-void Door::check_blocked() {
+void RpcRouter::check_blocked() {
     const bool leads = core_.log->standing().role == raft::Role::Leader;
     const bool healthy = server_health(core_).has_value();
     const auto now = core_.runtime.mono_now();
@@ -265,7 +265,7 @@ void Door::check_blocked() {
 
 // A query for the leader continues at the next one. A client's stale query fails, which moves the client to
 // another server. Other callers get the current state, as if their wait had timed out.
-void Door::interrupted(const VisitPtr& visit) {
+void RpcRouter::interrupted(const VisitPtr& visit) {
     visit->wait_until = 0;
     if (!visit->any_server && core_.log->standing().role != raft::Role::Leader) return enter(visit);
     if (visit->any_server && is_clients(visit->policy))
@@ -275,7 +275,7 @@ void Door::interrupted(const VisitPtr& visit) {
     enter(visit);
 }
 
-void Door::answered(const VisitPtr& visit, Result<std::unique_ptr<Message>> result) {
+void RpcRouter::answered(const VisitPtr& visit, Result<std::unique_ptr<Message>> result) {
     if (result && visit->blocks && !visit->any_server && core_.log->standing().role != raft::Role::Leader) {
         // It has waited here while another server began to lead: what this one says may be old.
         visit->request = without_wait(*visit->request);
@@ -296,7 +296,7 @@ void Door::answered(const VisitPtr& visit, Result<std::unique_ptr<Message>> resu
     visit->done(std::move(result));
 }
 
-void Door::pass_on(const VisitPtr& visit, const std::string& address) {
+void RpcRouter::pass_on(const VisitPtr& visit, const std::string& address) {
     std::shared_ptr<ports::ServerChannel> channel;
     const auto cancel = visit->new_attempt();
     {
@@ -325,7 +325,7 @@ void Door::pass_on(const VisitPtr& visit, const std::string& address) {
         cancel);
 }
 
-void Door::came_back(const VisitPtr& visit, Result<std::unique_ptr<Message>> result) {
+void RpcRouter::came_back(const VisitPtr& visit, Result<std::unique_ptr<Message>> result) {
     if (result || visit->is_cancelled()) return visit->done(std::move(result));
     const bool recalled = result.error().code() == Code::Cancelled;  // by look()
     if (result.error().code() != Code::Unavailable && !recalled) return visit->done(std::move(result));
@@ -342,7 +342,7 @@ void Door::came_back(const VisitPtr& visit, Result<std::unique_ptr<Message>> res
     try_again_later(visit, make_error(Code::Unavailable, "leader {}: {}", visit->sent_to, text));
 }
 
-void Door::try_again_later(const VisitPtr& visit, Error why) {
+void RpcRouter::try_again_later(const VisitPtr& visit, Error why) {
     const auto now = core_.runtime.mono_now();
     if (visit->wait_until == 0) visit->wait_until = now + kLeaderlessNs;
     visit->try_at = now + visit->pause;
@@ -362,14 +362,14 @@ void Door::try_again_later(const VisitPtr& visit, Error why) {
 }
 
 // The caller holds the mutex.
-void Door::look_later() {
+void RpcRouter::look_later() {
     if (std::exchange(looking_, true)) return;
     core_.timers.schedule(core_.runtime.mono_now() + kLookNs, [this] { look(); });
 }
 
 // Whether there is a leader now for those that wait, or another one than those have asked who are away. What
 // another region does not answer in time is asked of another server there.
-void Door::look() {
+void RpcRouter::look() {
     const auto standing = core_.log->standing();
     const std::string leader = standing.leader ? standing.leader->address : "";
     const auto now = core_.runtime.mono_now();
@@ -403,7 +403,7 @@ void Door::look() {
         if (!core_.pool.post([this, visit] { enter(visit); })) visit->done(shutting_down());
 }
 
-void Door::stop() {
+void RpcRouter::stop() {
     std::vector<VisitPtr> waiting;
     std::vector<VisitPtr> away;
     {

@@ -35,15 +35,15 @@ namespace drover::server {
 struct Core;
 class Endpoints;
 
-class Door final : public ports::ClusterPort {
+class RpcRouter final : public ports::ClusterPort {
  public:
     // Where servers of another region are (host:port), at least one; or why it cannot be asked.
     using Region = std::function<Result<std::vector<std::string>>(const std::string& region)>;
 
     static constexpr int kHopsMax = 2;  // into another region, and to its leader
 
-    Door(Core& core, Region region);
-    ~Door() override;
+    RpcRouter(Core& core, Region region);
+    ~RpcRouter() override;
     void call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
               Done done, std::shared_ptr<ports::CancelToken> cancel) override {
         call(method, std::move(request), 0, std::move(done), cancel);
@@ -82,7 +82,7 @@ class Door final : public ports::ClusterPort {
 
     Core& core_;
     const std::unique_ptr<Endpoints> endpoints_;
-    std::unordered_map<const google::protobuf::MethodDescriptor*, Judge> judges_;
+    std::unordered_map<const google::protobuf::MethodDescriptor*, Authorizer> judges_;
     const Region region_;
     const uint64_t choice_;  // among the servers of another region
     std::mutex mutex_;

@@ -82,7 +82,7 @@ class DoorTest : public ::testing::Test {
         log_ = log.get();
         log_->follow(leader_->rpc_address());
         ASSERT_TRUE(core_.start(std::move(log)));
-        door_ = std::make_unique<Door>(core_, [this](const auto& region) -> Result<std::vector<std::string>> {
+        door_ = std::make_unique<RpcRouter>(core_, [this](const auto& region) -> Result<std::vector<std::string>> {
             if (region != "far") return make_error(Code::Unknown, "No path to region \"{}\"", region);
             return std::vector<std::string>{far_address_};
         });
@@ -128,7 +128,7 @@ class DoorTest : public ::testing::Test {
     std::string far_address_;
     Core core_{testing::options()};
     Follower* log_ = nullptr;
-    std::unique_ptr<Door> door_;
+    std::unique_ptr<RpcRouter> door_;
 };
 
 TEST(Policy, IsStatedByEveryMethod) {

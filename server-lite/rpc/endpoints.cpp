@@ -96,9 +96,9 @@ const std::string& right_of(std::string_view method) {
     return ports::cluster_method(method).options().GetExtension(cluster::policy).right();
 }
 
-Result<Sight> Endpoints::sight(const cluster::QueryOptions& query, std::string_view right) const {
+Result<ListFilter> Endpoints::sight(const cluster::QueryOptions& query, std::string_view right) const {
     DROVER_TRY(auto caller, core_.callers.of(*core_.store.snapshot(), query.auth_token()));
-    return Sight(std::move(caller), acl::Need::parse(right).value(), namespace_of(query));
+    return ListFilter(std::move(caller), acl::RequiredCapability::parse(right).value(), namespace_of(query));
 }
 
 Endpoints::~Endpoints() {

@@ -72,7 +72,7 @@ class Endpoints {
     // question is said at once. It puts into the list what `sight` sees.
     template <class Request, class Response>
     void list(std::string_view name, std::vector<TableId> tables,
-              std::function<Status(const Request&, const State&, const Sight& sight, Response&)> fill);
+              std::function<Status(const Request&, const State&, const ListFilter& sight, Response&)> fill);
     template <class Request, class Response>
     using Act = std::function<void(std::shared_ptr<const Request>, std::function<void(Result<Response>)>)>;
     // What this server knows of itself; the caller's thread says it.
@@ -117,8 +117,8 @@ class Endpoints {
     // For what another server or region has to say about an answer.
     ports::ClusterPort& cluster() { return cluster_; }
     // What the caller of a question sees who needs `right` (cluster/policy.proto) in each namespace.
-    Result<Sight> sight(const cluster::QueryOptions& query, std::string_view right) const;
-    Onlooker onlooker(const cluster::QueryOptions& query, const State& state) const {
+    Result<ListFilter> sight(const cluster::QueryOptions& query, std::string_view right) const;
+    Redactor onlooker(const cluster::QueryOptions& query, const State& state) const {
         return {core_.callers, state, query.auth_token()};
     }
 
@@ -204,10 +204,10 @@ void propose_for_index(Core& core, cmd::Command command,
                        std::function<void(Result<cluster::WriteMeta>)> done);
 
 // In the order in which they were made.
-void add_stubs(std::vector<AllocPtr> records, const Onlooker& onlooker, cluster::AllocListResponse& out);
+void add_stubs(std::vector<AllocPtr> records, const Redactor& onlooker, cluster::AllocListResponse& out);
 
 // Returns an evaluation as the caller may see it. The leader adds a batch job's position in the queue.
-model::Evaluation shown_eval(const Core& core, const Onlooker& onlooker, model::Evaluation eval);
+model::Evaluation shown_eval(const Core& core, const Redactor& onlooker, model::Evaluation eval);
 
 // InvalidArgument for what is too long, or has other characters than names may have. `what`: "policy".
 Status check_name(std::string_view what, const std::string& name);
@@ -258,7 +258,7 @@ inline uint64_t index_of(const State& state, const std::vector<TableId>& tables)
 
 template <class Request, class Response>
 void Endpoints::list(std::string_view name, std::vector<TableId> tables,
-                     std::function<Status(const Request&, const State&, const Sight&, Response&)> fill) {
+                     std::function<Status(const Request&, const State&, const ListFilter&, Response&)> fill) {
     Keys keys;
     for (const auto table : tables) keys.push_back(watch::table(table));
     read<Request, Response>(

@@ -48,7 +48,7 @@ void add_related(const State& s, model::Evaluation& eval) {
 // result, so it cannot probe hidden fields.
 template <class T, class Shown, class Add>
 Status list_whole(const Table<std::shared_ptr<const T>>& table, const cluster::QueryOptions& query,
-                  const Sight& sight, cluster::QueryMeta& meta, Shown&& shown, Add&& add) {
+                  const ListFilter& sight, cluster::QueryMeta& meta, Shown&& shown, Add&& add) {
     static const Filter::View kViews[] = {{T::descriptor(), ""}};
     DROVER_TRY(auto page, Page::of(query, kViews, meta));
     const Status walked = each_by_age(
@@ -62,7 +62,7 @@ Status list_whole(const Table<std::shared_ptr<const T>>& table, const cluster::Q
     return walked ? page.status() : walked;
 }
 
-Status eval_list(const Endpoints& e, const cluster::EvalListRequest& r, const State& s, const Sight& sight,
+Status eval_list(const Endpoints& e, const cluster::EvalListRequest& r, const State& s, const ListFilter& sight,
                  cluster::EvalListResponse& out) {
     DROVER_CHECK(check_id_prefix(r.query(), "eval"));
     const auto onlooker = e.onlooker(r.query(), s);
@@ -78,7 +78,7 @@ Status eval_list(const Endpoints& e, const cluster::EvalListRequest& r, const St
                       [&](const model::Evaluation& eval) { *out.add_evals() = eval; });
 }
 
-Status eval_count(const Endpoints& e, const cluster::EvalListRequest& r, const State& s, const Sight& sight,
+Status eval_count(const Endpoints& e, const cluster::EvalListRequest& r, const State& s, const ListFilter& sight,
                   cluster::EvalCountResponse& out) {
     cluster::EvalListResponse list;
     DROVER_CHECK(eval_list(e, r, s, sight, list));
@@ -138,7 +138,7 @@ void delete_evals(Core& core, const std::string& request_id,
                  });
 }
 
-Status deployment_list(const cluster::ListRequest& r, const State& s, const Sight& sight,
+Status deployment_list(const cluster::ListRequest& r, const State& s, const ListFilter& sight,
                        cluster::DeploymentListResponse& out) {
     DROVER_CHECK(check_id_prefix(r.query(), "deployment"));
     return list_whole(s.deployments, r.query(), sight, *out.mutable_meta(), std::identity(),
@@ -147,7 +147,7 @@ Status deployment_list(const cluster::ListRequest& r, const State& s, const Sigh
 
 }  // namespace
 
-void add_stubs(std::vector<AllocPtr> records, const Onlooker& onlooker, cluster::AllocListResponse& out) {
+void add_stubs(std::vector<AllocPtr> records, const Redactor& onlooker, cluster::AllocListResponse& out) {
     std::sort(records.begin(), records.end(), [](const AllocPtr& a, const AllocPtr& b) {
         return std::pair(a->alloc->create_index(), a->alloc->id()) <
                std::pair(b->alloc->create_index(), b->alloc->id());
@@ -155,12 +155,12 @@ void add_stubs(std::vector<AllocPtr> records, const Onlooker& onlooker, cluster:
     for (const auto& record : records) *out.add_allocs() = onlooker.shown(alloc_stub(*record));
 }
 
-model::Evaluation shown_eval(const Core& core, const Onlooker& onlooker, model::Evaluation eval) {
+model::Evaluation shown_eval(const Core& core, const Redactor& onlooker, model::Evaluation eval) {
     onlooker.hide_nodes(eval);
     const auto term = eval.status() == model::kEvalStatusBlocked ? core.term() : nullptr;
     if (!term) return eval;
     std::map<std::string, bool> seen;  // it is asked for each waiting job, under the queue's lock
-    term->evaluations.batch.tell_place(eval, [&](const std::string& ns) {
+    term->evaluations.batch.set_queue_position(eval, [&](const std::string& ns) {
         const auto [known, fresh] = seen.try_emplace(ns);
         return fresh ? known->second = onlooker.reads(ns) : known->second;
     });

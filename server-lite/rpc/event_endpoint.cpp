@@ -38,7 +38,7 @@ void show(const cmd::StoredVariable& variable, model::EventPayload& out) {
     *out.mutable_variable() = variable.meta();
 }
 void show(const model::CSIVolume& volume, model::EventPayload& out) {
-    *out.mutable_volume() = shown_csi_volume(volume);
+    *out.mutable_volume() = redacted_csi_volume(volume);
 }
 
 const std::string& namespace_of_row(const cmd::StoredVariable& variable) {
@@ -57,7 +57,7 @@ const std::string& namespace_of_row(const auto& row) {
 
 // What a caller needs to be told of a row.
 bool may_see(const Caller& caller, const model::Node&) {
-    static const auto kNeed = acl::Need::parse("node:read").value();
+    static const auto kNeed = acl::RequiredCapability::parse("node:read").value();
     return caller.rights.may(kNeed);
 }
 bool may_see(const Caller& caller, const cmd::StoredVariable& variable) {
@@ -65,11 +65,11 @@ bool may_see(const Caller& caller, const cmd::StoredVariable& variable) {
     return caller.rights.may_use_variable(kList, variable.meta().namespace_(), variable.meta().path());
 }
 bool may_see(const Caller& caller, const model::CSIVolume& volume) {
-    static const auto kNeed = acl::Need::parse("csi-read-volume").value();
+    static const auto kNeed = acl::RequiredCapability::parse("csi-read-volume").value();
     return caller.rights.may(kNeed, volume.namespace_());
 }
 bool may_see(const Caller& caller, const auto& row) {
-    static const auto kNeed = acl::Need::parse("read-job").value();
+    static const auto kNeed = acl::RequiredCapability::parse("read-job").value();
     return caller.rights.may(kNeed, namespace_of_row(row));
 }
 
@@ -118,8 +118,8 @@ class Wanted {
     Status permitted() const {
         const auto& rights = caller_->rights;
         const auto may = [&](std::string_view right) {
-            const auto need = acl::Need::parse(right).value();
-            return namespace_ == "*" ? rights.may_somewhere(need) : rights.may(need, namespace_);
+            const auto need = acl::RequiredCapability::parse(right).value();
+            return namespace_ == "*" ? rights.may_in_any_namespace(need) : rights.may(need, namespace_);
         };
         for (const auto& [topic, ids] : keys_) {
             if (rights.management() || topic == Variables::kTopic) continue;
@@ -148,7 +148,7 @@ class Wanted {
     std::map<std::string, std::set<std::string>, std::less<>> keys_;  // by topic; "*": all
 };
 
-void tell_change(const Change& change, const Wanted& wanted, const Onlooker& onlooker, model::Events& out) {
+void tell_change(const Change& change, const Wanted& wanted, const Redactor& onlooker, model::Events& out) {
     visit(change, [&]<class T>(T, const auto* before, const auto* after) {
         if constexpr (HasEvents<T>) {
             const auto& row = after ? *after : *before;
@@ -156,7 +156,7 @@ void tell_change(const Change& change, const Wanted& wanted, const Onlooker& onl
             auto& event = *out.add_events();
             event.set_topic(std::string(T::kTopic));
             event.set_type(std::string(change.cause));
-            if constexpr (std::is_same_v<T, Services>)  // also when its allocation has ended
+            if constexpr (std::is_same_v<T, ServiceRegistrations>)  // also when its allocation has ended
                 event.set_type(after ? "ServiceRegistration" : "ServiceDeregistration");
             const auto ids = T::event_keys(row);
             event.set_key(ids[0]);
@@ -191,7 +191,7 @@ Result<uint64_t> list_events(const Core& core, const cluster::EventListRequest& 
                 from, part.lost);
         from = part.lost;
     }
-    const Onlooker onlooker(core.callers, state, r.query().auth_token());
+    const Redactor onlooker(core.callers, state, r.query().auth_token());
     size_t looked = 0, bytes = 0;
     for (const auto& entry : part.entries) {
         model::Events events;

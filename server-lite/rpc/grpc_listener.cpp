@@ -22,7 +22,7 @@
 namespace drover::server {
 namespace {
 
-using For = ports::ClusterTls::For;
+using AllowedPeers = ports::ClusterTls::AllowedPeers;
 using google::protobuf::Message;
 using google::protobuf::MethodDescriptor;
 
@@ -41,10 +41,10 @@ const MethodDescriptor* method_of(const std::string& path) {
 }
 
 // Whose certificate may call it.
-For callers_of(const MethodDescriptor* method) {
-    if (!method) return For::Anybody;
+AllowedPeers callers_of(const MethodDescriptor* method) {
+    if (!method) return AllowedPeers::Any;
     const auto& right = method->options().GetExtension(cluster::policy).right();
-    return right == "server" ? For::Servers : right == "federation" ? For::Federation : For::Anybody;
+    return right == "server" ? AllowedPeers::Servers : right == "federation" ? AllowedPeers::Federation : AllowedPeers::Any;
 }
 
 grpc::Status wire_status(const Error& error) {
@@ -73,7 +73,7 @@ std::string peer_host(int connection) {
 // One call. Lives until gRPC says done and the port has answered, whichever is last.
 class Call final : public grpc::ServerGenericBidiReactor {
  public:
-    Call(const grpc::GenericCallbackServerContext& context, Door& door, const ports::ClusterTls& tls)
+    Call(const grpc::GenericCallbackServerContext& context, RpcRouter& door, const ports::ClusterTls& tls)
         : door_(door), method_(method_of(context.method())), hops_(hops_of(context)) {
         if (const auto admitted = tls.admit(context, callers_of(method_)); !admitted.ok()) {
             Finish(admitted);
@@ -124,7 +124,7 @@ class Call final : public grpc::ServerGenericBidiReactor {
         if (--owners_ == 0) delete this;
     }
 
-    Door& door_;
+    RpcRouter& door_;
     const MethodDescriptor* method_;
     const int hops_;
     grpc::ByteBuffer request_bytes_, response_bytes_;
@@ -134,13 +134,13 @@ class Call final : public grpc::ServerGenericBidiReactor {
 
 class Service final : public grpc::CallbackGenericService {
  public:
-    Service(Door& door, const ports::ClusterTls& tls) : door_(door), tls_(tls) {}
+    Service(RpcRouter& door, const ports::ClusterTls& tls) : door_(door), tls_(tls) {}
     grpc::ServerGenericBidiReactor* CreateReactor(grpc::GenericCallbackServerContext* context) override {
         return new Call(*context, door_, tls_);
     }
 
  private:
-    Door& door_;
+    RpcRouter& door_;
     const ports::ClusterTls& tls_;
 };
 
@@ -148,13 +148,13 @@ class Service final : public grpc::CallbackGenericService {
 
 struct GrpcListener::Impl {
     using Acceptor = std::unique_ptr<grpc::experimental::ExternalConnectionAcceptor>;
-    Impl(Door& door, std::shared_ptr<const ports::ClusterTls> t, ConnectionCounts c)
+    Impl(RpcRouter& door, std::shared_ptr<const ports::ClusterTls> t, ConnectionLimiter c)
         : tls(std::move(t)), service(door, *tls), callers(std::move(c)) {}
     void take(int listener, UniqueFd connection, char first);
 
     const std::shared_ptr<const ports::ClusterTls> tls;
     Service service;
-    ConnectionCounts callers;  // the listener's thread asks
+    ConnectionLimiter callers;  // the listener's thread asks
     std::unique_ptr<grpc::Server> server;
     Acceptor plain, encrypted;              // the second is null without a certificate
     std::unique_ptr<TcpListener> listener;  // ends before what it hands connections to
@@ -183,13 +183,13 @@ void GrpcListener::Impl::take(int socket, UniqueFd connection, char first) {
 
 GrpcListener::GrpcListener(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 
-Result<std::unique_ptr<GrpcListener>> GrpcListener::start(std::unique_ptr<TcpListener> port, Door& door,
+Result<std::unique_ptr<GrpcListener>> GrpcListener::start(std::unique_ptr<TcpListener> port, RpcRouter& door,
                                                           std::shared_ptr<const ports::ClusterTls> tls,
                                                           grpc::Service* more, Runtime& runtime,
                                                           CallerLimits limits) {
     ports::log_grpc();
     auto impl = std::make_unique<Impl>(door, std::move(tls),
-                                       ConnectionCounts(runtime, port->port(), limits.connections));
+                                       ConnectionLimiter(runtime, port->port(), limits.connections));
     impl->listener = std::move(port);
     grpc::ServerBuilder builder;
     const auto accept_by = [&](std::shared_ptr<grpc::ServerCredentials> credentials) {

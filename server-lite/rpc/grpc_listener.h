@@ -17,7 +17,7 @@ class ClusterTls;
 
 namespace drover::server {
 
-class Door;
+class RpcRouter;
 class Runtime;
 class TcpListener;
 
@@ -30,7 +30,7 @@ struct CallerLimits {
 class GrpcListener {
  public:
     // `more`: what is answered besides the door's methods; may be null, and outlives the listener.
-    static Result<std::unique_ptr<GrpcListener>> start(std::unique_ptr<TcpListener> port, Door& door,
+    static Result<std::unique_ptr<GrpcListener>> start(std::unique_ptr<TcpListener> port, RpcRouter& door,
                                                        std::shared_ptr<const ports::ClusterTls> tls,
                                                        grpc::Service* more, Runtime& runtime,
                                                        CallerLimits limits);

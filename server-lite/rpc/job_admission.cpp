@@ -76,7 +76,7 @@ Status may_mount(const Core& core, const State& state, const std::string& token,
     const auto write = *acl::capability(acl::Scope::HostVolume, "mount-readwrite");
     const auto read = *acl::capability(acl::Scope::HostVolume, "mount-readonly") | write;
     const auto may = [&](std::string_view right) {
-        return caller->rights.may(acl::Need::parse(right).value(), job.namespace_());
+        return caller->rights.may(acl::RequiredCapability::parse(right).value(), job.namespace_());
     };
     for (const auto& group : job.task_groups())
         for (const auto& task : group.tasks())
@@ -111,7 +111,7 @@ Status admit(Core& core, const State& state, Job& job, const cluster::WriteOptio
                           job.id(), job.region(), core.region);
     auto notes = model::job_warnings(job);
     model::canonicalize(job, defaults_of(core, state, job.namespace_()));
-    note_unmet(state, job, Onlooker(core.callers, state, write.auth_token()).reads_nodes(), notes);
+    note_unmet_requirements(state, job, Redactor(core.callers, state, write.auth_token()).reads_nodes(), notes);
     warnings = notes.empty() ? "" : model::format_warnings(notes);
     if (job.id().size() > kJobIdBytesMax)
         return make_error(Code::InvalidArgument, "job ID has {} bytes, at most {} are allowed",

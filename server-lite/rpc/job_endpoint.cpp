@@ -237,7 +237,7 @@ model::JobListStub stub_of(const State& state, const Job& job) {
     return stub;
 }
 
-Status job_list(const cluster::ListRequest& request, const State& state, const Sight& sight,
+Status job_list(const cluster::ListRequest& request, const State& state, const ListFilter& sight,
                 cluster::JobListResponse& response) {
     static const Filter::View kViews[] = {{Job::descriptor(), ""}, {model::JobListStub::descriptor(), ""}};
     const auto& query = request.query();
@@ -262,7 +262,7 @@ Status job_list(const cluster::ListRequest& request, const State& state, const S
     return page.status();
 }
 
-Status job_list_with_health(const cluster::ListRequest& request, const State& state, const Sight& sight,
+Status job_list_with_health(const cluster::ListRequest& request, const State& state, const ListFilter& sight,
                             cluster::JobListResponse& response) {
     DROVER_CHECK(job_list(request, state, sight, response));
     for (auto& stub : *response.mutable_jobs())
@@ -301,7 +301,7 @@ Result<uint64_t> job_versions(const cluster::JobVersionsRequest& request, const 
 }
 
 Result<uint64_t> job_allocs(const cluster::JobAllocationsRequest& request, const State& state,
-                            const Onlooker& onlooker, cluster::AllocListResponse& response) {
+                            const Redactor& onlooker, cluster::AllocListResponse& response) {
     const auto ns = namespace_of(request.query());
     const auto job = state.job(ns, request.job_id());
     std::vector<AllocPtr> records = state.job_allocs(ns, request.job_id());

@@ -21,7 +21,7 @@ namespace {
 using model::Job;
 
 // Preemption reaches into other namespaces: of those that the caller may not read it learns only how many.
-void hide_victims(const Onlooker& onlooker, model::PlanAnnotations& plan) {
+void hide_victims(const Redactor& onlooker, model::PlanAnnotations& plan) {
     auto& victims = *plan.mutable_preempted_allocs();
     victims.erase(std::remove_if(victims.begin(), victims.end(),
                                  [&](const auto& one) { return !onlooker.reads(one.namespace_()); }),
@@ -30,7 +30,7 @@ void hide_victims(const Onlooker& onlooker, model::PlanAnnotations& plan) {
 }
 
 // Of each group, the first that is placed: where, and how the best nodes scored.
-void explain_placements(const State& state, const Onlooker& onlooker, const cmd::Plan& plan,
+void explain_placements(const State& state, const Redactor& onlooker, const cmd::Plan& plan,
                         cluster::JobPlanResponse& response) {
     std::set<std::string> told;
     for (const auto& placed : plan.placements()) {
@@ -41,7 +41,7 @@ void explain_placements(const State& state, const Onlooker& onlooker, const cmd:
         out.set_node_id(placed.node_id());
         out.set_node_name(placed.node_name());
         *out.mutable_metrics() = placed.metrics();
-        spell_out_scores(*out.mutable_metrics());
+        unpack_scores(*out.mutable_metrics());
         if (!onlooker.reads_nodes()) continue;
         for (auto& score : *out.mutable_metrics()->mutable_score_meta_data())
             if (const auto node = state.node(score.node_id())) score.set_node_name(node->name());
@@ -77,7 +77,7 @@ void job_plan(Core& core, const cluster::JobPlanRequest& request,
     // annotations.
     const auto eval = copy->eval(upsert.eval().id());
     auto decision = schedule({copy, eval, core.runtime.unix_now(), std::hash<std::string>()(eval->id())});
-    const Onlooker onlooker(core.callers, *copy, request.write().auth_token());
+    const Redactor onlooker(core.callers, *copy, request.write().auth_token());
     onlooker.hide_nodes(decision.eval);
     *response.mutable_annotations() = decision.eval.plan_annotations();
     *response.mutable_failed_tg_allocs() = decision.eval.failed_tg_allocs();
@@ -104,7 +104,7 @@ void job_validate(Core& core, const cluster::JobValidateRequest& request,
     keep_parent(*state, job);
     auto notes = model::job_warnings(job);
     model::canonicalize(job, defaults_of(core, *state, job.namespace_()));
-    note_unmet(*state, job, Onlooker(core.callers, *state, request.write().auth_token()).reads_nodes(),
+    note_unmet_requirements(*state, job, Redactor(core.callers, *state, request.write().auth_token()).reads_nodes(),
                notes);
     cluster::JobValidateResponse response;
     response.set_driver_config_validated(true);

@@ -71,7 +71,7 @@ void show_in_row(const State& state, const model::Job& job, JobStatusRow& out) {
 
 // In the order of the answer.
 std::vector<JobPtr> jobs_by_change(const cluster::JobStatusesRequest& r, const State& state,
-                                   const Sight& sight) {
+                                   const ListFilter& sight) {
     std::set<std::string> named;
     for (const auto& one : r.jobs()) named.insert(job_key(namespace_of(one), one.id()));
     std::vector<JobPtr> jobs;
@@ -90,7 +90,7 @@ std::vector<JobPtr> jobs_by_change(const cluster::JobStatusesRequest& r, const S
     return jobs;
 }
 
-Status list_job_statuses(const cluster::JobStatusesRequest& r, const State& state, const Sight& sight,
+Status list_job_statuses(const cluster::JobStatusesRequest& r, const State& state, const ListFilter& sight,
                          cluster::JobStatusesResponse& out) {
     static const Filter::View kViews[] = {{model::Job::descriptor(), ""}};
     DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));

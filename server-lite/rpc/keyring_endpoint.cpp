@@ -40,7 +40,7 @@ void register_keyring_endpoints(Endpoints& e) {
     auto& core = e.core();
     e.list<ListRequest, KeyringListResponse>(
         "Keyring.List", {TableId::RootKeys},
-        [](const auto&, const State& s, const Sight&, auto& out) -> Status {
+        [](const auto&, const State& s, const ListFilter&, auto& out) -> Status {
             s.root_keys.each([&](std::string_view, const RowPtr<RootKeys>& key) { *out.add_keys() = *key; });
             return {};
         });
@@ -48,13 +48,13 @@ void register_keyring_endpoints(Endpoints& e) {
         "Keyring.Rotate", [&core](auto r, auto done) { rotate(core, *r, std::move(done)); });
     // By other servers alone (grpc_listener.cpp).
     e.answer<RootKeyBytes, RootKeyStored>("RootKeys.Store", [&core](auto r, auto done) {
-        if (auto taken = core.keyring->take(*r); !taken) return done(std::move(taken).error());
+        if (auto taken = core.keyring->import_key(*r); !taken) return done(std::move(taken).error());
         done(RootKeyStored());
     });
     e.answer<RootKeyIds, RootKeysFetched>("RootKeys.Fetch", [&core](auto r, auto done) {
         RootKeysFetched response;
         for (const auto& id : r->key_ids())
-            if (core.keyring->load(id)) (void)core.keyring->show(id, *response.add_keys());
+            if (core.keyring->load(id)) (void)core.keyring->export_key(id, *response.add_keys());
         done(std::move(response));
     });
     e.write<KeyringRemoveRequest, WriteMeta>("Keyring.Remove", [&core](auto r, auto done) {

@@ -106,7 +106,7 @@ Status complete_method(const Core& core, const State& state, model::ACLAuthMetho
                                    format_duration(method.max_token_ttl()), format_duration(shortest),
                                    format_duration(longest)));
     if (method.token_name_format().empty()) method.set_token_name_format(std::string(kNameFormat));
-    DROVER_CHECK(check_blanks(method.token_name_format(), true));
+    DROVER_CHECK(check_placeholders(method.token_name_format(), true));
     if (!method.has_config()) return invalid("the auth method has no Config");
     return check_config(method.type(), method.config());
 }
@@ -155,7 +155,7 @@ Status complete_rule(const Core& core, const State& state, model::ACLBindingRule
             fmt::format("BindType \"{}\": role, policy or management is expected", rule.bind_type()));
     if (rule.bind_name().empty())
         return invalid(fmt::format("BindName is missing: the name of a {}", rule.bind_type()));
-    return check_blanks(rule.bind_name(), false);
+    return check_placeholders(rule.bind_name(), false);
 }
 
 void put_rule(Core& core, const cluster::PutBindingRuleRequest& r, Then<BindingRuleResponse> done) {
@@ -211,7 +211,7 @@ void jwt_login(Core& core, const cluster::JwtLoginRequest& r, Then<TokenResponse
     const auto method = method_for(core, r.auth_method(), "JWT");
     if (!method) return done(method.error());
     if (r.token().empty()) return done(invalid("LoginToken is missing"));
-    check_proof(*core.providers, core.runtime, *method, r.token(), {},
+    verify_jwt(*core.providers, core.runtime, *method, r.token(), {},
                 [&core, method = *method, write = r.write(),
                  done = std::move(done)](const Result<jwt::Claims>& claims) {
                     claims ? give_token(core, *method, write, *claims, done) : done(claims.error());

@@ -75,7 +75,7 @@ class Deletion : public std::enable_shared_from_this<Deletion> {
 
 // fn(quota) for those with the prefix that the caller sees.
 template <class Fn>
-void each_quota(const State& state, const Sight& sight, const std::string& prefix, Fn&& fn) {
+void each_quota(const State& state, const ListFilter& sight, const std::string& prefix, Fn&& fn) {
     state.quotas.scan_prefix(prefix, [&](std::string_view name, const RowPtr<Quotas>& quota) {
         if (sees_quota(state, sight.caller(), name)) fn(*quota);
         return true;
@@ -110,11 +110,11 @@ void fill_usage(const State& state, const std::string& region, const model::Quot
 }  // namespace
 
 bool sees_quota(const State& state, const Caller& caller, std::string_view quota) {
-    static const auto kRead = acl::Need::parse("quota:read").value();
+    static const auto kRead = acl::RequiredCapability::parse("quota:read").value();
     if (caller.rights.may(kRead)) return true;
     bool sees = false;
     state.namespaces.each_in(Namespaces::ByQuota, quota, [&](const RowPtr<Namespaces>& each) {
-        sees = caller.rights.sees_namespace(each->name());
+        sees = caller.rights.may_see_namespace(each->name());
         return !sees;
     });
     return sees;
@@ -125,10 +125,10 @@ void register_namespace_endpoints(Endpoints& e) {
     auto& core = e.core();
     e.list<ListRequest, NamespaceListResponse>(
         "Cluster.Namespaces", {TableId::Namespaces},
-        [](const auto& r, const State& s, const Sight& sight, auto& out) -> Status {
+        [](const auto& r, const State& s, const ListFilter& sight, auto& out) -> Status {
             s.namespaces.scan_prefix(r.query().prefix(),
                                      [&](std::string_view name, const RowPtr<Namespaces>& one) {
-                                         if (sight.caller().rights.sees_namespace(name))
+                                         if (sight.caller().rights.may_see_namespace(name))
                                              *out.add_namespaces() = *one;
                                          return true;
                                      });
@@ -146,19 +146,19 @@ void register_namespace_endpoints(Endpoints& e) {
     e.read<NameRequest, LeftoversResponse>(
         "Namespaces.Leftovers", [](const auto&) { return Endpoints::Keys{}; },
         [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
-            for (auto& what : leftovers(s, r.name())) out.add_what(std::move(what));
+            for (auto& what : namespace_contents(s, r.name())) out.add_what(std::move(what));
             return s.index;
         });
 
     const std::vector quotas = {TableId::Quotas, TableId::Namespaces};
     e.list<ListRequest, QuotaListResponse>(
-        "Quotas.List", quotas, [](const auto& r, const State& s, const Sight& sight, auto& out) -> Status {
+        "Quotas.List", quotas, [](const auto& r, const State& s, const ListFilter& sight, auto& out) -> Status {
             each_quota(s, sight, r.query().prefix(), [&](const auto& quota) { *out.add_quotas() = quota; });
             return {};
         });
     e.list<ListRequest, QuotaUsagesResponse>(
         "Quotas.Usages", {TableId::Quotas, TableId::Namespaces, TableId::Allocs},
-        [&core](const auto& r, const State& s, const Sight& sight, auto& out) -> Status {
+        [&core](const auto& r, const State& s, const ListFilter& sight, auto& out) -> Status {
             each_quota(s, sight, r.query().prefix(),
                        [&](const auto& quota) { fill_usage(s, core.region, quota, *out.add_usages()); });
             return {};

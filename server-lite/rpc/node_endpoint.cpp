@@ -353,7 +353,7 @@ model::NodeListStub stub_of(const Node& node, const cluster::NodeListRequest& r)
     return stub;
 }
 
-Status node_list(const cluster::NodeListRequest& r, const State& s, const Sight&,
+Status node_list(const cluster::NodeListRequest& r, const State& s, const ListFilter&,
                  cluster::NodeListResponse& out) {
     static const Filter::View kViews[] = {{Node::descriptor(), ""}, {model::NodeListStub::descriptor(), ""}};
     DROVER_CHECK(check_id_prefix(r.query(), "node"));

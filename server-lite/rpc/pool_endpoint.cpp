@@ -36,7 +36,7 @@ std::map<std::string, model::NodePool> pools_of(const State& state) {
 }
 
 bool sees_pool(const Caller& caller, const std::string& name) {
-    static const auto kRead = acl::Need::parse("node_pool:read").value();
+    static const auto kRead = acl::RequiredCapability::parse("node_pool:read").value();
     return caller.rights.may(kRead, name);
 }
 
@@ -47,7 +47,7 @@ uint64_t pools_index(const State& state) {
 Status may_change_pool(Core& core, const State& state, const cluster::WriteOptions& write,
                        std::string_view right, const std::string& name) {
     DROVER_TRY(const auto caller, core.callers.of(state, write.auth_token()));
-    if (!caller->rights.may(acl::Need::parse(right).value(), name)) return permission_denied();
+    if (!caller->rights.may(acl::RequiredCapability::parse(right).value(), name)) return permission_denied();
     if (name == model::kNodePoolAll || name == model::kNodePoolDefault)
         return make_error(Code::InvalidArgument, "node pool {:?} is built in and cannot be changed", name);
     return check_node_pool_name(name);

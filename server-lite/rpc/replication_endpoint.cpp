@@ -19,7 +19,7 @@ void register_replication_endpoints(Endpoints& e) {
         "Replication.Read",
         {TableId::Namespaces, TableId::Quotas, TableId::AccessPolicies, TableId::AccessRoles,
          TableId::AccessTokens, TableId::AuthMethods, TableId::BindingRules},
-        [&core = e.core()](const ListRequest& r, const State& s, const Sight&,
+        [&core = e.core()](const ListRequest& r, const State& s, const ListFilter&,
                            ReplicationResponse& out) -> Status {
             copy_rows<Namespaces>(s, *out.mutable_namespaces());
             copy_rows<Quotas>(s, *out.mutable_quotas());

@@ -160,7 +160,7 @@ void each_policy(const model::Job& job, Fn&& fn) {
     }
 }
 
-Status list_policies(const cluster::ScalingPolicyQuery& r, const State& s, const Sight& sight,
+Status list_policies(const cluster::ScalingPolicyQuery& r, const State& s, const ListFilter& sight,
                      cluster::ScalingPoliciesResponse& out) {
     s.jobs.each([&](std::string_view, const JobPtr& job) {
         if (!sight.sees(job->namespace_()) || (!r.job_id().empty() && job->id() != r.job_id())) return;

@@ -43,10 +43,10 @@ class Contexts {
     bool is_known() const { return known_; }
     const std::string& asked() const { return asked_; }
 
-    const Sight jobs, nodes, variables;
+    const ListFilter jobs, nodes, variables;
 
  private:
-    Contexts(std::string asked, Sight of_jobs, Sight of_nodes, Sight of_variables)
+    Contexts(std::string asked, ListFilter of_jobs, ListFilter of_nodes, ListFilter of_variables)
         : jobs(std::move(of_jobs)),
           nodes(std::move(of_nodes)),
           variables(std::move(of_variables)),
@@ -112,7 +112,7 @@ Result<uint64_t> search(const Endpoints& e, const cluster::SearchRequest& r, con
         });
     if (contexts.in("namespaces"))
         match<RowPtr<Namespaces>>(s.namespaces, r.prefix(), found["namespaces"], [&](const auto& one) {
-            return jobs.caller().rights.sees_namespace(one->name());
+            return jobs.caller().rights.may_see_namespace(one->name());
         });
     if (contexts.in("quotas"))
         match<RowPtr<Quotas>>(s.quotas, r.prefix(), found["quotas"],
@@ -249,7 +249,7 @@ Result<uint64_t> search_names(const Endpoints& e, const agentconfig::Search& rul
         });
     if (contexts.in("namespaces"))
         s.namespaces.each([&](std::string_view name, const RowPtr<Namespaces>&) {
-            if (jobs.caller().rights.sees_namespace(name)) closest.add("namespaces", name);
+            if (jobs.caller().rights.may_see_namespace(name)) closest.add("namespaces", name);
         });
     if (contexts.in("quotas"))
         s.quotas.each([&](std::string_view name, const RowPtr<Quotas>&) {

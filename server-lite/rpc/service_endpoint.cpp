@@ -99,7 +99,7 @@ void delete_service(Core& core, const cluster::ServiceDeleteRequest& r,
     propose_for_index(core, std::move(command), std::move(done));
 }
 
-Status list_services(const cluster::ListRequest& r, const State& s, const Sight& sight,
+Status list_services(const cluster::ListRequest& r, const State& s, const ListFilter& sight,
                      cluster::ServiceListResponse& out) {
     std::map<std::string, std::map<std::string, std::set<std::string>>> found;  // namespace, name, tags
     s.services.each([&](std::string_view, const ServicePtr& service) {
@@ -148,23 +148,23 @@ struct Narrowest {
     explicit Narrowest(const cluster::ServiceInstancesRequest& r) {
         const auto ns = namespace_of(r.query());
         if (!r.alloc_id().empty())
-            set(Services::ByAlloc, r.alloc_id());
+            set(ServiceRegistrations::ByAlloc, r.alloc_id());
         else if (!r.service_name().empty() && ns != "*")
-            set(Services::ByName, pair_key(ns, r.service_name()));
+            set(ServiceRegistrations::ByName, pair_key(ns, r.service_name()));
         else if (!r.job_id().empty() && ns != "*")
-            set(Services::ByJob, job_key(ns, r.job_id()));
+            set(ServiceRegistrations::ByJob, job_key(ns, r.job_id()));
         else if (!r.node_id().empty())
-            set(Services::ByNode, r.node_id());
+            set(ServiceRegistrations::ByNode, r.node_id());
     }
-    void set(Services::Group by, std::string value) {
+    void set(ServiceRegistrations::Group by, std::string value) {
         group = by;
         of = std::move(value);
     }
-    std::optional<Services::Group> group;
+    std::optional<ServiceRegistrations::Group> group;
     std::string of;
 };
 
-Result<uint64_t> instances(const cluster::ServiceInstancesRequest& r, const State& s, const Sight& sight,
+Result<uint64_t> instances(const cluster::ServiceInstancesRequest& r, const State& s, const ListFilter& sight,
                            cluster::ServiceInstancesResponse& out) {
     static const Filter::View kViews[] = {{ServiceRegistration::descriptor(), ""}};
     std::vector<ServicePtr> found;
@@ -198,7 +198,7 @@ Result<uint64_t> instances(const cluster::ServiceInstancesRequest& r, const Stat
     DROVER_CHECK(page.status());
     if (!r.choose().empty()) DROVER_CHECK(choose(r.choose(), found));
     for (const auto& service : found) *out.add_services() = *service;
-    return s.table(TableId::Services);
+    return s.table(TableId::ServiceRegistrations);
 }
 
 }  // namespace
@@ -211,13 +211,13 @@ void register_service_endpoints(Endpoints& e) {
         "Node.UpdateServices", [&core](auto r, auto done) { update_services(core, *r, done); });
     e.write<ServiceDeleteRequest, WriteMeta>("Service.Delete",
                                              [&core](auto r, auto done) { delete_service(core, *r, done); });
-    e.list<ListRequest, ServiceListResponse>("Service.List", {TableId::Services}, list_services);
+    e.list<ListRequest, ServiceListResponse>("Service.List", {TableId::ServiceRegistrations}, list_services);
     e.read<ServiceInstancesRequest, ServiceInstancesResponse>(
         "Service.Instances",
         [](const auto& r) {
             const Narrowest narrowest(r);
-            return Keys{narrowest.group ? watch::group<Services>(*narrowest.group, narrowest.of)
-                                        : watch::table(TableId::Services)};
+            return Keys{narrowest.group ? watch::group<ServiceRegistrations>(*narrowest.group, narrowest.of)
+                                        : watch::table(TableId::ServiceRegistrations)};
         },
         [&e](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
             DROVER_TRY(const auto sight, e.sight(r.query(), right_of("Service.Instances")));

@@ -27,7 +27,7 @@ model::Variable without_items(const model::VariableMetadata& meta) {
 }
 
 Result<model::Variable> opened(const Core& core, const cmd::StoredVariable& stored) {
-    DROVER_TRY(auto plain, core.keyring->unseal(stored.key_id(), stored.items(), Variables::key(stored))
+    DROVER_TRY(auto plain, core.keyring->decrypt(stored.key_id(), stored.items(), Variables::key(stored))
                                .context(fmt::format("variable {}", stored.meta().path())));
     cmd::VariableItems items;
     const bool read = items.ParseFromString(plain);
@@ -42,7 +42,7 @@ Result<std::string> sealed(const Core& core, const std::string& key_id, const mo
     cmd::VariableItems items;
     *items.mutable_items() = variable.items();
     auto plain = items.SerializeAsString();
-    auto out = core.keyring->seal(key_id, plain, pair_key(variable.namespace_(), variable.path()));
+    auto out = core.keyring->encrypt(key_id, plain, pair_key(variable.namespace_(), variable.path()));
     wipe(plain);
     return out;
 }
@@ -194,7 +194,7 @@ class Write : public std::enable_shared_from_this<Write> {
     int attempts_ = 0;
 };
 
-Status list(const cluster::ListRequest& r, const State& s, const Sight& sight,
+Status list(const cluster::ListRequest& r, const State& s, const ListFilter& sight,
             cluster::VariableListResponse& out) {
     static const Filter::View kViews[] = {{model::VariableMetadata::descriptor(), ""}};
     const auto& query = r.query();
@@ -259,7 +259,7 @@ Result<uint64_t> of_task(Core& core, const cluster::TaskVariablesRequest& r, con
         cluster::ListRequest request;
         request.mutable_query()->set_prefix(r.prefix());
         cluster::VariableListResponse listed;
-        DROVER_CHECK(list(request, s, Sight(task, *acl::Need::parse(right_of("Variable.List")), ns), listed));
+        DROVER_CHECK(list(request, s, ListFilter(task, *acl::RequiredCapability::parse(right_of("Variable.List")), ns), listed));
         for (const auto& meta : listed.variables()) *out.add_variables() = without_items(meta);
     } else {
         for (const auto& key : requested_keys(r, s)) {

@@ -133,7 +133,7 @@ void add_volume_write(Endpoints& e, std::string_view name, bool registers) {
         volume_written);
 }
 
-Status list_volumes(const VolumeQuery& r, const State& s, const Sight& sight,
+Status list_volumes(const VolumeQuery& r, const State& s, const ListFilter& sight,
                     cluster::VolumeListResponse& out) {
     static const Filter::View kViews[] = {{HostVolume::descriptor(), ""}};
     DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
@@ -151,7 +151,7 @@ Status list_volumes(const VolumeQuery& r, const State& s, const Sight& sight,
     return page.status();
 }
 
-Status list_claims(const VolumeQuery& r, const State& s, const Sight& sight,
+Status list_claims(const VolumeQuery& r, const State& s, const ListFilter& sight,
                    cluster::VolumeClaimsResponse& out) {
     const auto is = [](const std::string& wanted, const std::string& found) {
         return wanted.empty() || wanted == found;

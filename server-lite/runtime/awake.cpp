@@ -11,11 +11,11 @@ namespace {
 constexpr int64_t kSleepMin = 5 * kSecond;
 }  // namespace
 
-int64_t Awake::since() {
+int64_t SuspendDetector::since() {
     return since(runtime_.running_now(), runtime_.unix_now());
 }
 
-int64_t Awake::since(int64_t running, int64_t unix_time) {
+int64_t SuspendDetector::since(int64_t running, int64_t unix_time) {
     std::lock_guard lock(mutex_);
     const int64_t silent = running - looked_;
     if (looked_ != 0 && silent >= kSleepMin)

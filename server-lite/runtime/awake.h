@@ -11,9 +11,9 @@ namespace drover::server {
 
 class Runtime;
 
-class Awake {
+class SuspendDetector {
  public:
-    explicit Awake(Runtime& runtime) : runtime_(runtime) {}
+    explicit SuspendDetector(Runtime& runtime) : runtime_(runtime) {}
     int64_t since();  // unix ns
     // `running`: ns of a clock that counts suspended time too and is never set.
     int64_t since(int64_t running, int64_t unix_time);

@@ -8,7 +8,7 @@ namespace drover::server {
 namespace {
 
 TEST(AwakeTest, CountsAnewAfterALongSilence) {
-    Awake awake(system_runtime());
+    SuspendDetector awake(system_runtime());
     EXPECT_EQ(awake.since(kHour, 1), 1);
     EXPECT_EQ(awake.since(kHour + 4 * kSecond, 2), 1);
     EXPECT_EQ(awake.since(kHour + 8 * kSecond, 3), 1);
@@ -18,12 +18,12 @@ TEST(AwakeTest, CountsAnewAfterALongSilence) {
 
 TEST_F(CoreTest, GivesNodesTimeAfterItSlept) {
     start();
-    put(node_comes());
+    put(register_node_command());
     testing::advance(kMillisecond);  // the wake-up time must differ from the start time
     core_->term()->heartbeats.start(node_.id(), 0);
     core_->awake.since(runtime_.mono_now() + kHour,
                        runtime_.unix_now());  // as if nobody had looked for an hour
-    pass_timers();
+    run_due_timers();
     core_->pool.stop();  // runs what waits
     EXPECT_EQ(core_->term()->heartbeats.active(), 1u);
 }
@@ -31,24 +31,24 @@ TEST_F(CoreTest, GivesNodesTimeAfterItSlept) {
 TEST_F(CoreTest, GivesADrainTimeAfterItSlept) {
     job_.set_type("batch");  // moves at the deadline only
     start();
-    put(job_comes());
-    put(node_comes());
+    put(register_job_command());
+    put(register_node_command());
     put(placement());
-    auto drain = drain_begins();
+    auto drain = drain_command();
     auto& strategy = *drain.mutable_node_drain()->mutable_strategy();
     strategy.set_deadline(kMinute);
     strategy.set_force_deadline(runtime_.unix_now() - kSecond);
     put(std::move(drain));
     core_->term()->drainer.look(node_.id());
-    put(job_comes());  // behind whatever that proposed
+    put(register_job_command());  // behind whatever that proposed
     EXPECT_TRUE(core_->store.snapshot()->node(node_.id())->has_drain_strategy());
     EXPECT_FALSE(alloc()->alloc->desired_transition().migrate());
 }
 
 TEST_F(CoreTest, GivesADeploymentTimeAfterItSlept) {
     start();
-    put(job_comes());
-    put(node_comes());
+    put(register_job_command());
+    put(register_node_command());
     const int64_t step = runtime_.unix_now();
     core_->awake.since(runtime_.mono_now() + kHour,
                        runtime_.unix_now());  // as if nobody had looked for an hour
@@ -58,9 +58,9 @@ TEST_F(CoreTest, GivesADeploymentTimeAfterItSlept) {
     group.set_require_progress_by(step + 1);
     put(std::move(command));
     core_->term()->deployments.look("d");
-    pass_timers();
+    run_due_timers();
     core_->pool.stop();  // runs what waits
-    put(job_comes());    // behind whatever that proposed
+    put(register_job_command());    // behind whatever that proposed
     EXPECT_EQ(deployment_status(), "running");
 }
 

@@ -6,11 +6,11 @@
 
 namespace drover::server {
 
-void in_turn(size_t count, const std::function<void(size_t)>& part) {
+void run_serially(size_t count, const std::function<void(size_t)>& part) {
     for (size_t i = 0; i < count; ++i) part(i);
 }
 
-void in_parallel(WorkPool& pool, size_t count, const std::function<void(size_t)>& part) {
+void run_in_parallel(WorkPool& pool, size_t count, const std::function<void(size_t)>& part) {
     struct Progress {
         std::mutex mutex;
         std::condition_variable all_done;

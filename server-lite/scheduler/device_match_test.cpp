@@ -200,7 +200,7 @@ std::string offered(const std::vector<std::pair<uint64_t, std::string>>& wanted)
     }
     model::TaskGroup group;
     group.add_tasks()->mutable_resources()->mutable_devices()->Assign(requests.begin(), requests.end());
-    const auto ask = HardwareAsk::of(group);
+    const auto ask = HardwareRequest::of(group);
     const auto hardware = hardware_of(node);
     const auto offer = offer_hardware(ask, hardware, {});
     model::AllocatedResources resources;

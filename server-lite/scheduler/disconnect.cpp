@@ -17,7 +17,7 @@ const model::TaskGroup& own_group(const AllocRecord& record) {
 
 std::optional<double> chosen_score(const model::Allocation& alloc) {
     auto metric = alloc.metrics();
-    spell_out_scores(metric);
+    unpack_scores(metric);
     for (const auto& score : metric.score_meta_data())
         if (score.node_id() == alloc.node_id()) return score.norm_score();
     return std::nullopt;
@@ -41,28 +41,28 @@ bool is_unknown(const model::Allocation& alloc) {
     return alloc.client_status() == model::kAllocClientUnknown;
 }
 
-int64_t cut_off_since(const model::Allocation& alloc, int64_t now) {
+int64_t disconnected_since(const model::Allocation& alloc, int64_t now) {
     if (!is_unknown(alloc) && alloc.client_status() != model::kAllocClientLost) return now;
     return alloc.alloc_states().empty() ? 0 : alloc.alloc_states().rbegin()->time();
 }
 
-std::optional<int64_t> given_up_at(const AllocRecord& record, int64_t now) {
+std::optional<int64_t> disconnect_deadline(const AllocRecord& record, int64_t now) {
     const auto& block = own_group(record).disconnect();
     if (block.has_replace() && !block.replace()) return std::nullopt;
-    return cut_off_since(*record.alloc, now) + block.lost_after();
+    return disconnected_since(*record.alloc, now) + block.lost_after();
 }
 
-bool outlasts(const AllocRecord& record, const model::Node* node, int64_t now) {
+bool survives_disconnect(const AllocRecord& record, const model::Node* node, int64_t now) {
     const auto& alloc = *record.alloc;
     if (!node || (alloc.client_status() != model::kAllocClientRunning && !is_unknown(alloc))) return false;
-    const auto end = given_up_at(record, now);
+    const auto end = disconnect_deadline(record, now);
     return !end || (node->status() != model::kNodeStatusDown && *end > now);
 }
 
-bool is_waited_for(const State& state, const model::Node& node, int64_t now) {
+bool awaits_reconnect(const State& state, const model::Node& node, int64_t now) {
     return std::ranges::any_of(state.node_allocs(node.id()), [&](const AllocPtr& record) {
         const int64_t wait = own_group(*record).disconnect().lost_after();
-        return !model::terminal(*record->alloc) && cut_off_since(*record->alloc, now) + wait > now;
+        return !model::terminal(*record->alloc) && disconnected_since(*record->alloc, now) + wait > now;
     });
 }
 
@@ -71,7 +71,7 @@ int64_t stopped_by_client_at(const AllocRecord& record, int64_t now) {
     if (group.disconnect().stop_on_client_after() == 0) return 0;
     int64_t kill = kKillTimeoutMin;
     for (const auto& task : group.tasks()) kill = std::max(kill, task.kill_timeout() + task.shutdown_delay());
-    return cut_off_since(*record.alloc, now) + group.disconnect().stop_on_client_after() + kill;
+    return disconnected_since(*record.alloc, now) + group.disconnect().stop_on_client_after() + kill;
 }
 
 bool original_wins(const AllocRecord& original, const AllocRecord& replacement) {

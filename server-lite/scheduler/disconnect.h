@@ -10,14 +10,14 @@ namespace drover::server {
 
 bool is_unknown(const model::Allocation& alloc);
 // When its client status became what it is; `now` for one that is only about to become unknown or lost.
-int64_t cut_off_since(const model::Allocation& alloc, int64_t now);
+int64_t disconnected_since(const model::Allocation& alloc, int64_t now);
 
 // When it is given up; empty: never, for it must not be replaced.
-std::optional<int64_t> given_up_at(const AllocRecord& record, int64_t now);
+std::optional<int64_t> disconnect_deadline(const AllocRecord& record, int64_t now);
 // Whether it is taken to run on there, where nobody knows, and is not lost.
-bool outlasts(const AllocRecord& record, const model::Node* node, int64_t now);
+bool survives_disconnect(const AllocRecord& record, const model::Node* node, int64_t now);
 // Whether the node is only "disconnected" when it misses its heartbeats, and not "down".
-bool is_waited_for(const State& state, const model::Node& node, int64_t now);
+bool awaits_reconnect(const State& state, const model::Node& node, int64_t now);
 
 // When the client of a lost allocation has surely stopped it (stop_on_client_after); 0: it does not stop it.
 int64_t stopped_by_client_at(const AllocRecord& record, int64_t now);

@@ -208,7 +208,7 @@ std::string computed_class(const model::Node& node) {
 
 GroupFeasibility::GroupFeasibility(const model::Job& job, const model::TaskGroup& group, const State* state)
     : group_(group) {
-    devices_ = HardwareAsk::devices_of(group);
+    devices_ = HardwareRequest::devices_of(group);
     for (const auto& [name, volume] : group.volumes())
         if (volume.type() != "csi" && (!state || !is_matched_late(*state, job, volume)))
             volumes_.push_back(&volume);

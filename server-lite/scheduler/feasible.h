@@ -67,7 +67,7 @@ class GroupFeasibility {
     const model::TaskGroup& group_;
     std::vector<const model::Constraint*> by_class_constraints_, by_node_constraints_;
     std::vector<std::string> drivers_;
-    HardwareAsk devices_;
+    HardwareRequest devices_;
     std::vector<const model::VolumeRequest*> volumes_;
     bool escaped_ = false;
     std::unordered_map<std::string, std::string> by_class_;

@@ -13,7 +13,7 @@ constexpr int64_t kListedMembersMax = 128;
 
 }  // namespace
 
-void introduce_gang(Work& work, const std::string& gang) {
+void assign_gang_ranks(Work& work, const std::string& gang) {
     model::AllocGang all;
     std::map<std::string, std::pair<int64_t, int64_t>> ranks;  // by group: the first, and how many
     for (const auto& group : work.job->task_groups()) {

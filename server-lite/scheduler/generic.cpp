@@ -128,7 +128,7 @@ class Placements {
             std::ranges::find_if(wishes, [this](const PlaceWish* wish) { return !place(*wish); });
         if (failed == wishes.end()) {
             plan_.set_all_at_once(true);  // nor may the applier take a part
-            introduce_gang(work_, gang);
+            assign_gang_ranks(work_, gang);
             return;
         }
         for (; plan_.placements_size() > placements; plan_.mutable_placements()->RemoveLast())

@@ -421,7 +421,7 @@ class Story {
 
     State state_;
     Queue queue_;
-    std::optional<Rejections> rejections_;
+    std::optional<RejectionTracker> rejections_;
     std::map<std::string, std::string> namespaces_;  // of jobs
     int64_t now_ = 1000 * kHour;
     int ids_ = 0;

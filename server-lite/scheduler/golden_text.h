@@ -50,7 +50,7 @@ inline std::string describe(const State& state, const Decision& decision, int64_
     for (const auto& a : decision.plan.placements()) {
         std::string line = fmt::format("place {} on {}", a.name(), a.node_id());
         auto metric = a.metrics();
-        spell_out_scores(metric);
+        unpack_scores(metric);
         for (const auto& score : metric.score_meta_data())
             if (score.node_id() == a.node_id()) {
                 line += fmt::format(" score {:.3f}", score.norm_score());

@@ -9,7 +9,7 @@ namespace drover::server {
 namespace {
 
 // Several MIG instances are not what one program can use as several GPUs.
-bool is_last_resort(const HardwareAsk::Option& option, const Hardware::Group& group) {
+bool is_last_resort(const HardwareRequest::Option& option, const Hardware::Group& group) {
     return !group.whole_cards && device_count(*option.request) > 1;
 }
 
@@ -18,7 +18,7 @@ bool is_last_resort(const HardwareAsk::Option& option, const Hardware::Group& gr
 // earlier one tries its next group.
 class HardwareSearch {
  public:
-    HardwareSearch(const HardwareAsk& ask, const Hardware& hardware, const NodeUsage& usage)
+    HardwareSearch(const HardwareRequest& ask, const Hardware& hardware, const NodeUsage& usage)
         : ask_(ask),
           hardware_(hardware),
           usage_(usage),
@@ -96,7 +96,7 @@ class HardwareSearch {
         if (++steps_ > kStepsMax || (best_ && best_->otherwise == 0 && best_->scattered == 0)) return;
         if (task == ask_.tasks.size()) return try_devices();
         const auto wish = ask_.tasks[task].numa;
-        if (wish == HardwareAsk::Numa::None) return house(task + 1);
+        if (wish == HardwareRequest::Numa::None) return house(task + 1);
         auto nodes = hardware_.numa_nodes;  // the fullest first
         std::ranges::stable_sort(nodes, {}, [this](const auto& node) {
             return std::ranges::count(cores_, node.id, &Hardware::Core::numa);
@@ -107,7 +107,7 @@ class HardwareSearch {
             house(task + 1);
         }
         offer_.homes[task].numa = Hardware::kUnknown;
-        if (wish == HardwareAsk::Numa::Require) return;
+        if (wish == HardwareRequest::Numa::Require) return;
         ++offer_.scattered;
         house(task + 1);
         --offer_.scattered;
@@ -154,7 +154,7 @@ class HardwareSearch {
         return false;
     }
 
-    double packing(const HardwareAsk::Option& option, const HardwareOffer::Devices& given) const {
+    double packing(const HardwareRequest::Option& option, const HardwareOffer::Devices& given) const {
         const auto& group = hardware_.groups[given.group];
         int64_t all = 0, free = 0;
         for (size_t at = group.first; at < group.end; ++at) {
@@ -186,7 +186,7 @@ class HardwareSearch {
         return offer;
     }
 
-    const HardwareAsk& ask_;
+    const HardwareRequest& ask_;
     const Hardware& hardware_;
     const NodeUsage& usage_;
     const std::vector<int64_t> before_;
@@ -201,8 +201,8 @@ class HardwareSearch {
 
 }  // namespace
 
-HardwareAsk HardwareAsk::of(const model::TaskGroup& group) {
-    HardwareAsk out;
+HardwareRequest HardwareRequest::of(const model::TaskGroup& group) {
+    HardwareRequest out;
     const auto option = [](const model::RequestedDevice& request) {
         return Option{&request, model::size_in_mib(request.memory()).value_or(0)};
     };
@@ -223,13 +223,13 @@ HardwareAsk HardwareAsk::of(const model::TaskGroup& group) {
     return out;
 }
 
-HardwareAsk HardwareAsk::devices_of(const model::TaskGroup& group) {
+HardwareRequest HardwareRequest::devices_of(const model::TaskGroup& group) {
     auto out = of(group);
     for (auto& task : out.tasks) task = {task.about, 0, Numa::None};
     return out;
 }
 
-std::optional<double> share_of(const HardwareAsk::Option& option, const model::NodeDeviceResource& group,
+std::optional<double> share_of(const HardwareRequest::Option& option, const model::NodeDeviceResource& group,
                                int64_t memory_mb) {
     if (!device_matches(*option.request, group)) return std::nullopt;
     const auto& sharing = group.sharing();
@@ -244,12 +244,12 @@ std::optional<double> share_of(const HardwareAsk::Option& option, const model::N
     return part == whole ? 0 : static_cast<double>(part) / static_cast<double>(whole);
 }
 
-std::optional<HardwareOffer> offer_hardware(const HardwareAsk& ask, const Hardware& hardware,
+std::optional<HardwareOffer> offer_hardware(const HardwareRequest& ask, const Hardware& hardware,
                                             const NodeUsage& usage, std::string* lacks) {
     return HardwareSearch(ask, hardware, usage).run(lacks);
 }
 
-void HardwareOffer::put(const HardwareAsk& ask, const Hardware& hardware, const NodeUsage& usage,
+void HardwareOffer::put(const HardwareRequest& ask, const Hardware& hardware, const NodeUsage& usage,
                         model::AllocatedResources& out) const {
     auto free = hardware.cores;
     std::erase_if(free, [&usage](const auto& core) { return usage.cores.contains(core.id); });

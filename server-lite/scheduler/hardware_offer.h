@@ -8,7 +8,7 @@
 
 namespace drover::server {
 
-struct HardwareAsk {
+struct HardwareRequest {
     enum class Numa { None, Prefer, Require };
     struct Task {
         const model::Task* about;
@@ -28,8 +28,8 @@ struct HardwareAsk {
     std::vector<Task> tasks;
     std::vector<Wish> wishes;
 
-    static HardwareAsk of(const model::TaskGroup& group);
-    static HardwareAsk devices_of(const model::TaskGroup& group);  // without the cores
+    static HardwareRequest of(const model::TaskGroup& group);
+    static HardwareRequest devices_of(const model::TaskGroup& group);  // without the cores
 };
 
 struct HardwareOffer {
@@ -53,7 +53,7 @@ struct HardwareOffer {
     double packing = 0;
 
     // Chooses the very cores only now: the ranking of nodes does not need them.
-    void put(const HardwareAsk& ask, const Hardware& hardware, const NodeUsage& usage,
+    void put(const HardwareRequest& ask, const Hardware& hardware, const NodeUsage& usage,
              model::AllocatedResources& out) const;
 };
 
@@ -63,11 +63,11 @@ inline constexpr char kNoNumaNode[] = "numa-cores";
 // Every device of a request comes from one group: that whose affinities weigh most, then the one with least
 // memory, unless another request can have no other. Empty: they do not fit in whatever order, and `lacks`
 // says "cores" or one of the two above.
-std::optional<HardwareOffer> offer_hardware(const HardwareAsk& ask, const Hardware& hardware,
+std::optional<HardwareOffer> offer_hardware(const HardwareRequest& ask, const Hardware& hardware,
                                             const NodeUsage& usage, std::string* lacks = nullptr);
 
 // The share of each device of the group that the option takes, 0 for all of it. Empty: the group will not do.
-std::optional<double> share_of(const HardwareAsk::Option& option, const model::NodeDeviceResource& group,
+std::optional<double> share_of(const HardwareRequest::Option& option, const model::NodeDeviceResource& group,
                                int64_t memory_mb);
 
 }  // namespace drover::server

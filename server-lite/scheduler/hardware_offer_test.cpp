@@ -59,7 +59,7 @@ class HardwareOffers : public ::testing::Test {
             wants.mutable_devices(0)->set_count(count);
             wants.mutable_devices(0)->set_memory(memory);
         }
-        const auto ask = HardwareAsk::of(group);
+        const auto ask = HardwareRequest::of(group);
         const auto hardware = hardware_of(node_);
         std::string out;
         const auto offer = offer_hardware(ask, hardware, usage_, &out);

@@ -48,7 +48,7 @@ Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool c
     spread_algorithm_ = state.config().scheduler_algorithm() == "spread";
     oversubscription_ = state.config().memory_oversubscription_enabled();
     preempts_ = may_preempt(state.config(), job.type());
-    const auto& roster = roster_ = roster_of(state);
+    const auto& roster = roster_ = node_cache_of(state);
     std::vector<bool> taken;  // by kind
     for (const auto& kind : roster->kinds) {
         const auto& node = *kind.sample;
@@ -56,7 +56,7 @@ Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool c
         taken.push_back(in_pool(job, node) && node_ready(node) && in_datacenters(job, node));
         if (taken.back()) available_by_dc_[node.datacenter()] += kind.nodes;
     }
-    std::vector<const Roster::Entry*> sorted;
+    std::vector<const NodeCache::Entry*> sorted;
     for (const auto& entry : roster->entries)
         if (taken[entry.kind]) sorted.push_back(&entry);
     // Of nodes that are equally good the first column wins.
@@ -88,7 +88,7 @@ Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool c
             if (auto node = state.node(record->alloc->node_id())) others.emplace(node->id(), node);
     for (const auto& [id, node] : others) {
         by_id_.emplace_back(id, columns_.size());
-        const auto& entry = *std::ranges::lower_bound(roster->entries, id, {}, &Roster::Entry::id);
+        const auto& entry = *std::ranges::lower_bound(roster->entries, id, {}, &NodeCache::Entry::id);
         columns_.push_back(
             {node, entry.available, entry.allocs_max, 0, entry.hardware.get(), &state.usage_of(id)});
     }
@@ -167,8 +167,8 @@ void Placer::describe(GroupView& v) {
 }
 
 void Placer::describe_hardware(GroupView& v) const {
-    v.hardware = HardwareAsk::of(*v.group);
-    for (const auto& task : v.hardware.tasks) v.prefers_numa |= task.numa == HardwareAsk::Numa::Prefer;
+    v.hardware = HardwareRequest::of(*v.group);
+    for (const auto& task : v.hardware.tasks) v.prefers_numa |= task.numa == HardwareRequest::Numa::Prefer;
     for (auto& wish : v.hardware.wishes) {
         double weights = 0;
         for (auto& option : wish.options) {

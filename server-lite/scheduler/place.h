@@ -17,7 +17,7 @@
 
 namespace drover::server {
 
-struct Roster;
+struct NodeCache;
 
 // splitmix64: the scheduler's only source of chance.
 class Seeded {
@@ -144,13 +144,13 @@ class Placer {
     const State& state_;
     const model::Job& job_;
     Seeded& seeded_;
-    QuotaRoom quota_;
+    QuotaHeadroom quota_;
     bool contended_ = false;
     int64_t now_ = 0;
     bool spread_algorithm_ = false;
     bool oversubscription_ = false;
     bool preempts_ = false;
-    std::shared_ptr<const Roster> roster_;
+    std::shared_ptr<const NodeCache> roster_;
     std::vector<NodePtr> nodes_;
     // Of nodes_, then of others that take nothing new and have some of the job's allocations.
     std::vector<Column> columns_;

@@ -22,7 +22,7 @@ struct DeviceCount {
     int64_t unhealthy = 0;
     int64_t memory_left_mb = 0;  // the most on one device that is shared by memory
 
-    std::string text(const HardwareAsk::Option& option, const model::Node& node) const {
+    std::string text(const HardwareRequest::Option& option, const model::Node& node) const {
         auto out = fmt::format("node {} has {} free", node.name(), free);
         if (usable < free) out += fmt::format(", but {} on another NUMA node", free - usable);
         if (option.memory_mb > 0 && free == 0 && memory_left_mb > 0)
@@ -32,10 +32,10 @@ struct DeviceCount {
     }
 };
 
-DeviceCount count_devices(const HardwareAsk& ask, const HardwareAsk::Wish& wish,
-                          const HardwareAsk::Option& option, const Hardware& hardware,
+DeviceCount count_devices(const HardwareRequest& ask, const HardwareRequest::Wish& wish,
+                          const HardwareRequest::Option& option, const Hardware& hardware,
                           const NodeUsage& usage) {
-    const bool bound = wish.near_cores && ask.tasks[wish.task].numa == HardwareAsk::Numa::Require;
+    const bool bound = wish.near_cores && ask.tasks[wish.task].numa == HardwareRequest::Numa::Require;
     const auto parts = hardware.free_parts(usage);
     DeviceCount most;
     for (const auto& group : hardware.groups) {
@@ -59,14 +59,14 @@ DeviceCount count_devices(const HardwareAsk& ask, const HardwareAsk::Wish& wish,
     return most;
 }
 
-std::string device_what(const HardwareAsk::Option& option) {
+std::string device_what(const HardwareRequest::Option& option) {
     return "device " + option.request->name();
 }
 
 // Of a wish that one of its options could fulfil nothing is said.
-void explain_devices(const HardwareAsk& ask, const model::Node& node, const Hardware& hardware,
+void explain_devices(const HardwareRequest& ask, const model::Node& node, const Hardware& hardware,
                      const NodeUsage& usage, Shortages& lacking) {
-    const auto asked = [](const HardwareAsk::Option& option) {
+    const auto asked = [](const HardwareRequest::Option& option) {
         return static_cast<int64_t>(device_count(*option.request));
     };
     for (const auto& wish : ask.wishes) {

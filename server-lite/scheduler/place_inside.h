@@ -86,7 +86,7 @@ struct Placer::Ranking {
     // the second is for nodes that have some of the group already, whose scores have one part more.
     std::vector<size_t> kind;              // per column
     std::vector<std::vector<int>> values;  // per kind
-    Standings standings;
+    NodeRanking standings;
     Unfit unfit;
     std::vector<size_t> stale;  // columns to be scored again
     // For each distinct_property, the columns that have each value.
@@ -104,7 +104,7 @@ struct Placer::GroupView {
     model::Comparable need;
     int64_t cores = 0;
     std::vector<const model::Port*> static_ports;
-    HardwareAsk hardware;
+    HardwareRequest hardware;
     bool several_devices = false, prefers_numa = false;  // whether those parts of a score count
     double device_weights = 0;  // of all affinities of the devices asked for
     std::vector<const model::Affinity*> affinities;

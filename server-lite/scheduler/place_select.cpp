@@ -23,7 +23,7 @@ std::optional<PlaceOption> Placer::select(const PlaceRequest& request, model::Al
         if (lacks.empty()) return option;
         metric.mutable_quota_exhausted()->Assign(lacks.begin(), lacks.end());
     }
-    spell_out_scores(metric);  // evaluations have them so
+    unpack_scores(metric);  // evaluations have them so
     if (metric.nodes_exhausted() > 0)
         for (const auto& task : request.group->tasks()) {
             auto& asked = (*metric.mutable_resources_exhausted())[task.name()];
@@ -109,7 +109,7 @@ std::string Placer::take(const GroupView& v, const Column& column, const NodeUsa
 Placer::Eviction Placer::eviction(const GroupView& v, const Column& column) {
     Eviction out;
     out.known = true;
-    Crowd crowd;
+    PreemptionInput crowd;
     crowd.candidates = preemptible(column);
     if (crowd.candidates.empty()) return out;
     crowd.usage = *column.usage;

@@ -47,7 +47,7 @@ int64_t victim_priority(const AllocRecord& record) {
     return model::server_terminal(*record.alloc) ? 0 : record.job->priority();
 }
 
-std::vector<AllocPtr> choose_victims(Crowd crowd) {
+std::vector<AllocPtr> choose_victims(PreemptionInput crowd) {
     NodeUsage alone = crowd.usage;
     for (const auto& record : crowd.candidates) subtract_usage(alone, *record->alloc);
     if (crowd.candidates.empty() || !crowd.fits(alone)) return {};

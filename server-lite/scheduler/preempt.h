@@ -19,7 +19,7 @@ bool is_preemptible(const AllocRecord& record, const model::Job& by);
 // The priority that it counts with: none when it was told to stop anyway.
 int64_t victim_priority(const AllocRecord& record);
 
-struct Crowd {
+struct PreemptionInput {
     NodeUsage usage;                   // of the node, with all of them
     std::vector<AllocPtr> candidates;  // preemptible
     model::Comparable missing;         // of cpu, memory and disk; 0 or less: there is enough
@@ -30,7 +30,7 @@ struct Crowd {
 
 // Lowest priority first, and among equals those whose size is closest to what is missing; none of them could
 // stay. Empty: there is no room even without all candidates.
-std::vector<AllocPtr> choose_victims(Crowd crowd);
+std::vector<AllocPtr> choose_victims(PreemptionInput crowd);
 
 // Nomad's score for these victims, from 0 to 1.
 double preemption_score(const std::vector<AllocPtr>& victims);

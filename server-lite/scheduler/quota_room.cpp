@@ -18,7 +18,7 @@ int64_t devices_of(const QuotaUse& use, const model::RequestedDevice& limit) {
     return count;
 }
 
-QuotaRoom::QuotaRoom(const State& state, const model::Job& job) {
+QuotaHeadroom::QuotaHeadroom(const State& state, const model::Job& job) {
     const auto of = state.namespaces.get(job.namespace_());
     const auto quota = of && !of->quota().empty() ? state.quotas.get(of->quota()) : nullptr;
     if (!quota) return;
@@ -30,24 +30,24 @@ QuotaRoom::QuotaRoom(const State& state, const model::Job& job) {
     now_ = before_ = use_of_quota(state, name_);
 }
 
-void QuotaRoom::comes(const model::AllocatedResources& resources, int times) {
+void QuotaHeadroom::comes(const model::AllocatedResources& resources, int times) {
     if (limit_) now_.add(QuotaUse(resources), times);
 }
 
 // A plan may preempt what another namespace runs.
-bool QuotaRoom::counts(const AllocRecord& record) const {
+bool QuotaHeadroom::counts(const AllocRecord& record) const {
     return limit_ && takes_quota(record) && record.alloc->namespace_() == namespace_;
 }
 
-void QuotaRoom::leaves(const AllocRecord& record) {
+void QuotaHeadroom::leaves(const AllocRecord& record) {
     if (counts(record)) comes(record.alloc->allocated_resources(), -1);
 }
 
-void QuotaRoom::stays(const AllocRecord& record) {
+void QuotaHeadroom::stays(const AllocRecord& record) {
     if (counts(record)) comes(record.alloc->allocated_resources());
 }
 
-std::vector<std::string> QuotaRoom::lacks(const model::AllocatedResources* one_more) const {
+std::vector<std::string> QuotaHeadroom::lacks(const model::AllocatedResources* one_more) const {
     std::vector<std::string> out;
     if (!limit_) return out;
     const auto asked = one_more ? QuotaUse(*one_more) : QuotaUse();
@@ -81,7 +81,7 @@ bool still_lacks_quota(const State& state, const model::Evaluation& eval, const 
     if (eval.status() != model::kEvalStatusBlocked || !waits_for_quota_alone(eval) ||
         eval.job_modify_index() != job.job_modify_index())
         return false;
-    const QuotaRoom room(state, job);
+    const QuotaHeadroom room(state, job);
     // What is there may have to make room for what waits.
     if (room.name() != eval.quota_limit_reached() || state.job_of_live_alloc(job.namespace_(), job.id()))
         return false;

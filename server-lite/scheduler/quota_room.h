@@ -12,9 +12,9 @@ namespace drover::server {
 // How many of the devices in use the name of a limit means.
 int64_t devices_of(const QuotaUse& use, const model::RequestedDevice& limit);
 
-class QuotaRoom {
+class QuotaHeadroom {
  public:
-    QuotaRoom(const State& state, const model::Job& job);
+    QuotaHeadroom(const State& state, const model::Job& job);
 
     const std::string& name() const { return name_; }  // of the quota; empty: nothing is limited
     void comes(const model::AllocatedResources& resources, int times = 1);

@@ -135,7 +135,7 @@ class Reconciler {
         const auto& alloc = *record->alloc;
         auto& desired = out_.desired[group.name()];
         const bool replaced = !alloc.next_allocation().empty();
-        if (!outlasts(*record, in_.state.node(alloc.node_id()).get(), in_.now)) {
+        if (!survives_disconnect(*record, in_.state.node(alloc.node_id()).get(), in_.now)) {
             if (!replaced) {
                 s.lost.emplace(alloc.id(), record);
                 return;
@@ -147,9 +147,9 @@ class Reconciler {
             out_.disconnected.push_back(record);
             desired.set_disconnect(desired.disconnect() + 1);
         }
-        const auto end = given_up_at(*record, in_.now);
+        const auto end = disconnect_deadline(*record, in_.now);
         std::optional<int64_t> at;
-        if (end && !replaced) at = replace_time(alloc, group, cut_off_since(alloc, in_.now));
+        if (end && !replaced) at = replace_time(alloc, group, disconnected_since(alloc, in_.now));
         const bool due = at && *at - in_.now <= kRescheduleWindow;
         // A node that has reconnected is about to report the allocation, which most likely still runs.
         const bool replace = due && is_cut_off(in_.state.node(alloc.node_id()).get());

@@ -29,8 +29,8 @@ std::string kind_key(const model::Node& node) {
 }
 
 // A stored node never changes, and the roster keeps it alive: the same address means the same node.
-Roster next_roster(const Roster& last, const State& state) {
-    Roster out;
+NodeCache next_roster(const NodeCache& last, const State& state) {
+    NodeCache out;
     out.of = state.nodes;
     out.entries.reserve(state.nodes.size());
     std::unordered_map<std::string, size_t> numbers;
@@ -57,9 +57,9 @@ Roster next_roster(const Roster& last, const State& state) {
 
 }  // namespace
 
-std::shared_ptr<const Roster> roster_of(const State& state) {
-    thread_local auto last = std::make_shared<const Roster>();
-    if (!last->of.same_as(state.nodes)) last = std::make_shared<const Roster>(next_roster(*last, state));
+std::shared_ptr<const NodeCache> node_cache_of(const State& state) {
+    thread_local auto last = std::make_shared<const NodeCache>();
+    if (!last->of.same_as(state.nodes)) last = std::make_shared<const NodeCache>(next_roster(*last, state));
     return last;
 }
 

@@ -9,7 +9,7 @@
 
 namespace drover::server {
 
-struct Roster {
+struct NodeCache {
     struct Entry {
         NodePtr node;
         std::string_view id;
@@ -32,6 +32,6 @@ struct Roster {
 
 // Depends on the state alone. Each thread remembers its last one, and reads only the nodes that have changed
 // since.
-std::shared_ptr<const Roster> roster_of(const State& state);
+std::shared_ptr<const NodeCache> node_cache_of(const State& state);
 
 }  // namespace drover::server

@@ -15,7 +15,7 @@ namespace drover::server {
 namespace {
 
 std::string roster_text(const State& state) {
-    const auto roster = roster_of(state);
+    const auto roster = node_cache_of(state);
     std::string out;
     for (const auto& entry : roster->entries) {
         const auto& kind = roster->kinds[entry.kind];
@@ -26,7 +26,7 @@ std::string roster_text(const State& state) {
     return out;
 }
 
-TEST(Roster, FollowsTheNodes) {
+TEST(NodeCache, FollowsTheNodes) {
     std::mt19937 random(3);
     State state;
     for (int i = 0; i < 300; ++i) {

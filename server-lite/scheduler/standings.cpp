@@ -3,7 +3,7 @@
 
 namespace drover::server {
 
-void Standings::put(size_t node, size_t shelf, double score) {
+void NodeRanking::put(size_t node, size_t shelf, double score) {
     remove(node);
     if (shelf >= shelves_.size()) shelves_.resize(shelf + 1);
     auto& heap = shelves_[shelf];
@@ -12,7 +12,7 @@ void Standings::put(size_t node, size_t shelf, double score) {
     settle(heap, heap.size() - 1, {score, static_cast<uint32_t>(node)});
 }
 
-void Standings::remove(size_t node) {
+void NodeRanking::remove(size_t node) {
     auto& place = places_[node];
     if (place.shelf == kNowhere) return;
     auto& heap = shelves_[place.shelf];
@@ -23,7 +23,7 @@ void Standings::remove(size_t node) {
 }
 
 // Fills the hole at `at`: the item goes up or down from there until it stands right.
-void Standings::settle(std::vector<Item>& heap, size_t at, Item item) {
+void NodeRanking::settle(std::vector<Item>& heap, size_t at, Item item) {
     const auto move_in = [&](size_t from) {
         heap[at] = heap[from];
         places_[heap[at].node].at = static_cast<uint32_t>(at);

@@ -9,9 +9,9 @@
 
 namespace drover::server {
 
-class Standings {
+class NodeRanking {
  public:
-    explicit Standings(size_t nodes) : places_(nodes) {}
+    explicit NodeRanking(size_t nodes) : places_(nodes) {}
 
     void put(size_t node, size_t shelf, double score);  // also one that stands somewhere already
     void remove(size_t node);

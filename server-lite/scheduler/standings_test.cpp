@@ -8,10 +8,10 @@
 namespace drover::server {
 namespace {
 
-TEST(Standings, HaveTheBestFirstWhateverChanges) {
+TEST(NodeRanking, HaveTheBestFirstWhateverChanges) {
     constexpr size_t kNodes = 40, kShelves = 3;
     Seeded seeded(7);
-    Standings standings(kNodes);
+    NodeRanking standings(kNodes);
     std::map<size_t, std::pair<size_t, double>> plain;  // node -> shelf, score
     for (int step = 0; step < 3000; ++step) {
         const size_t changed = seeded.below(kNodes);

@@ -33,12 +33,12 @@ void settle(Work& work, const model::TaskGroup& group, const AllocPtr& record, S
     if (alloc.desired_transition().migrate())
         return stop(node && node_ready(*node) ? why::kMigrating : why::kNodeTainted);
     if (is_cut_off(node.get()) || is_unknown(alloc)) {
-        if (!outlasts(*record, node.get(), work.now)) return stop(why::kLost, model::kAllocClientLost);
+        if (!survives_disconnect(*record, node.get(), work.now)) return stop(why::kLost, model::kAllocClientLost);
         if (!is_unknown(alloc)) {
             work.out.plan.add_disconnected(alloc.id());
             desired.set_disconnect(desired.disconnect() + 1);
         }
-        if (const auto end = given_up_at(*record, work.now);
+        if (const auto end = disconnect_deadline(*record, work.now);
             end && lacks_follow_up(work.state, alloc, work.now))
             sorted.later.push_back({record, *end, model::kTriggerMaxDisconnectTimeout});
         return;

@@ -93,7 +93,7 @@ std::string full_name(const model::NodeDeviceResource& device) {
 
 // Why no node could ever give the devices; empty when one could.
 std::string device_trouble(const State& state, const model::RequestedDevice& request) {
-    const HardwareAsk::Option option{&request, model::size_in_mib(request.memory()).value_or(0)};
+    const HardwareRequest::Option option{&request, model::size_in_mib(request.memory()).value_or(0)};
     Names known;
     std::string most_name, incomparable;
     size_t most = 0;
@@ -153,7 +153,7 @@ void note_resources(const State& state, const Job& job, std::vector<std::string>
 
 }  // namespace
 
-void note_unmet(const State& state, const Job& job, bool reads_nodes, std::vector<std::string>& notes) {
+void note_unmet_requirements(const State& state, const Job& job, bool reads_nodes, std::vector<std::string>& notes) {
     if (state.config().pause_eval_broker())
         notes.push_back(
             "nothing is placed for now: the scheduler's configuration has the evaluation broker paused");

@@ -32,7 +32,7 @@ class UnmetTest : public ::testing::Test {
         state.config_rows.put(std::make_shared<const model::SchedulerConfiguration>(config_));
         if (with_node) state.nodes.put(std::make_shared<const model::Node>(node_));
         std::vector<std::string> out;
-        note_unmet(state, job_, /*reads_nodes=*/true, out);
+        note_unmet_requirements(state, job_, /*reads_nodes=*/true, out);
         return out;
     }
     std::string note() {

@@ -126,14 +126,14 @@ std::string VolumeMatch::give_csi(const Request& request, const model::Node& nod
     if (!model::csi_allows(*volume, claim.mode()))
         return fmt::format("not for {} with {}", claim.mode().access_mode(), claim.mode().attachment_mode());
     for (const auto& other : volume->claims())
-        if (other.job_id() != job_->id() && model::csi_claims_clash(claim, other))
+        if (other.job_id() != job_->id() && model::csi_claims_conflict(claim, other))
             return fmt::format("claimed by job {:?}", other.job_id());
     const auto& id = volume->plugin_id();
     const auto plugin = node.csi_node_plugins().find(id);
     if (plugin == node.csi_node_plugins().end()) return fmt::format("without its plugin {:?}", id);
     if (!plugin->second.healthy()) return fmt::format("with an unhealthy plugin {:?}", id);
     const auto& info = plugin->second.node_info();
-    if (!model::csi_reaches(*volume, info)) return "in another topology";
+    if (!model::csi_topology_matches(*volume, info)) return "in another topology";
     std::set<std::string> mounted = {key};
     for (const auto& [of, other] : usage.csi_volumes)
         if (of == id) mounted.insert(other);

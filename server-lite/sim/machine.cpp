@@ -81,11 +81,11 @@ void add_simulated_driver(model::Node& node, const std::string& name) {
     (*node.mutable_attributes())["driver." + name] = "1";
 }
 
-void Machine::switch_on() {
+void Machine::power_on() {
     if (!std::exchange(on_, true)) join();
 }
 
-void Machine::switch_off() {
+void Machine::power_off() {
     on_ = polls_ = reports_ = false;
     ++life_;
     polled_ = 0;

@@ -14,7 +14,7 @@
 namespace drover::server::sim {
 
 // What all machines of a cluster share.
-struct Site {
+struct Environment {
     Runtime& runtime;
     TimerQueue& timers;
     ports::ClusterPort& cluster;
@@ -45,11 +45,11 @@ class Machine {
     using Tasks = std::unordered_map<std::string_view, TaskPtr>;  // by id
 
     // It must outlive what it has put on the timers.
-    Machine(const Site& site, model::Node node) : site_(site), node_(std::move(node)) {}
+    Machine(const Environment& site, model::Node node) : site_(site), node_(std::move(node)) {}
 
-    void switch_on();
-    void switch_off();  // its tasks die; they begin anew after switch_on() if they are still wanted
-    void cut_off(bool cut) { cut_ = cut; }  // its tasks run on
+    void power_on();
+    void power_off();  // its tasks die; they begin anew after switch_on() if they are still wanted
+    void set_partitioned(bool cut) { cut_ = cut; }  // its tasks run on
     void fail(const std::string& alloc_id) { end(tasks_.at(alloc_id), "failed"); }
 
     const model::Node& node() const { return node_; }
@@ -76,7 +76,7 @@ class Machine {
     void report(const TaskPtr& task);
     void send_reports();
 
-    const Site& site_;
+    const Environment& site_;
     const model::Node node_;
     bool on_ = false, cut_ = false, polls_ = false, reports_ = false;
     uint64_t life_ = 0;  // what an earlier one has begun comes to nothing

@@ -62,11 +62,11 @@ struct Servers::One {
     bool leads() const { return core && core->leader(); }
 
     Wire wire;
-    Disk disk = Disk::Sound;
+    Disk disk = Disk::Healthy;
     bool dies = false;
     std::unique_ptr<raft::StateMachine> machine;
     std::unique_ptr<Core> core;  // null: it is dead
-    std::unique_ptr<Door> door;
+    std::unique_ptr<RpcRouter> door;
 };
 
 void Servers::Wire::send(const std::string& address, raft::Message message) {
@@ -111,7 +111,7 @@ Status Servers::revive(size_t which) {
     raft::RaftLogOptions of_log{.dir = options.data_dir.empty() ? "" : join_path(options.data_dir, "server"),
                                 .snapshot_threshold = options.snapshot_threshold,
                                 .trailing_entries = options.snapshot_threshold / 4,
-                                .founds = size() == 1,
+                                .bootstraps = size() == 1,
                                 .tick_ns = kSimulatedRaftTick};
     if (size() > 1) of_log.before_write = [this, &one] { return pass_disk(one); };
     one.dies = false;
@@ -121,7 +121,7 @@ Status Servers::revive(size_t which) {
     DROVER_TRY(auto log, raft::RaftLog::open(of_log, world_, &one.wire, *one.machine));
     DROVER_CHECK(core->start(std::move(log)));
     one.door =
-        std::make_unique<Door>(*core, [](const std::string& region) -> Result<std::vector<std::string>> {
+        std::make_unique<RpcRouter>(*core, [](const std::string& region) -> Result<std::vector<std::string>> {
             return make_error(Code::NotFound, "region {:?} is not simulated", region);
         });
     core->cluster = one.door.get();
@@ -141,7 +141,7 @@ void Servers::kill(size_t which) {
     one.core.reset();
 }
 
-void Servers::cut_off(size_t which, bool cut) {
+void Servers::set_partitioned(size_t which, bool cut) {
     servers_[which]->wire.cut = cut;
 }
 
@@ -193,7 +193,7 @@ void Servers::call(const google::protobuf::MethodDescriptor& method, std::shared
         const size_t first = world_.random() % size();
         for (size_t i = 0; i < size(); ++i)
             if (const auto& one = *servers_[(first + i) % size()]; one.leads())
-                return one.door->call(method, request, Door::kHopsMax, back,
+                return one.door->call(method, request, RpcRouter::kHopsMax, back,
                                       cancel);  // so it is not passed on
         back(Core::not_leading());
     });

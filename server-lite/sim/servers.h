@@ -29,9 +29,9 @@ class Servers final : public ports::ClusterPort {
     size_t size() const { return servers_.size(); }
     void kill(size_t which);
     Status revive(size_t which);
-    void cut_off(size_t which, bool cut);  // from the other servers
+    void set_partitioned(size_t which, bool cut);  // from the other servers
     // Until it is Sound again, what the log writes hangs, or is refused. A kill loses what hangs.
-    enum class Disk { Sound, Hanging, Full };
+    enum class Disk { Healthy, Hanging, Full };
     void set_disk(size_t which, Disk disk);
 
     std::vector<raft::Standing> standings() const;  // of those that live
@@ -42,7 +42,7 @@ class Servers final : public ports::ClusterPort {
 
     // Lets time pass until the answer is there.
     template <class Response, class Request>
-    Result<Response> ask(std::string_view method, Request request) {
+    Result<Response> call_sync(std::string_view method, Request request) {
         std::optional<Result<Response>> answer;
         ports::call<Response>(*this, method, std::move(request),
                               [&answer](Result<Response> result) { answer = std::move(result); });

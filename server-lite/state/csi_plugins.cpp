@@ -54,7 +54,7 @@ Result<model::CSIControllerInfo> csi_controller(const State& state, const std::s
     return make_error(Code::FailedPrecondition, "no node runs a controller of plugin {:?}", plugin_id);
 }
 
-model::CSIVolume shown_csi_volume(model::CSIVolume volume) {
+model::CSIVolume redacted_csi_volume(model::CSIVolume volume) {
     volume.clear_secrets();
     if (!volume.mount_options().mount_flags().empty()) {  // they may have a password
         volume.mutable_mount_options()->clear_mount_flags();

@@ -15,6 +15,6 @@ std::map<std::string, model::CSIPlugin> csi_plugins(const State& state);
 Result<model::CSIControllerInfo> csi_controller(const State& state, const std::string& plugin_id);
 
 // As callers of the API see it: without secrets and mount flags, with what follows from its claims.
-model::CSIVolume shown_csi_volume(model::CSIVolume volume);
+model::CSIVolume redacted_csi_volume(model::CSIVolume volume);
 
 }  // namespace drover::server

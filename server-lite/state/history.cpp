@@ -8,7 +8,7 @@ bool is_told(const Change& change) {
     bool told = false;
     visit(change, [&]<class T>(T, const auto* before, const auto* after) {
         if constexpr (HasEvents<T>)
-            told = !change.cause.empty() && before != after && (after || T::kTellsRemoval);
+            told = !change.cause.empty() && before != after && (after || T::kEmitsRemoval);
     });
     return told;
 }

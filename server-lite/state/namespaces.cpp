@@ -24,7 +24,7 @@ bool takes_quota(const AllocRecord& record) {
     return !record.brief.terminal();
 }
 
-Rows<Namespaces> first_namespaces() {
+Rows<Namespaces> initial_namespaces() {
     auto first = std::make_shared<model::Namespace>();
     first->set_name(std::string(model::kNamespaceDefault));
     first->set_description("Default shared namespace");
@@ -41,7 +41,7 @@ QuotaUse use_of_quota(const State& state, std::string_view quota) {
     return out;
 }
 
-std::vector<std::string> leftovers(const State& state, std::string_view ns) {
+std::vector<std::string> namespace_contents(const State& state, std::string_view ns) {
     std::vector<std::string> out;
     const auto note = [&](const auto& table, std::string what, const auto& is_left) {
         bool any = false;

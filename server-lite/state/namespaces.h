@@ -32,12 +32,12 @@ struct QuotaUse {
 bool takes_quota(const AllocRecord& record);
 
 // The namespace that there always is. Its create index is 0 until the first leader has written it.
-Rows<Namespaces> first_namespaces();
+Rows<Namespaces> initial_namespaces();
 
 // Of all the namespaces that have the quota.
 QuotaUse use_of_quota(const State& state, std::string_view quota);
 
 // In words: "non-terminal jobs"; none: it may be deleted.
-std::vector<std::string> leftovers(const State& state, std::string_view ns);
+std::vector<std::string> namespace_contents(const State& state, std::string_view ns);
 
 }  // namespace drover::server

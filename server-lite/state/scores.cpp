@@ -18,7 +18,7 @@ void add_score_part(model::AllocationMetric& metric, ScorePart part, double valu
     packed.add_values(value);
 }
 
-void spell_out_scores(model::AllocationMetric& metric) {
+void unpack_scores(model::AllocationMetric& metric) {
     static constexpr std::array kNames = {
         "binpack",   "devices",           "device-locality",         "device-packing", "device-otherwise",
         "numa",      "job-anti-affinity", "node-reschedule-penalty", "node-affinity",  "allocation-spread",

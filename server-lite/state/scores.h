@@ -25,6 +25,6 @@ enum class ScorePart {
 void add_score(model::AllocationMetric& metric, const std::string& node_id, double score);
 void add_score_part(model::AllocationMetric& metric, ScorePart part, double value);
 // Moves them to score_meta_data, where allocations of earlier versions have them already.
-void spell_out_scores(model::AllocationMetric& metric);
+void unpack_scores(model::AllocationMetric& metric);
 
 }  // namespace drover::server

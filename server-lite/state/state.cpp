@@ -268,7 +268,7 @@ model::Job full_job(const model::Job& job) {
 
 model::Allocation spelled_alloc(const AllocRecord& record) {
     model::Allocation out = record.alloc.whole();
-    if (out.has_metrics()) spell_out_scores(*out.mutable_metrics());
+    if (out.has_metrics()) unpack_scores(*out.mutable_metrics());
     return out;
 }
 

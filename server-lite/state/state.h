@@ -22,7 +22,7 @@ using AllocPtr = RowPtr<Allocs>;
 using DeploymentPtr = RowPtr<Deployments>;
 using SummaryPtr = RowPtr<Summaries>;
 using SubmissionPtr = RowPtr<Submissions>;
-using ServicePtr = RowPtr<Services>;
+using ServicePtr = RowPtr<ServiceRegistrations>;
 
 // Shares of a device are counted in so many parts. They are rounded down, so three thirds fit; what that
 // loses is far less than a MiB.
@@ -96,7 +96,7 @@ struct State {
     Rows<Allocs> allocs;
     Rows<Deployments> deployments;
     Rows<Config> config_rows;
-    Rows<Services> services;
+    Rows<ServiceRegistrations> services;
     Rows<Variables> variables;
     Rows<RootKeys> root_keys;
     Rows<Requests> requests;
@@ -106,7 +106,7 @@ struct State {
     Rows<AccessRoles> access_roles;
     Rows<AccessBootstrap> access_bootstrap;
     Rows<SigningKeys> signing_keys;
-    Rows<Namespaces> namespaces = first_namespaces();
+    Rows<Namespaces> namespaces = initial_namespaces();
     Rows<Quotas> quotas;
     Rows<AuthMethods> auth_methods;
     Rows<BindingRules> binding_rules;

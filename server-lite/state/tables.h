@@ -50,7 +50,7 @@ enum class TableId {
     Allocs,
     Deployments,
     Config,
-    Services,
+    ServiceRegistrations,
     Variables,
     RootKeys,
     Requests,
@@ -80,14 +80,14 @@ struct TableOf {
     static constexpr int kRecord = Record;
     enum Group : size_t {};
     static std::array<std::string, 0> groups(const R&) { return {}; }
-    static constexpr bool kTellsRemoval = false;
+    static constexpr bool kEmitsRemoval = false;
 };
 using EventKeys = std::vector<std::string>;
 
 struct Jobs : TableOf<model::Job, TableId::Jobs> {
     static std::string key(const Row& job) { return job_key(job.namespace_(), job.id()); }
     static constexpr std::string_view kTopic = "Job";
-    static constexpr bool kTellsRemoval = true;
+    static constexpr bool kEmitsRemoval = true;
     static EventKeys event_keys(const Row& job) { return {job.id()}; }
 };
 
@@ -122,7 +122,7 @@ struct Nodes : TableOf<model::Node, TableId::Nodes> {
     enum Group : size_t { BySecret };
     static std::array<std::string, 1> groups(const Row& node) { return {node.secret_id()}; }
     static constexpr std::string_view kTopic = "Node";
-    static constexpr bool kTellsRemoval = true;
+    static constexpr bool kEmitsRemoval = true;
     static EventKeys event_keys(const Row& node) { return {node.id()}; }
 };
 
@@ -155,7 +155,7 @@ struct Config : TableOf<model::SchedulerConfiguration, TableId::Config> {
 };
 
 // Instances of services, by id.
-struct Services : TableOf<model::ServiceRegistration, TableId::Services> {
+struct ServiceRegistrations : TableOf<model::ServiceRegistration, TableId::ServiceRegistrations> {
     static std::string key(const Row& service) { return service.id(); }
     enum Group : size_t { ByName, ByJob, ByAlloc, ByNode };
     static std::array<std::string, 4> groups(const Row& service) {
@@ -163,7 +163,7 @@ struct Services : TableOf<model::ServiceRegistration, TableId::Services> {
                 job_key(service.namespace_(), service.job_id()), service.alloc_id(), service.node_id()};
     }
     static constexpr std::string_view kTopic = "Service";
-    static constexpr bool kTellsRemoval = true;
+    static constexpr bool kEmitsRemoval = true;
     static EventKeys event_keys(const Row& service) {
         return {service.id(), service.job_id(), service.service_name()};
     }
@@ -269,7 +269,7 @@ struct Volumes : TableOf<model::HostVolume, TableId::Volumes, 29> {
 struct CsiVolumes : TableOf<model::CSIVolume, TableId::CsiVolumes, 30> {
     static std::string key(const Row& volume) { return pair_key(volume.namespace_(), volume.id()); }
     static constexpr std::string_view kTopic = "CSIVolume";
-    static constexpr bool kTellsRemoval = true;
+    static constexpr bool kEmitsRemoval = true;
     static EventKeys event_keys(const Row& volume) {
         return {volume.id(), volume.name(), volume.plugin_id()};
     }
@@ -282,7 +282,7 @@ struct NodePools : TableOf<model::NodePool, TableId::NodePools, 31> {
 
 // In the order of their ids.
 using Tables =
-    std::tuple<Jobs, Versions, Submissions, Summaries, Evals, Nodes, Allocs, Deployments, Config, Services,
+    std::tuple<Jobs, Versions, Submissions, Summaries, Evals, Nodes, Allocs, Deployments, Config, ServiceRegistrations,
                Variables, RootKeys, Requests, Autopilot, AccessPolicies, AccessTokens, AccessRoles,
                AccessBootstrap, SigningKeys, Namespaces, Quotas, AuthMethods, BindingRules, OneTimeTokens,
                PeriodicLaunches, Scaling, Volumes, CsiVolumes, NodePools>;

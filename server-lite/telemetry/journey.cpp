@@ -21,13 +21,13 @@ struct TraceSpan {
 
 // The first is the whole, the others are its parts. What a client's clock said is kept between what the
 // servers' clocks said before and after, so that no span ends before it begins.
-std::vector<TraceSpan> spans_of(const Journey& journey, const model::Allocation& alloc) {
+std::vector<TraceSpan> spans_of(const AllocTrace& journey, const model::Allocation& alloc) {
     const int64_t placed = alloc.create_time();
     const int64_t known = std::max(alloc.modify_time(), placed);
-    const int64_t asked = std::min(journey.origin.asked, placed);
+    const int64_t requested = std::min(journey.origin.requested, placed);
     std::vector<TraceSpan> spans;
     spans.push_back({"submit to running",
-                     asked,
+                     requested,
                      known,
                      {{"drover.namespace", alloc.namespace_()},
                       {"drover.job", alloc.job_id()},
@@ -38,11 +38,11 @@ std::vector<TraceSpan> spans_of(const Journey& journey, const model::Allocation&
                       {"drover.node.id", alloc.node_id()},
                       {"drover.node.name", alloc.node_name()}},
                      alloc.client_status() == model::kAllocClientFailed});
-    int64_t scheduled = asked;
+    int64_t scheduled = requested;
     if (journey.origin.blocked != 0) {
-        const int64_t blocked = std::clamp(journey.origin.blocked, asked, placed);
+        const int64_t blocked = std::clamp(journey.origin.blocked, requested, placed);
         scheduled = std::clamp(placed - alloc.metrics().allocation_time(), blocked, placed);
-        spans.push_back({"scheduling", asked, blocked});
+        spans.push_back({"scheduling", requested, blocked});
         spans.push_back({"waiting for room", blocked, scheduled});
     }
     spans.push_back({"scheduling", scheduled, placed});
@@ -73,7 +73,7 @@ void append_attributes(std::string& out, const decltype(TraceSpan::attributes)& 
     out += ']';
 }
 
-void append_trace(std::string& out, const Journey& journey) {
+void append_trace(std::string& out, const AllocTrace& journey) {
     const auto alloc = journey.alloc->alloc.whole();
     const auto trace = replace_all(alloc.id(), "-", "");
     const uint64_t root = fnv64(trace.data(), trace.size());
@@ -92,7 +92,7 @@ void append_trace(std::string& out, const Journey& journey) {
 
 }  // namespace
 
-std::string otlp_json(std::span<const Journey> journeys, const std::string& region,
+std::string otlp_json(std::span<const AllocTrace> journeys, const std::string& region,
                       const std::string& server) {
     std::string out = R"({"resourceSpans":[{"resource":{)";
     append_attributes(out, {{"service.name", "drover"},

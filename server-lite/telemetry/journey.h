@@ -12,18 +12,18 @@ namespace drover::server {
 
 // Unix ns.
 struct Origin {
-    int64_t asked = 0;    // the first evaluation was made, or was due
+    int64_t requested = 0;    // the first evaluation was made, or was due
     int64_t blocked = 0;  // it found no room; 0: it did
     std::string trigger;
 };
 
-struct Journey {
+struct AllocTrace {
     AllocPtr alloc;  // as it was when it ceased to be pending
     Origin origin;
 };
 
 // The body of a request to /v1/traces. Names and times only: no text of a job or of an error is in it.
-std::string otlp_json(std::span<const Journey> journeys, const std::string& region,
+std::string otlp_json(std::span<const AllocTrace> journeys, const std::string& region,
                       const std::string& server);
 
 }  // namespace drover::server

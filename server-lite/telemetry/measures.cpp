@@ -30,19 +30,19 @@ constexpr std::array kTimerNames = {"nomad.broker.wait_time",
 constexpr std::array kLatencyNames = {"nomad.placement.latency_seconds", "nomad.start.latency_seconds"};
 constexpr std::array kCountNames = {"raft.state.leader", "nomad.plan.node_rejected", "nomad.traces.sent",
                                     "nomad.traces.dropped"};
-static_assert(kTimerNames.size() == static_cast<size_t>(Measures::Timer::End));
-static_assert(kLatencyNames.size() == static_cast<size_t>(Measures::Latency::End));
-static_assert(kCountNames.size() == static_cast<size_t>(Measures::Count::End));
+static_assert(kTimerNames.size() == static_cast<size_t>(ServerMetrics::Timer::End));
+static_assert(kLatencyNames.size() == static_cast<size_t>(ServerMetrics::Latency::End));
+static_assert(kCountNames.size() == static_cast<size_t>(ServerMetrics::Count::End));
 
 }  // namespace
 
-Measures::Timer Measures::scheduling(std::string_view job_type) {
+ServerMetrics::Timer ServerMetrics::scheduling(std::string_view job_type) {
     if (job_type == model::kJobTypeBatch) return Timer::ScheduleBatch;
     if (job_type == model::kJobTypeSystem) return Timer::ScheduleSystem;
     return job_type == model::kJobTypeSysBatch ? Timer::ScheduleSysBatch : Timer::ScheduleService;
 }
 
-void Measures::took(Timer timer, int64_t ns) {
+void ServerMetrics::observe(Timer timer, int64_t ns) {
     const Sample sample{runtime_.mono_now(), std::max<int64_t>(ns, 0)};
     const std::lock_guard lock(mutex_);
     auto& summary = summaries_[static_cast<size_t>(timer)];
@@ -51,11 +51,11 @@ void Measures::took(Timer timer, int64_t ns) {
     summary.sum_ms += static_cast<double>(sample.ns) / kMillisecond;
 }
 
-void Measures::since(Timer timer, int64_t mono) {
-    took(timer, runtime_.mono_now() - mono);
+void ServerMetrics::since(Timer timer, int64_t mono) {
+    observe(timer, runtime_.mono_now() - mono);
 }
 
-void Measures::took(Latency latency, int64_t ns) {
+void ServerMetrics::observe(Latency latency, int64_t ns) {
     const double seconds = static_cast<double>(std::max<int64_t>(ns, 0)) / kSecond;
     const auto bucket = std::ranges::lower_bound(kBoundsSeconds, seconds) - kBoundsSeconds.begin();
     const std::lock_guard lock(mutex_);
@@ -64,7 +64,7 @@ void Measures::took(Latency latency, int64_t ns) {
     histogram.sum_seconds += seconds;
 }
 
-void Measures::write(cluster::MetricsResponse& out) const {
+void ServerMetrics::write(cluster::MetricsResponse& out) const {
     for (size_t i = 0; i < summaries_.size(); ++i) write_summary(i, out);
     for (size_t i = 0; i < histograms_.size(); ++i) write_histogram(i, out);
     for (size_t i = 0; i < counts_.size(); ++i)
@@ -75,7 +75,7 @@ void Measures::write(cluster::MetricsResponse& out) const {
     ports::add_counter(out, "raft.apply", {}, summaries_[static_cast<size_t>(Timer::Commit)].count);
 }
 
-void Measures::write_summary(size_t index, cluster::MetricsResponse& out) const {
+void ServerMetrics::write_summary(size_t index, cluster::MetricsResponse& out) const {
     std::unique_lock lock(mutex_);
     auto summary = summaries_[index];
     lock.unlock();
@@ -96,7 +96,7 @@ void Measures::write_summary(size_t index, cluster::MetricsResponse& out) const 
     ports::add_counter(out, name + ".count", {}, summary.count);
 }
 
-void Measures::write_histogram(size_t index, cluster::MetricsResponse& out) const {
+void ServerMetrics::write_histogram(size_t index, cluster::MetricsResponse& out) const {
     std::unique_lock lock(mutex_);
     const auto histogram = histograms_[index];
     lock.unlock();

@@ -17,7 +17,7 @@ namespace drover::server {
 
 class Runtime;
 
-class Measures {
+class ServerMetrics {
  public:
     // Shown as summaries in milliseconds, with the quantiles of the last minute.
     enum class Timer {
@@ -39,12 +39,12 @@ class Measures {
     enum class Latency { Placement, Start, End };
     enum class Count { Terms, NodesRejected, TracesSent, TracesDropped, End };
 
-    explicit Measures(Runtime& runtime) : runtime_(runtime) {}
+    explicit ServerMetrics(Runtime& runtime) : runtime_(runtime) {}
     static Timer scheduling(std::string_view job_type);
 
-    void took(Timer timer, int64_t ns);
+    void observe(Timer timer, int64_t ns);
     void since(Timer timer, int64_t mono);
-    void took(Latency latency, int64_t ns);
+    void observe(Latency latency, int64_t ns);
     void add(Count count, uint64_t more = 1) { counts_[static_cast<size_t>(count)] += more; }
     void set_last_backup(int64_t unix_ns) { last_backup_ = unix_ns; }
 

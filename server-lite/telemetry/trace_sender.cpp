@@ -21,7 +21,7 @@ std::string traces_url(std::string endpoint) {
 
 }  // namespace
 
-TraceSender::TraceSender(Runtime& runtime, Measures& measures, const agentconfig::AgentConfig& config)
+TraceSender::TraceSender(Runtime& runtime, ServerMetrics& measures, const agentconfig::AgentConfig& config)
     : measures_(measures),
       url_(traces_url(config.telemetry().otlp_endpoint())),
       region_(config.region()),
@@ -33,11 +33,11 @@ void TraceSender::stop() {
     pool_->stop();
 }
 
-void TraceSender::send(std::vector<Journey> journeys) {
+void TraceSender::send(std::vector<AllocTrace> journeys) {
     {
         const std::lock_guard lock(mutex_);
         const size_t taken = std::min(journeys.size(), kTracesQueuedMax - queue_.size());
-        measures_.add(Measures::Count::TracesDropped, journeys.size() - taken);
+        measures_.add(ServerMetrics::Count::TracesDropped, journeys.size() - taken);
         for (size_t i = 0; i < taken; ++i) queue_.push_back(std::move(journeys[i]));
         if (std::exchange(draining_, true)) return;
     }
@@ -46,7 +46,7 @@ void TraceSender::send(std::vector<Journey> journeys) {
 
 void TraceSender::drain() {
     while (!canceller_.cancelled()) {
-        std::vector<Journey> batch;
+        std::vector<AllocTrace> batch;
         {
             const std::lock_guard lock(mutex_);
             for (; !queue_.empty() && batch.size() < kTracesAtOnceMax; queue_.pop_front())
@@ -59,11 +59,11 @@ void TraceSender::drain() {
             log::warn("server.traces", "traces are dropped until the collector takes them",
                       {{"error", sent.error().message()}});
         failing_ = !sent;
-        measures_.add(sent ? Measures::Count::TracesSent : Measures::Count::TracesDropped, batch.size());
+        measures_.add(sent ? ServerMetrics::Count::TracesSent : ServerMetrics::Count::TracesDropped, batch.size());
     }
 }
 
-Status TraceSender::deliver(std::span<const Journey> batch) {
+Status TraceSender::deliver(std::span<const AllocTrace> batch) {
     http::Request request;
     request.method = "POST";
     request.url = url_;

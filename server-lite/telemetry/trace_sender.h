@@ -16,28 +16,28 @@ class AgentConfig;
 
 namespace drover::server {
 
-class Measures;
+class ServerMetrics;
 
 class TraceSender {
  public:
-    TraceSender(Runtime& runtime, Measures& measures, const agentconfig::AgentConfig& config);
+    TraceSender(Runtime& runtime, ServerMetrics& measures, const agentconfig::AgentConfig& config);
     ~TraceSender() { stop(); }
     void stop();  // without waiting for the collector
 
-    void send(std::vector<Journey> journeys);
+    void send(std::vector<AllocTrace> journeys);
 
  private:
     void drain();
-    Status deliver(std::span<const Journey> batch);
+    Status deliver(std::span<const AllocTrace> batch);
 
-    Measures& measures_;
+    ServerMetrics& measures_;
     const std::string url_, region_, server_;
     const http::Client client_;
     http::Canceller canceller_;
     const std::unique_ptr<WorkPool> pool_;
     bool failing_ = false;  // of drain() alone
     std::mutex mutex_;
-    std::deque<Journey> queue_;
+    std::deque<AllocTrace> queue_;
     bool draining_ = false;
 };
 

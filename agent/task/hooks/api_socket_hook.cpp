@@ -15,7 +15,7 @@ Status api_socket_hook(TaskContext& context) {
     const auto& task = context.task->name();
     auto listening = listen_in(context.dir.task(task) + "/secrets", "api.sock");
     auto place = listening ? context.sockets->add(std::move(*listening), context.alloc->id() + "/" + task)
-                           : Result<ports::TaskSockets::Place>(std::move(listening).error());
+                           : Result<ports::TaskSockets::Registration>(std::move(listening).error());
     if (place) {
         context.api_socket = std::move(*place);
         return {};

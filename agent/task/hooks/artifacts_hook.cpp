@@ -76,7 +76,7 @@ int64_t turn_came_ns(const client::TaskRecord& record) {
     return std::max(record.resume_at_ns(), events.empty() ? INT64_MAX : events.begin()->time());
 }
 
-class ArtifactsHook final : public LifeHook, public std::enable_shared_from_this<ArtifactsHook> {
+class ArtifactsHook final : public LifecycleHook, public std::enable_shared_from_this<ArtifactsHook> {
  public:
     explicit ArtifactsHook(TaskControl& control) : control_(control) {
         for (const std::string& number : split(control_.remembered(kName), ','))
@@ -141,7 +141,7 @@ class ArtifactsHook final : public LifeHook, public std::enable_shared_from_this
 
 }  // namespace
 
-std::shared_ptr<LifeHook> make_artifacts_hook(TaskControl& control) {
+std::shared_ptr<LifecycleHook> make_artifacts_hook(TaskControl& control) {
     if (control.context()->task->artifacts_size() == 0) return nullptr;
     return std::make_shared<ArtifactsHook>(control);
 }

@@ -43,7 +43,7 @@ void add_envoy_settings(TaskContext& context, const std::string& cluster) {
     context.node = std::move(node);
 }
 
-class ConnectHook final : public LifeHook, public std::enable_shared_from_this<ConnectHook> {
+class ConnectHook final : public LifecycleHook, public std::enable_shared_from_this<ConnectHook> {
     // A callback for any thread, heard only while this prestart is under way.
     template <class F>
     auto later(F f) {
@@ -106,7 +106,7 @@ class ConnectHook final : public LifeHook, public std::enable_shared_from_this<C
     bool is_native() const { return role_ == "native"; }
     const char* socket_name() const { return is_native() ? "consul_http.sock" : "consul_grpc.sock"; }
 
-    Result<Offer> offer(ServiceSet::Since since) {
+    Result<ResolvedService> offer(ServiceSet::Since since) {
         const auto context = control_.context();
         const auto* service = model::connect_service_of(*context->group, *context->task);
         if (service == nullptr || !consul_)
@@ -117,7 +117,7 @@ class ConnectHook final : public LifeHook, public std::enable_shared_from_this<C
                                 .group = *context->group,
                                 .node = *context->node,
                                 .fill = [&env](std::string_view text) { return interpolate(text, env); }};
-        DROVER_TRY(auto made, make_mesh_offer(*service, workload));
+        DROVER_TRY(auto made, resolve_mesh_service(*service, workload));
         if (context->network && !relay_) {
             DROVER_TRY(auto listening,
                        listen_in(context->dir.task(context->task->name()) + "/secrets", socket_name()));
@@ -173,7 +173,7 @@ class ConnectHook final : public LifeHook, public std::enable_shared_from_this<C
 
     // Only at the task's first start: one of an older job that starts again must not bring back its
     // listeners.
-    void write_entry(const Offer& offer, const std::string& token) {
+    void write_entry(const ResolvedService& offer, const std::string& token) {
         auto entry = gateway_entry(offer.spec);
         if (entry.empty() || !control_.remembered("connect").empty()) return prepare(offer, token);
         consul_->call(
@@ -186,7 +186,7 @@ class ConnectHook final : public LifeHook, public std::enable_shared_from_this<C
             }));
     }
 
-    void prepare(const Offer& offer, const std::string& token) {
+    void prepare(const ResolvedService& offer, const std::string& token) {
         auto& context = *control_.context();
         std::function<Result<MeshAccess>()> make;
         if (is_native()) {
@@ -217,7 +217,7 @@ class ConnectHook final : public LifeHook, public std::enable_shared_from_this<C
                });
     }
 
-    EnvoyStart envoy_start(const Offer& offer, const std::string& token) {
+    EnvoyStart envoy_start(const ResolvedService& offer, const std::string& token) {
         const auto& context = *control_.context();
         const auto& tasks = context.group->tasks();
         const auto place = std::ranges::find(tasks, context.task->name(), &model::Task::name) - tasks.begin();
@@ -239,7 +239,7 @@ class ConnectHook final : public LifeHook, public std::enable_shared_from_this<C
         if (!context.task->env().contains(name)) context.env.env[name] = context.config.env[name] = value;
     }
 
-    void report(const Result<Offer>& made) {
+    void report(const Result<ResolvedService>& made) {
         if (!made) control_.show(events::hook_failed(unix_now(), "connect: " + made.error().message()));
     }
 
@@ -263,7 +263,7 @@ class ConnectHook final : public LifeHook, public std::enable_shared_from_this<C
 
 }  // namespace
 
-std::shared_ptr<LifeHook> make_connect_hook(TaskControl& control) {
+std::shared_ptr<LifecycleHook> make_connect_hook(TaskControl& control) {
     const auto& context = *control.context();
     const auto* service = model::connect_service_of(*context.group, *context.task);
     if (service == nullptr || control.agent().services == nullptr) return nullptr;

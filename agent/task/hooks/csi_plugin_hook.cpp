@@ -18,7 +18,7 @@ constexpr auto kProbeAtFirst = std::chrono::milliseconds(200);
 constexpr auto kProbeWhenIll = std::chrono::milliseconds(2000);
 constexpr auto kProbeWhenWell = std::chrono::milliseconds(30'000);
 
-class CsiPluginHook final : public LifeHook, public std::enable_shared_from_this<CsiPluginHook> {
+class CsiPluginHook final : public LifecycleHook, public std::enable_shared_from_this<CsiPluginHook> {
  public:
     CsiPluginHook(TaskControl& control, const TaskContext& context)
         : control_(control),
@@ -133,7 +133,7 @@ class CsiPluginHook final : public LifeHook, public std::enable_shared_from_this
 
 }  // namespace
 
-std::shared_ptr<LifeHook> make_csi_plugin_hook(TaskControl& control) {
+std::shared_ptr<LifecycleHook> make_csi_plugin_hook(TaskControl& control) {
     const auto& context = *control.context();
     if (!context.task->has_csi_plugin_config() || !control.agent().csi) return nullptr;
     return std::make_shared<CsiPluginHook>(control, context);

@@ -9,7 +9,7 @@
 namespace drover::agent {
 namespace {
 
-class DeviceHealthHook final : public LifeHook, public std::enable_shared_from_this<DeviceHealthHook> {
+class DeviceHealthHook final : public LifecycleHook, public std::enable_shared_from_this<DeviceHealthHook> {
  public:
     DeviceHealthHook(TaskControl& control, model::AllocatedTaskResources given)
         : control_(control), given_(std::move(given)), timer_(control.strand()) {}
@@ -41,7 +41,7 @@ class DeviceHealthHook final : public LifeHook, public std::enable_shared_from_t
 
 }  // namespace
 
-std::shared_ptr<LifeHook> make_device_health_hook(TaskControl& control) {
+std::shared_ptr<LifecycleHook> make_device_health_hook(TaskControl& control) {
     const auto& context = *control.context();
     const auto& tasks = context.alloc->allocated_resources().tasks();
     const auto given = tasks.find(context.task->name());

@@ -107,7 +107,7 @@ struct Hook {
     bool again_to_recover;  // also run (without side effects) to rebuild the config of a running task
     Status (*run)(TaskContext&);
     // Instead of `run`; null when this task has nothing for it.
-    std::shared_ptr<LifeHook> (*make)(TaskControl&) = nullptr;
+    std::shared_ptr<LifecycleHook> (*make)(TaskControl&) = nullptr;
 };
 
 std::span<const Hook> task_hooks();  // in order
@@ -124,17 +124,17 @@ Status logs_hook(TaskContext& context);
 Status api_socket_hook(TaskContext& context);
 Status network_hook(TaskContext& context);
 Status dispatch_payload_hook(TaskContext& context);
-std::shared_ptr<LifeHook> make_csi_plugin_hook(TaskControl& control);
-std::shared_ptr<LifeHook> make_device_health_hook(TaskControl& control);
-std::shared_ptr<LifeHook> make_identity_hook(TaskControl& control);
-std::shared_ptr<LifeHook> make_vault_hook(TaskControl& control);
-std::shared_ptr<LifeHook> make_consul_hook(TaskControl& control);
-std::shared_ptr<LifeHook> make_connect_hook(TaskControl& control);
-std::shared_ptr<LifeHook> make_secrets_hook(TaskControl& control);
-std::shared_ptr<LifeHook> make_artifacts_hook(TaskControl& control);
-std::shared_ptr<LifeHook> make_services_hook(TaskControl& task);
+std::shared_ptr<LifecycleHook> make_csi_plugin_hook(TaskControl& control);
+std::shared_ptr<LifecycleHook> make_device_health_hook(TaskControl& control);
+std::shared_ptr<LifecycleHook> make_identity_hook(TaskControl& control);
+std::shared_ptr<LifecycleHook> make_vault_hook(TaskControl& control);
+std::shared_ptr<LifecycleHook> make_consul_hook(TaskControl& control);
+std::shared_ptr<LifecycleHook> make_connect_hook(TaskControl& control);
+std::shared_ptr<LifecycleHook> make_secrets_hook(TaskControl& control);
+std::shared_ptr<LifecycleHook> make_artifacts_hook(TaskControl& control);
+std::shared_ptr<LifecycleHook> make_services_hook(TaskControl& task);
 
-std::shared_ptr<LifeHook> make_templates_hook(TaskControl& control);
+std::shared_ptr<LifecycleHook> make_templates_hook(TaskControl& control);
 
 // What logs_hook has made in and beside `fifo_dir`, once logd has let go of it.
 void remove_fifos(const std::string& fifo_dir, const std::string& task);

@@ -25,7 +25,7 @@ namespace {
 constexpr const char* kIdentityHook = "identity";
 constexpr int64_t kAskAgainMinNs = kSecond, kAskAgainMaxNs = 15 * kSecond;
 
-class IdentityHook final : public LifeHook, public std::enable_shared_from_this<IdentityHook> {
+class IdentityHook final : public LifecycleHook, public std::enable_shared_from_this<IdentityHook> {
  public:
     explicit IdentityHook(TaskControl& control)
         : control_(control),
@@ -263,7 +263,7 @@ class IdentityHook final : public LifeHook, public std::enable_shared_from_this<
 
 }  // namespace
 
-std::shared_ptr<LifeHook> make_identity_hook(TaskControl& control) {
+std::shared_ptr<LifecycleHook> make_identity_hook(TaskControl& control) {
     const auto& task = *control.context()->task;
     const auto wanted = [](const model::WorkloadIdentity& block) { return block.env() || block.file(); };
     if (!wanted(task.identity()) && std::none_of(task.identities().begin(), task.identities().end(), wanted))

@@ -13,14 +13,14 @@ TaskStore task_store(TaskControl& control) {
     return {control.agent().tokens, {context.alloc->id(), context.task->name()}};
 }
 
-void notify_task(TaskControl& control, std::weak_ptr<LifeHook> hook, const TaskChange& change) {
+void notify_task(TaskControl& control, std::weak_ptr<LifecycleHook> hook, const TaskChange& change) {
     if (control.record().phase() != client::RUNNING) return;
     if (change.mode == "restart") {
         if (!control.record().restart_requested()) control.restart(change.reason, false);
         return;
     }
     auto done =
-        callback_on(control.strand(), std::move(hook), [&control, change](LifeHook&, const Status& sent) {
+        callback_on(control.strand(), std::move(hook), [&control, change](LifecycleHook&, const Status& sent) {
             if (!sent && plugin_lost(sent.error())) return;
             for (const auto& [key, time] : change.pending) task_store(control).acknowledge(key, time);
             if (!sent)

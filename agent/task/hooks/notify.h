@@ -10,7 +10,7 @@
 
 namespace drover::agent {
 
-class LifeHook;
+class LifecycleHook;
 class TaskControl;
 
 TaskStore task_store(TaskControl& control);
@@ -25,6 +25,6 @@ struct TaskChange {
 
 // A restart stays pending until the hook's next prestart acknowledges it. So does any change while the task
 // or its driver is not running: `hook` repeats the call in running().
-void notify_task(TaskControl& control, std::weak_ptr<LifeHook> hook, const TaskChange& change);
+void notify_task(TaskControl& control, std::weak_ptr<LifecycleHook> hook, const TaskChange& change);
 
 }  // namespace drover::agent

@@ -20,8 +20,8 @@
 namespace drover::agent {
 namespace {
 
-using templates::Answer;
-using templates::Question;
+using templates::DependencyData;
+using templates::Dependency;
 
 constexpr auto kAskAgain = std::chrono::seconds(2);
 
@@ -37,10 +37,10 @@ const model::MapValue* part(const model::MapValue& map, const char* name) {
 }
 
 // What the answer holds: a variable's items; of Vault the data, which KV version 2 has one level deeper.
-Result<std::map<std::string, std::string>> values_of(const Question& question, const Answer& answer) {
+Result<std::map<std::string, std::string>> values_of(const Dependency& question, const DependencyData& answer) {
     auto json = model::json::parse_value(answer.text);
     if (!json) return std::move(json).error();
-    const bool of_vault = question.kind == Question::Kind::VaultSecret;
+    const bool of_vault = question.kind == Dependency::Kind::VaultSecret;
     const auto* values = part(json->map_value(), of_vault ? "data" : "Items");
     if (of_vault && values != nullptr && part(*values, "metadata") != nullptr)
         if (const auto* inner = part(*values, "data")) values = inner;
@@ -66,9 +66,9 @@ bool chooses_code(std::string_view name) {
            std::ranges::any_of(kBeginnings, [&](std::string_view one) { return name.starts_with(one); });
 }
 
-Result<oneshot::Texts> plugin_environment(const model::Secret& block, const model::Allocation& alloc,
+Result<oneshot::StringMap> plugin_environment(const model::Secret& block, const model::Allocation& alloc,
                                           const TaskEnv& env) {
-    oneshot::Texts out;
+    oneshot::StringMap out;
     for (const auto& [name, value] : block.env()) {
         if (name.empty() || name.find_first_of(std::string_view("=\0", 2)) != std::string::npos)
             return make_error(Code::InvalidArgument, "env has {:?}, which is no name of a variable", name);
@@ -98,7 +98,7 @@ class SecretCalls final : public boost::asio::execution_context::service {
     std::unique_ptr<PluginCalls> calls_ = std::make_unique<PluginCalls>();
 };
 
-class SecretsHook final : public LifeHook, public std::enable_shared_from_this<SecretsHook> {
+class SecretsHook final : public LifecycleHook, public std::enable_shared_from_this<SecretsHook> {
  public:
     explicit SecretsHook(TaskControl& control) : control_(control), timer_(control.strand()) {}
     ~SecretsHook() override { *over_ = true; }
@@ -114,7 +114,7 @@ class SecretsHook final : public LifeHook, public std::enable_shared_from_this<S
         if (missing_.empty()) return ask_plugins_from(0);
         follower_ =
             follow_for_task(control_, SourceUse::SecretBlocks,
-                            [weak = weak_from_this()](const Question& question, Result<Answer> answer) {
+                            [weak = weak_from_this()](const Dependency& question, Result<DependencyData> answer) {
                                 if (const auto self = weak.lock())
                                     self->answered(question, std::move(answer));
                             });
@@ -123,13 +123,13 @@ class SecretsHook final : public LifeHook, public std::enable_shared_from_this<S
     void cancel() override { finish(make_error(Code::Cancelled, "the task is to end")); }
 
  private:
-    static Question question_of(const model::Secret& block, const TaskContext& context) {
+    static Dependency question_of(const model::Secret& block, const TaskContext& context) {
         const auto path = interpolate(block.path(), context.env);
-        if (block.provider() == "vault") return Question{.kind = Question::Kind::VaultSecret, .name = path};
+        if (block.provider() == "vault") return Dependency{.kind = Dependency::Kind::VaultSecret, .name = path};
         const auto& config = block.config().fields();
         const auto space = config.find("namespace");
         const auto& own = context.alloc->namespace_();
-        return Question{.kind = Question::Kind::Variable,
+        return Dependency{.kind = Dependency::Kind::Variable,
                         .name = path,
                         .place = space != config.end() ? space->second.string_value()
                                  : own.empty()         ? "default"
@@ -152,26 +152,26 @@ class SecretsHook final : public LifeHook, public std::enable_shared_from_this<S
         }
     }
 
-    void answered(const Question& question, Result<Answer> answer) {
+    void answered(const Dependency& question, Result<DependencyData> answer) {
         const auto found = missing_.find(question);
         if (!done_ || found == missing_.end()) return;
         const bool known = known_.contains(question);
         if (!answer && answer.error().retry() == Retry::No && !known)
             return finish(std::move(answer).error());
-        if (answer && answer->state == Answer::State::Here) {
+        if (answer && answer->state == DependencyData::State::Present) {
             auto values = values_of(question, *answer);
             if (!values) return finish(std::move(values).error());
             known_[question] = std::move(*values);
         } else if (!known) {
             if (!answer) return wait(question, answer.error().message());
-            return wait(question, answer->state == Answer::State::Unknown ? answer->text : "there is none");
+            return wait(question, answer->state == DependencyData::State::Unknown ? answer->text : "there is none");
         }
         missing_.erase(found);
         if (missing_.empty()) ask_plugins_from(0);
     }
 
     // The follower goes on with what is not there yet; after an error it has to be asked again.
-    void wait(const Question& question, const std::string& why) {
+    void wait(const Dependency& question, const std::string& why) {
         const auto text =
             fmt::format("Waits for secret {}: {}",
                         join({missing_[question].begin(), missing_[question].end()}, ", "), why);
@@ -204,7 +204,7 @@ class SecretsHook final : public LifeHook, public std::enable_shared_from_this<S
             .environment = std::move(*environment),
             .given_up = [calls, over = over_] { return *over || calls->ending(); }};
         auto answer = callback_on(control_.strand(), weak_from_this(),
-                                  [number, over = over_](SecretsHook& self, Result<oneshot::Texts> got) {
+                                  [number, over = over_](SecretsHook& self, Result<oneshot::StringMap> got) {
                                       if (!*over) self.fetched(number, std::move(got));
                                   });
         calls->run([call, path = interpolate(block.path(), env), answer]() mutable {
@@ -212,7 +212,7 @@ class SecretsHook final : public LifeHook, public std::enable_shared_from_this<S
         });
     }
 
-    void fetched(int number, Result<oneshot::Texts> got) {
+    void fetched(int number, Result<oneshot::StringMap> got) {
         const auto& context = *control_.context();
         const auto name = context.task->secrets(number).name();
         if (got) {
@@ -258,10 +258,10 @@ class SecretsHook final : public LifeHook, public std::enable_shared_from_this<S
 
     TaskControl& control_;
     boost::asio::steady_timer timer_;
-    std::shared_ptr<Follower> follower_;
-    std::map<Question, std::set<std::string>> missing_;  // and the blocks that ask for it
-    std::map<Question, std::map<std::string, std::string>> known_;
-    std::map<std::string, oneshot::Texts> of_plugins_;  // by the block's name
+    std::shared_ptr<DependencyWatcher> follower_;
+    std::map<Dependency, std::set<std::string>> missing_;  // and the blocks that ask for it
+    std::map<Dependency, std::map<std::string, std::string>> known_;
+    std::map<std::string, oneshot::StringMap> of_plugins_;  // by the block's name
     // Of the last prestart; the threads that wait for its plugins look at it.
     std::shared_ptr<std::atomic<bool>> over_ = std::make_shared<std::atomic<bool>>(true);
     std::string told_;
@@ -270,7 +270,7 @@ class SecretsHook final : public LifeHook, public std::enable_shared_from_this<S
 
 }  // namespace
 
-std::shared_ptr<LifeHook> make_secrets_hook(TaskControl& control) {
+std::shared_ptr<LifecycleHook> make_secrets_hook(TaskControl& control) {
     if (control.context()->task->secrets().empty()) return nullptr;
     return std::make_shared<SecretsHook>(control);
 }

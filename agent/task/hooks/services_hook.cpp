@@ -13,7 +13,7 @@
 namespace drover::agent {
 namespace {
 
-class ServicesHook final : public LifeHook {
+class ServicesHook final : public LifecycleHook {
  public:
     explicit ServicesHook(TaskControl& task) : task_(task), services_(services_of_task(task)) {}
 
@@ -27,7 +27,7 @@ class ServicesHook final : public LifeHook {
     void exited() override { services_->end(); }
 
  private:
-    std::vector<Offer> offers() {
+    std::vector<ResolvedService> offers() {
         const auto context = task_.context();
         const auto& record = task_.record();
         const Workload workload{
@@ -37,7 +37,7 @@ class ServicesHook final : public LifeHook {
             .node = *context->node,
             .driver_network = record.has_network() ? &record.network() : nullptr,
             .fill = [&](std::string_view text) { return interpolate(text, context->env); }};
-        return make_offers(context->task->services(), workload, [this](const std::string& error) {
+        return resolve_services(context->task->services(), workload, [this](const std::string& error) {
             task_.show(events::hook_failed(unix_now(), error));
         });
     }
@@ -62,7 +62,7 @@ std::shared_ptr<ServiceSet> services_of_task(TaskControl& task) {
                      .redact = alloc_redactor(task.agent().tokens, alloc.id())});
 }
 
-std::shared_ptr<LifeHook> make_services_hook(TaskControl& task) {
+std::shared_ptr<LifecycleHook> make_services_hook(TaskControl& task) {
     if (task.agent().services == nullptr || task.context()->task->services().empty()) return nullptr;
     return std::make_shared<ServicesHook>(task);
 }

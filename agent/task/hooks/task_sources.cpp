@@ -25,14 +25,14 @@ std::shared_ptr<VaultSource> vault_of(TaskControl& control, SourceUse use) {
     return VaultSource::create(control.strand(), {.vault = vault->second,
                                                   .tokens = agent.tokens,
                                                   .owner = {context.alloc->id(), context.task->name()},
-                                                  .look_every_ns = usual > 0 ? usual : 5 * kMinute,
+                                                  .poll_interval_ns = usual > 0 ? usual : 5 * kMinute,
                                                   .read_once = use == SourceUse::SecretBlocks});
 }
 
 }  // namespace
 
-std::shared_ptr<Follower> follow_for_task(TaskControl& control, SourceUse use, Follower::Told told,
-                                          Follower::FileVersion version) {
+std::shared_ptr<DependencyWatcher> follow_for_task(TaskControl& control, SourceUse use, DependencyWatcher::OnResult told,
+                                          DependencyWatcher::FileVersion version) {
     const auto& context = *control.context();
     const auto& alloc = *context.alloc;
     const auto& agent = control.agent();
@@ -48,13 +48,13 @@ std::shared_ptr<Follower> follow_for_task(TaskControl& control, SourceUse use, F
         return token ? token->secret() : std::string();
     };
     auto record_secrets = [store = task_store(control), told = std::move(told)](
-                              const templates::Question& question, Result<templates::Answer> answer) {
+                              const templates::Dependency& question, Result<templates::DependencyData> answer) {
         if (answer) store.redact(secret_source(question), secret_values(question, *answer));
         told(question, std::move(answer));
     };
-    return std::make_shared<Follower>(
+    return std::make_shared<DependencyWatcher>(
         control.strand(), agent.pool,
-        Follower::Sources{.cluster = agent.cluster,
+        DependencyWatcher::Sources{.cluster = agent.cluster,
                           .consul = find_consul(agent.consuls, context.consul_cluster()),
                           .consul_token = std::move(consul_token),
                           .vault = vault_of(control, use),

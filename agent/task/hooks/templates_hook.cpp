@@ -130,7 +130,7 @@ TemplateTask task_of(const TaskContext& context) {
     return task;
 }
 
-class TemplatesHook final : public LifeHook, public std::enable_shared_from_this<TemplatesHook> {
+class TemplatesHook final : public LifecycleHook, public std::enable_shared_from_this<TemplatesHook> {
  public:
     explicit TemplatesHook(TaskControl& control)
         : control_(control),
@@ -150,15 +150,15 @@ class TemplatesHook final : public LifeHook, public std::enable_shared_from_this
         turn_timer_.cancel();
         const bool first = !watcher_;
         if (first) open();
-        const bool anew = context_->task->restart_policy().render_templates();
-        if (anew) inherited_.clear();
+        const bool force = context_->task->restart_policy().render_templates();
+        if (force) inherited_.clear();
         // A task that was recovered without its environment may have incomplete files.
-        force_ = std::exchange(environment_lost_, false) || first || anew;
+        force_ = std::exchange(environment_lost_, false) || first || force;
         const auto before =
             std::exchange(task_, std::make_shared<const TemplateTask>(task_of(*control_.context())));
         const bool new_token = before && before->variable("VAULT_TOKEN") != task_->variable("VAULT_TOKEN");
         step(watch_event::Ended{});
-        step(watch_event::Begin{.anew = anew, .written = inherited_, .new_environment = force_ || new_token});
+        step(watch_event::Begin{.force = force, .written = inherited_, .new_environment = force_ || new_token});
     }
     void cancel() override { finish(make_error(Code::Cancelled, "the task is to end")); }
     void running() override {
@@ -246,15 +246,15 @@ class TemplatesHook final : public LifeHook, public std::enable_shared_from_this
                     if (updated.event.missing.empty()) self.inherited_.erase(updated.event.which);
                     if (!updated.warning.empty() &&
                         std::exchange(self.warned_, updated.warning) != updated.warning)
-                        self.perform(watch_action::Tell{updated.warning});
+                        self.perform(watch_action::EmitEvent{updated.warning});
                     self.step(updated.event);
                 });
     }
 
     void perform(const watch_action::Follow& action) {
         if (!follower_) {
-            auto told = [weak = weak_from_this()](const templates::Question& question,
-                                                  Result<templates::Answer> answer) {
+            auto told = [weak = weak_from_this()](const templates::Dependency& question,
+                                                  Result<templates::DependencyData> answer) {
                 if (const auto self = weak.lock()) self->answered(question, std::move(answer));
             };
             auto version = [task = task_](const std::string& name) { return file_version(name, *task); };
@@ -266,11 +266,11 @@ class TemplatesHook final : public LifeHook, public std::enable_shared_from_this
         answers_.erase(action.question);
         if (follower_) follower_->forget(action.question);
     }
-    void answered(const templates::Question& question, Result<templates::Answer> answer) {
+    void answered(const templates::Dependency& question, Result<templates::DependencyData> answer) {
         if (!answer)
-            return step(watch_event::Unanswered{question, answer.error().message(), answer.error().retry()});
-        const bool unknown = answer->state == templates::Answer::State::Unknown;
-        const watch_event::Answered event{question, answer->text.size(), unknown ? answer->text : ""};
+            return step(watch_event::FetchFailed{question, answer.error().message(), answer.error().retry()});
+        const bool unknown = answer->state == templates::DependencyData::State::Unknown;
+        const watch_event::Fetched event{question, answer->text.size(), unknown ? answer->text : ""};
         answers_[question] = std::move(*answer);
         step(event);
     }
@@ -303,7 +303,7 @@ class TemplatesHook final : public LifeHook, public std::enable_shared_from_this
             });
     }
 
-    void perform(const watch_action::Tell& action) {
+    void perform(const watch_action::EmitEvent& action) {
         control_.show(events::about_template(unix_now(), action.what));
     }
     bool is_restart_due() const { return !control_.remembered(kTemplatesHook).empty(); }
@@ -430,7 +430,7 @@ class TemplatesHook final : public LifeHook, public std::enable_shared_from_this
     enum class Turn { None, Asked, Waiting } turn_ = Turn::None;  // to restart
     bool turn_told_ = false;                                      // that it waits
     std::shared_ptr<const TemplateTask> task_;
-    std::shared_ptr<Follower> follower_;
+    std::shared_ptr<DependencyWatcher> follower_;
     std::map<size_t, std::shared_ptr<Script>> scripts_;
     TemplateAnswers answers_;
     std::mt19937_64 random_{std::random_device{}()};
@@ -440,7 +440,7 @@ class TemplatesHook final : public LifeHook, public std::enable_shared_from_this
 
 }  // namespace
 
-std::shared_ptr<LifeHook> make_templates_hook(TaskControl& control) {
+std::shared_ptr<LifecycleHook> make_templates_hook(TaskControl& control) {
     if (control.context()->task->templates().empty()) return nullptr;
     return std::make_shared<TemplatesHook>(control);
 }

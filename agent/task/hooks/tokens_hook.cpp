@@ -21,14 +21,14 @@ struct TokenUse {
     std::string name;      // in Tokens: "vault"
     std::string shown;     // "Vault"
     std::string identity;  // that the task logs in with
-    TokenLife::Plan plan;
+    TokenRenewer::Options plan;
     std::string file;                        // in secrets/; empty: none
     std::map<std::string, std::string> env;  // besides `variable`
     std::string variable;                    // of the token; empty: none
     std::string change_mode, change_signal;
 };
 
-class TokenHook final : public LifeHook, public std::enable_shared_from_this<TokenHook> {
+class TokenHook final : public LifecycleHook, public std::enable_shared_from_this<TokenHook> {
  public:
     TokenHook(TaskControl& control, TokenUse use)
         : control_(control), store_(task_store(control)), use_(std::move(use)) {}
@@ -65,21 +65,21 @@ class TokenHook final : public LifeHook, public std::enable_shared_from_this<Tok
     }
 
  private:
-    TokenLife& life() {
+    TokenRenewer& life() {
         if (life_) return *life_;
         auto plan = use_.plan;
         plan.use = use_.name;
         plan.tokens = control_.agent().tokens;
-        plan.prove = [this](TokenLife::Identity answer) {
+        plan.prove = [this](TokenRenewer::Identity answer) {
             prove_task(control_, use_.identity, [answer = std::move(answer)](Result<Proof> proof) {
                 answer(proof ? Result<std::string>(std::move(proof->token))
                              : Result<std::string>(proof.error()));
             });
         };
         const auto weak = weak_from_this();
-        life_ = std::make_shared<TokenLife>(
+        life_ = std::make_shared<TokenRenewer>(
             control_.strand(), std::move(plan),
-            TokenLife::Told{.given =
+            TokenRenewer::Callbacks{.given =
                                 [weak](const client::Token& token) {
                                     if (const auto self = weak.lock()) self->given(token);
                                 },
@@ -150,13 +150,13 @@ class TokenHook final : public LifeHook, public std::enable_shared_from_this<Tok
     TaskControl& control_;
     const TaskStore store_;
     const TokenUse use_;
-    std::shared_ptr<TokenLife> life_;
+    std::shared_ptr<TokenRenewer> life_;
     bool writing_ = false;
     std::optional<client::Token> queued_;  // to be written next
     Done done_;                            // of the prestart under way
 };
 
-TokenLife::Plan plan_of(const TaskContext& context, const std::string& issuer) {
+TokenRenewer::Options plan_of(const TaskContext& context, const std::string& issuer) {
     return {.owner = {context.alloc->id(), context.task->name()},
             .issuer = issuer,
             .login = {.purpose = fmt::format("{}/{}/{}", context.alloc->job_id(), context.alloc->id(),
@@ -170,7 +170,7 @@ std::string TaskContext::consul_cluster() const {
     return named.empty() ? "default" : named;
 }
 
-std::shared_ptr<LifeHook> make_vault_hook(TaskControl& control) {
+std::shared_ptr<LifecycleHook> make_vault_hook(TaskControl& control) {
     const auto& context = *control.context();
     if (!context.task->has_vault() || !control.agent().tokens) return nullptr;
     const auto& block = context.task->vault();
@@ -195,7 +195,7 @@ std::shared_ptr<LifeHook> make_vault_hook(TaskControl& control) {
 
 // For tasks whose job gives them an identity for Consul; and where the configuration wants it, for all that
 // have a consul block or templates.
-std::shared_ptr<LifeHook> make_consul_hook(TaskControl& control) {
+std::shared_ptr<LifecycleHook> make_consul_hook(TaskControl& control) {
     const auto& context = *control.context();
     const auto& task = *context.task;
     if (!control.agent().tokens || control.agent().consuls.empty()) return nullptr;

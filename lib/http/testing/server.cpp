@@ -178,7 +178,7 @@ void Server::accept() {
     }
 }
 
-DeafServer::DeafServer() : listener_(listen_on_loopback(0, port_)) {
+UnresponsiveServer::UnresponsiveServer() : listener_(listen_on_loopback(0, port_)) {
     // The queue holds one more than it was asked for.
     for (int i = 0; i < 3; ++i) waiting_.push_back(connect_to(port_, SOCK_NONBLOCK));
 }

@@ -75,9 +75,9 @@ class Server {
 };
 
 // Listens, but never accepts, and has no room for another connection: who connects waits.
-class DeafServer {
+class UnresponsiveServer {
  public:
-    DeafServer();
+    UnresponsiveServer();
     uint16_t port() const { return port_; }
 
  private:

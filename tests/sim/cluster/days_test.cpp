@@ -76,7 +76,7 @@ class Days {
             record_entry(server, entry);
         };
         servers_ = Servers::start(world_, std::move(options), 3, on_apply).value();
-        site_.emplace(Site{.runtime = world_,
+        site_.emplace(Environment{.runtime = world_,
                            .timers = *timers_,
                            .cluster = *servers_,
                            .finished = [this](const std::string& name) { ++finished_[name]; }});
@@ -84,7 +84,7 @@ class Days {
             auto node = simulated_node(world_, fmt::format("n{}", i), 4, 1000, 4096);
             add_simulated_driver(node, "mock");
             add_simulated_gpus(node, i % 2 == 0 ? 2 : 0);
-            machines_.emplace_back(*site_, std::move(node)).switch_on();
+            machines_.emplace_back(*site_, std::move(node)).power_on();
         }
         for (const auto& job : jobs_) submit(job);
     }
@@ -158,7 +158,7 @@ class Days {
     template <class Response, class Request>
     void insist(std::string_view method, const Request& request) {
         for (int tries = 0; fine(); pass(10 * kSecond)) {
-            const auto answer = servers_->ask<Response>(method, request);
+            const auto answer = servers_->call_sync<Response>(method, request);
             if (answer) return;
             ASSERT_LT(++tries, 1000) << method << ": " << answer.error().message();
         }
@@ -183,15 +183,15 @@ class Days {
     void cut_off_server() {
         const size_t which = pick(3);
         note(fmt::format("server {} is cut off", which));
-        servers_->cut_off(which, true);
-        world_.after(minutes(10), [this, which] { servers_->cut_off(which, false); });
+        servers_->set_partitioned(which, true);
+        world_.after(minutes(10), [this, which] { servers_->set_partitioned(which, false); });
     }
     void spoil_disk() {
         const size_t which = pick(3);
         const bool full = pick(2) == 0;
         note(fmt::format("the disk of server {} {}", which, full ? "is full" : "hangs"));
         servers_->set_disk(which, full ? Servers::Disk::Full : Servers::Disk::Hanging);
-        world_.after(minutes(10), [this, which] { servers_->set_disk(which, Servers::Disk::Sound); });
+        world_.after(minutes(10), [this, which] { servers_->set_disk(which, Servers::Disk::Healthy); });
     }
     Machine& machine_that(std::string_view suffers) {
         auto& machine = machines_[pick(kMachines)];
@@ -200,13 +200,13 @@ class Days {
     }
     void switch_off_machine() {
         auto& machine = machine_that("is switched off");
-        machine.switch_off();
-        world_.after(minutes(60), [&machine] { machine.switch_on(); });
+        machine.power_off();
+        world_.after(minutes(60), [&machine] { machine.power_on(); });
     }
     void cut_off_machine() {
         auto& machine = machine_that("is cut off");
-        machine.cut_off(true);
-        world_.after(minutes(45), [&machine] { machine.cut_off(false); });
+        machine.set_partitioned(true);
+        world_.after(minutes(45), [&machine] { machine.set_partitioned(false); });
     }
     void drain() {
         cluster::NodeUpdateDrainRequest request;
@@ -237,7 +237,7 @@ class Days {
         request.set_count(static_cast<int64_t>(1 + pick(5)));
         (*request.mutable_target())["Group"] = "g";
         job.mutable_task_groups(0)->set_count(request.count());
-        (void)servers_->ask<cluster::JobRegisterResponse>("Scaling.Scale",
+        (void)servers_->call_sync<cluster::JobRegisterResponse>("Scaling.Scale",
                                                           request);  // refused during a deployment
     }
     void train() {
@@ -258,7 +258,7 @@ class Days {
     std::mt19937_64 trouble_;
     const std::unique_ptr<TimerQueue> timers_ = world_.timers();
     std::unique_ptr<Servers> servers_;
-    std::optional<Site> site_;
+    std::optional<Environment> site_;
     std::deque<Machine> machines_;
     std::vector<model::Job> jobs_ = lasting_jobs();
     std::map<std::string, int> finished_;  // of batch jobs, by the allocations' names
