@@ -9,7 +9,7 @@
 
 #include "agent/alloc/alloc_registry.h"
 #include "agent/logs/file_watches.h"
-#include "agent/stats/host_stats.h"
+#include "agent/metrics/host_stats.h"
 #include "ports/node_port.h"
 
 namespace drover::agent {

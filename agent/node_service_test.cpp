@@ -4,7 +4,7 @@
 
 #include <future>
 
-#include "agent/alloc/test_agent.h"
+#include "agent/testing/test_agent.h"
 
 namespace drover::agent {
 namespace {

@@ -21,7 +21,7 @@
 #include "server-lite/fsm/apply.h"
 #include "server-lite/scheduler/place.h"
 #include "server-lite/sim/machine.h"
-#include "server-lite/testing.h"
+#include "server-lite/testing/testing.h"
 
 using namespace drover;
 using namespace drover::server;

@@ -20,9 +20,9 @@
 #include "base/strings.h"
 #include "proto/raft/command.pb.h"
 #include "server-lite/fsm/fsm.h"
-#include "server-lite/raft_io/snapshot_file.h"
+#include "server-lite/log/raft_io/snapshot_file.h"
 #include "server-lite/sim/machine.h"
-#include "server-lite/testing.h"
+#include "server-lite/testing/testing.h"
 
 using namespace drover;
 using namespace drover::server;

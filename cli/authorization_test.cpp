@@ -5,13 +5,13 @@
 
 #include "acl/policy_text.h"
 #include "api/client/client.h"
-#include "api/http_server.h"
-#include "api/router.h"
+#include "api/server/http_server.h"
+#include "api/server/router.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "proto/cluster/policy.pb.h"
-#include "server-lite/access/judge.h"
-#include "server-lite/server_fixture.h"
+#include "server-lite/auth/judge.h"
+#include "server-lite/testing/server_fixture.h"
 #include "tests/support/golden.h"
 
 namespace drover::cli {

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-# drover_room(), drover_plugin(), drover_fuzz(): how a room becomes targets, and the one table that says
-# which room may use which. A DEPS entry outside the table is refused at configure time; tools/tidy.py checks #includes.
+# drover_room(), drover_plugin(), drover_fuzz(): how a room (a module) becomes targets. A DEPS entry that modules.txt
+# does not allow is refused at configure time; tools/dependencies.py checks #includes.
 if(PROJECT_IS_TOP_LEVEL)
   enable_testing()
 endif()
@@ -15,33 +15,14 @@ function(drover_for_tests target)
   endif()
 endfunction()
 
-# room -> rooms it may include (transitive use must be named too).
-set(DROVER_ALLOWED_base "")
-set(DROVER_ALLOWED_template base)
-set(DROVER_ALLOWED_model base proto template)
-set(DROVER_ALLOWED_hcl base)
-set(DROVER_ALLOWED_jobspec base proto model hcl)
-set(DROVER_ALLOWED_acl base proto model hcl jobspec)
-set(DROVER_ALLOWED_cgroup base)
-set(DROVER_ALLOWED_tls base)
-set(DROVER_ALLOWED_jwt base)
-set(DROVER_ALLOWED_oneshot base)
-set(DROVER_ALLOWED_http base tls)
-set(DROVER_ALLOWED_ports base proto model tls)
-set(DROVER_ALLOWED_sqlite base)
-set(DROVER_ALLOWED_shim "")
-set(DROVER_ALLOWED_logd base)
-set(DROVER_ALLOWED_plugin-sdk base cgroup proto)
-set(DROVER_ALLOWED_drivers base cgroup http plugin-sdk)
-set(DROVER_ALLOWED_devices base plugin-sdk)
-set(DROVER_ALLOWED_fingerprint base proto model cgroup http oneshot)
-set(DROVER_ALLOWED_agent base proto template model hcl cgroup http oneshot fingerprint plugin-sdk ports sqlite)
-set(DROVER_ALLOWED_server-lite base proto model acl http jwt ports sqlite)
-set(DROVER_ALLOWED_api base proto model jobspec ports http)
-set(DROVER_ALLOWED_ui api)
-set(DROVER_ALLOWED_discovery base proto model ports api)
-set(DROVER_ALLOWED_daemon base tls http proto template model hcl jobspec ports fingerprint plugin-sdk agent server-lite api discovery ui cli)
-set(DROVER_ALLOWED_cli base tls http proto template model hcl jobspec ports fingerprint plugin-sdk agent server-lite api discovery ui daemon)
+# Reads each row of the dependency table into DROVER_ALLOWED_<module>.
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${CMAKE_CURRENT_LIST_DIR}/modules.txt)
+file(STRINGS ${CMAKE_CURRENT_LIST_DIR}/modules.txt rows REGEX "^[a-z]")
+foreach(row IN LISTS rows)
+  string(REGEX MATCHALL "[^: ]+" row "${row}")
+  list(POP_FRONT row module)
+  set(DROVER_ALLOWED_${module} ${row})
+endforeach()
 
 # The precompiled headers. STD for pure rooms; FULL adds Asio, protobuf and the model's messages. The generated code has
 # its own: FULL contains what is made there.
@@ -65,7 +46,7 @@ target_link_libraries(drover_beast PUBLIC drover_asio)
 function(drover_check_arrows room deps)
   foreach(dep ${deps})
     if(NOT dep IN_LIST DROVER_ALLOWED_${room} AND NOT dep STREQUAL room)
-      message(FATAL_ERROR "room ${room} may not use room ${dep}: see the table in cmake/DroverRooms.cmake")
+      message(FATAL_ERROR "room ${room} may not use room ${dep}: see cmake/modules.txt")
     endif()
   endforeach()
 endfunction()

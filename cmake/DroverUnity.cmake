@@ -7,12 +7,7 @@ set(DROVER_UNITY_GROUPS
   "hooks=agent/task/hooks/"
   "routes=api/routes/"
   "workloads=cli/(alloc|job)/"
-  "commands=cli/(verbs|[a-z]+/[a-z_]+_(commands|verbs))"
-  "endpoints=server-lite/rpc/[a-z_]+_endpoint"
-  "leader=server-lite/(broker|leader)/"
-  "log=server-lite/(etcd|gossip_io|raft|raft_io)/"
-  "scheduler=server-lite/scheduler/"
-  "state=server-lite/(fsm|state)/")
+  "commands=cli/(verbs|[a-z]+/[a-z_]+_(commands|verbs))")
 
 function(drover_unity_group_of path out)
   foreach(row IN LISTS DROVER_UNITY_GROUPS)

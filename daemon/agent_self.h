@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What an agent says of itself over HTTP: the configuration in /v1/agent/self and its part of agent-info.
 #pragma once
-#include "api/http_server.h"
+#include "api/server/http_server.h"
 #include "daemon/agent_process.h"
 
 namespace drover::cli {

@@ -3,7 +3,7 @@
 
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/core.h"
+#include "server-lite/leader/core.h"
 
 namespace drover::server {
 namespace {

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # What needs more than one room.
 drover_python_test(NAME style LABEL style SCRIPT ../tools/tidy.py TIMEOUT 60)
-foreach(part support golden conformance sim fuzz restart cluster e2e csi matrix gpu ui discovery telemetry interop compat
+foreach(part support server golden conformance sim fuzz restart cluster e2e csi matrix gpu ui discovery telemetry interop compat
     isolation released)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${part}/CMakeLists.txt)
     add_subdirectory(${part})

@@ -28,7 +28,8 @@ def new_lines(since: str) -> Lines:
     """Returns the lines added or changed since a commit, by file. Moved and copied files do not count."""
     lines: Lines = {}
     path = ""
-    for line in git("diff", "--unified=0", "--find-copies-harder", "--no-color", "--no-ext-diff", since).splitlines():
+    diff = git("diff", "--unified=0", "--find-copies-harder", "-l0", "--no-color", "--no-ext-diff", since)
+    for line in diff.splitlines():
         if line.startswith("+++ "):
             path = line[6:] if line.startswith("+++ b/") else ""
         elif path and (hunk := re.match(r"@@ -\S+ \+(\d+)(?:,(\d+))? @@", line)):

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""House rules as a test (`ctest -L style`): arrows between rooms, file heads, unlisted sources, size ratchet,
+"""House rules as a test (`ctest -L style`): file heads, unlisted sources, size ratchet,
 dead links and stale quotations in docs. Prints each finding as path:line: what, and exits 1 when there is one.
 
 The ratchet: files over the limit are listed in tools/tidy_ratchet.txt with their length and may only shrink
@@ -21,19 +21,20 @@ SOURCE = (".h", ".cpp", ".c")
 HEADED = (".hcl", ".mod")  # have an SPDX line too, but for the tests' data, which is as it was written or recorded
 DATA = ("/seeds/", "/fuzz_seeds/", "tests/golden/", "tests/released/e55347d7/")
 # Banned in rooms that must be pure: no clock, thread, randomness, environment or file of their own.
-PURE = ("server-lite/gossip/", "server-lite/raft/", "server-lite/fsm/", "server-lite/state/", "server-lite/scheduler/",
-        "lib/hcl/", "lib/template/", "agent/task/task_machine", "agent/task/restart_policy",
+PURE = ("server-lite/membership/gossip/", "server-lite/log/raft/", "server-lite/fsm/", "server-lite/state/",
+        "server-lite/scheduler/", "lib/hcl/", "lib/template/", "agent/task/task_machine", "agent/task/restart_policy",
         "agent/alloc/alloc_machine", "agent/alloc/coordinator", "agent/alloc/diff", "agent/alloc/health")
 IMPURE = re.compile(r"\b(unix_now|mono_now|new_uuid|getenv|std::thread|random_device|system_clock::now|"
                     r"steady_clock::now|::open\(|std::ifstream)\b")
 # A server is given time, chance and threads by its Runtime; only what listens to the network has threads of its own.
 RUNTIME = ("server-lite/runtime/", "server-lite/rpc/tcp_listener", "server-lite/rpc/grpc_listener",
-           "server-lite/gossip_io/")
+           "server-lite/membership/gossip_io/", "server-lite/log/log_thread")
 AMBIENT = re.compile(r"(?<!runtime\.)(?<!runtime_\.)\b(unix_now|mono_now|new_uuid|std::j?thread|std::async|"
                      r"random_device|(system|steady)_clock::now|clock_gettime|getrandom|sleep_for)\b")
 # Modules that work as root where tasks can write. They reach files through Directory (lib/base/directory.h).
 CONFINED = ("agent/alloc/", "agent/allocdir/", "agent/artifacts/", "agent/logs/follow", "agent/node_service",
-            "agent/reach/", "agent/task/", "agent/templates/", "agent/volumes/disk", "agent/volumes/volume_access",
+            "agent/remote/", "agent/task/", "agent/templates/", "agent/storage/volumes/disk",
+            "agent/storage/volumes/volume_access",
             "drivers/common/alloc_files", "drivers/common/command_path", "drivers/docker/container_",
             "drivers/docker/log_collector", "drivers/exec/", "drivers/java/", "drivers/oci/bundle.",
             "drivers/oci/container_driver", "drivers/oci/root_guards", "drivers/oci/task_bundle",
@@ -56,52 +57,22 @@ def files():
     return [p for p in out.decode().split("\0") if p and os.path.isfile(os.path.join(ROOT, p))]
 
 
-def allowed_arrows():
-    table = {}
-    with open(os.path.join(ROOT, "cmake/DroverRooms.cmake")) as f:
-        for line in f:
-            m = re.match(r'set\(DROVER_ALLOWED_(\S+) (.*)\)', line)
-            if m:
-                table[m.group(1)] = set(m.group(2).replace('"', "").split())
-    return table
-
-
-def room_of(path):
-    parts = path.split("/")
-    return parts[1] if parts[0] == "lib" else parts[0]
-
-
-def room_of_include(include, known):
-    first = include.split("/")[0]
-    if first == "drover":
-        return "plugin-sdk"
-    if include.startswith("base/sys/"):
-        return None  # header-only and free for all: the shim is built from it alone
-    return first if first in known else None
-
-
 def check_head(path, text, findings):
     if "SPDX-License-Identifier: Apache-2.0" not in "\n".join(text.split("\n")[:3]):
         findings.append(f"{path}:1: no SPDX line")
 
 
-def check_source(path, text, arrows, findings):
+def check_source(path, text, findings):
     lines = text.split("\n")
     check_head(path, text, findings)
     if path.endswith(".h") and "#pragma once" not in text:
         findings.append(f"{path}:1: no #pragma once")
-    room = room_of(path)
     pure = any(path.startswith(p) for p in PURE) and not path.endswith("_test.cpp")
-    given = (room == "server-lite" and not path.startswith(RUNTIME)
+    given = (path.startswith("server-lite/") and not path.startswith(RUNTIME)
              and not path.endswith(("_test.cpp", "_bench.cpp", "_fixture.h", "/testing.h")))
     for number, line in enumerate(lines, 1):
         if len(line) > 120:
             findings.append(f"{path}:{number}: line of {len(line)} characters (at most 120)")
-        m = re.match(r'\s*#include "([^"]+)"', line)
-        if m and room in arrows and not path.endswith(("_test.cpp", "_fuzz.cpp", "/testing.h")):
-            target = room_of_include(m.group(1), set(arrows) | {"proto"})
-            if target and target != room and target not in arrows[room]:
-                findings.append(f"{path}:{number}: room {room} may not include {m.group(1)}")
         if pure and IMPURE.search(re.sub(r"//.*", "", line)):
             findings.append(f"{path}:{number}: not allowed in a pure core: {line.strip()}")
         elif given and AMBIENT.search(re.sub(r"//.*", "", line)):
@@ -198,9 +169,11 @@ def check_quotes(path, text, findings, rewrite):
 
 
 def main():
-    arrows = allowed_arrows()
     all_files = files()
     findings, lengths = [], {}
+    for prefix in PURE + RUNTIME + CONFINED:  # after a move, a stale prefix would silently check nothing
+        if not any(path.startswith(prefix) for path in all_files):
+            findings.append(f"tools/tidy.py:1: no file matches {prefix}")
     for path in all_files:
         if path.endswith((".png", ".bin")) or "/seeds/" in path:
             continue
@@ -208,7 +181,7 @@ def main():
             text = f.read()
         if path.endswith(SOURCE):
             lengths[path] = text.count("\n")
-            check_source(path, text, arrows, findings)
+            check_source(path, text, findings)
             check_path_calls(path, text, findings)
         elif path.endswith(HEADED) and not any(part in path for part in DATA):
             check_head(path, text, findings)

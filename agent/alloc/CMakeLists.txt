@@ -7,12 +7,12 @@ drover_room(NAME agent_alloc_machine ROOM agent PCH FULL
 drover_test(NAME agent_alloc_machine PCH FULL SRCS alloc_machine_crash_test.cpp alloc_machine_test.cpp DEPS agent_alloc_machine)
 
 drover_room(NAME agent_alloc ROOM agent PCH FULL
-  SRCS alloc_registry.cpp alloc_requests.cpp alloc_runner.cpp csi_hook.cpp disk_transfer.cpp handover_hook.cpp handover_watch.cpp
-       hooks.cpp instances.cpp network_hook.cpp
-       services_hook.cpp transparent_hook.cpp
-  DEPS base http model ports SUBS agent_alloc_machine agent_network agent_stats agent_task agent_volumes)
+  SRCS alloc_registry.cpp alloc_requests.cpp alloc_runner.cpp hooks/csi_hook.cpp hooks/disk_transfer.cpp hooks/handover_hook.cpp hooks/handover_watch.cpp
+       hooks/hooks.cpp instances.cpp hooks/network_hook.cpp
+       hooks/services_hook.cpp hooks/transparent_hook.cpp
+  DEPS base http model ports SUBS agent_alloc_machine agent_network agent_metrics agent_task agent_volumes)
 drover_test(NAME agent_alloc PCH FULL DEPS agent_alloc http_testing
   SRCS alloc_registry_test.cpp alloc_requests_test.cpp alloc_runner_test.cpp alloc_stats_test.cpp capabilities_test.cpp
-       handover_hook_test.cpp hooks_test.cpp identity_test.cpp lost_state_test.cpp network_hook_test.cpp recover_test.cpp services_hook_test.cpp
+       hooks/handover_hook_test.cpp hooks/hooks_test.cpp identity_test.cpp lost_state_test.cpp hooks/network_hook_test.cpp recover_test.cpp hooks/services_hook_test.cpp
        templates_test.cpp upgrade_test.cpp credentials_test.cpp)
 add_dependencies(agent_alloc_test drover-logd)

@@ -11,7 +11,7 @@
 
 #include <future>
 
-#include "agent/alloc/test_agent.h"
+#include "agent/testing/test_agent.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"

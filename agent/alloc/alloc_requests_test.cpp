@@ -2,7 +2,7 @@
 // What operators ask of an allocation. Method: as in alloc_registry_test.cpp.
 #include <future>
 
-#include "agent/alloc/test_agent.h"
+#include "agent/testing/test_agent.h"
 #include "base/strings.h"
 
 namespace drover::agent {

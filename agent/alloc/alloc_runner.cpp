@@ -4,10 +4,10 @@
 #include <boost/asio/thread_pool.hpp>
 
 #include "agent/alloc/alloc_spec.h"
-#include "agent/alloc/handover_hook.h"
-#include "agent/failpoint.h"
+#include "agent/alloc/hooks/handover_hook.h"
+#include "agent/common/failpoint.h"
 #include "agent/logs/logd_client.h"
-#include "agent/neighbour/tokens.h"
+#include "agent/integrations/common/tokens.h"
 #include "agent/network/alloc_network.h"
 #include "agent/services/services.h"
 #include "agent/task/events.h"

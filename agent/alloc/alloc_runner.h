@@ -13,10 +13,10 @@
 #include <boost/asio/steady_timer.hpp>
 
 #include "agent/alloc/alloc_machine.h"
-#include "agent/alloc/hooks.h"
-#include "agent/life_hooks.h"
+#include "agent/alloc/hooks/hooks.h"
+#include "agent/common/life_hooks.h"
 #include "agent/store/store.h"
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 #include "agent/task/task_runner.h"
 
 namespace drover::agent {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // When an allocation ends by its own clock, or waits with its end. Method: as in alloc_registry_test.cpp.
-#include "agent/alloc/test_agent.h"
+#include "agent/testing/test_agent.h"
 #include "base/clock.h"
 
 namespace drover::agent {

@@ -2,7 +2,7 @@
 // The figures of an allocation whose drivers do not all have some. Method: as in alloc_registry_test.cpp.
 #include <future>
 
-#include "agent/alloc/test_agent.h"
+#include "agent/testing/test_agent.h"
 
 namespace drover::agent {
 namespace {

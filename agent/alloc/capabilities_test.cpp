@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "agent/alloc/test_agent.h"
+#include "agent/testing/test_agent.h"
 #include "tests/support/eventually.h"
 
 namespace drover::agent {

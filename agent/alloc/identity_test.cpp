@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Identities that a task asks for, with servers that are away, refuse, and are there.
-#include "agent/alloc/test_agent.h"
+#include "agent/testing/test_agent.h"
 #include "ports/cluster_port.h"
 #include "proto/cluster/identities.pb.h"
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The agent's state file is damaged, and its tasks run on: they are found by what their driver keeps, and adopted.
 // Method: as in alloc_registry_test.cpp.
-#include "agent/alloc/test_agent.h"
+#include "agent/testing/test_agent.h"
 
 namespace drover::agent {
 namespace {

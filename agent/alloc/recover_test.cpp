@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A plugin that came back and does not take a task over: it says no, says nothing, or dies of it. The task is lost
 // honestly and started anew by its policy; it is not shown as running for ever. Method: as in alloc_registry_test.cpp.
-#include "agent/alloc/test_agent.h"
+#include "agent/testing/test_agent.h"
 
 namespace drover::agent {
 namespace {

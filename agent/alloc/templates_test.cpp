@@ -3,7 +3,7 @@
 // block says.
 #include <sys/stat.h>
 
-#include "agent/alloc/test_agent.h"
+#include "agent/testing/test_agent.h"
 #include "base/strings.h"
 #include "base/uuid.h"
 #include "ports/cluster_port.h"

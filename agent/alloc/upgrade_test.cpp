@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A driver whose executable was replaced while tasks ran: they are taken over, or, when the new one cannot,
 // left alone with the reason shown until one that can is there. Method: as in alloc_registry_test.cpp.
-#include "agent/alloc/test_agent.h"
+#include "agent/testing/test_agent.h"
 
 namespace drover::agent {
 namespace {

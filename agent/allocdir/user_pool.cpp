@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/task/user_pool.h"
+#include "agent/allocdir/user_pool.h"
 
 namespace drover::agent {
 

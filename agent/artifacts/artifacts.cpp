@@ -7,7 +7,7 @@
 #include <boost/asio/thread_pool.hpp>
 
 #include "agent/artifacts/task_fetch.h"
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 #include "base/directory.h"
 #include "base/log.h"
 #include "base/strings.h"

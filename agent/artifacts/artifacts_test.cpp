@@ -10,7 +10,7 @@
 #include <future>
 
 #include "agent/artifacts/place.h"
-#include "agent/task/user_pool.h"
+#include "agent/allocdir/user_pool.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/strings.h"

@@ -8,7 +8,7 @@
 
 #include <algorithm>
 
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"

@@ -5,7 +5,7 @@
 #include <optional>
 #include <string>
 
-#include "agent/task/user_pool.h"
+#include "agent/allocdir/user_pool.h"
 #include "base/directory.h"
 #include "base/result.h"
 

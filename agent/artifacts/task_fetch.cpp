@@ -6,7 +6,7 @@
 
 #include "agent/artifacts/git.h"
 #include "agent/artifacts/place.h"
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/escape.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/failpoint.h"
+#include "agent/common/failpoint.h"
 
 #include <signal.h>
 #include <unistd.h>

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/life_hooks.h"
+#include "agent/common/life_hooks.h"
 
 #include <utility>
 
-#include "agent/failpoint.h"
+#include "agent/common/failpoint.h"
 
 namespace drover::agent {
 

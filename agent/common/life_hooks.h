@@ -6,8 +6,8 @@
 #include <memory>
 #include <vector>
 
-#include "agent/life_hook.h"
-#include "agent/strand.h"
+#include "agent/common/life_hook.h"
+#include "agent/common/strand.h"
 
 namespace drover::agent {
 

@@ -8,7 +8,7 @@
 
 #include <boost/asio/thread_pool.hpp>
 
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 
 namespace drover::agent {
 

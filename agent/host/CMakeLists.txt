@@ -11,7 +11,7 @@ drover_room(NAME agent_host ROOM agent PCH FULL
   SRCS config_check.cpp config_decode.cpp config_schema.cpp config_template.cpp device_client.cpp dial.cpp driver_client.cpp
        exec_stream.cpp msgpack.cpp plugin_claims.cpp plugin_host.cpp plugin_process.cpp plugin_rpc.cpp plugin_rpc_device.cpp plugin_setup.cpp
        plugin_status.cpp plugin_supervisor.cpp recover_queue.cpp supervisor_device.cpp supervisor_launch.cpp
-  SUBS agent_launch DEPS base proto model hcl cgroup ports LIBS drover_cgroup_services drover_sdk_wire drover_plugin_proto nlohmann_json::nlohmann_json)
+  SUBS agent_launch DEPS base proto model hcl cgroup ports rpc LIBS drover_cgroup_services drover_sdk_wire drover_plugin_proto nlohmann_json::nlohmann_json)
 drover_test(NAME agent_host PCH FULL TIMEOUT 600 SRCS config_schema_test.cpp foreign_plugin_test.cpp host_crash_test.cpp
        host_device_test.cpp host_failures_test.cpp host_replace_test.cpp host_test.cpp plugin_process_test.cpp recover_queue_test.cpp DEPS agent_host)
 add_dependencies(agent_host_test drover-driver-mock drover-device-mock)

@@ -6,7 +6,7 @@
 
 #include <boost/asio/io_context.hpp>
 
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 
 namespace drover::agent {
 

@@ -5,7 +5,7 @@
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/steady_timer.hpp>
 
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 #include "base/clock.h"
 
 namespace drover::agent {

@@ -3,7 +3,7 @@
 // and one message at a time is under way outwards, so a slow end holds up the other one and nothing grows
 // here.
 #include "agent/host/plugin_rpc_impl.h"
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 
 namespace drover::agent {
 namespace {

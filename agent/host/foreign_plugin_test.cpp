@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A plugin that is not made with our SDK; see foreign_fixture.h.
-#include "agent/host/foreign_fixture.h"
+#include "agent/testing/foreign_fixture.h"
 #include "base/log.h"
 
 namespace drover::agent {

@@ -3,8 +3,8 @@
 // outcome is not known, the plugin is launched again or goes on, and the next task runs. Task calls are
 // scripted by the mock driver's job config; those of a launch by a plugin in this test, whose process is a
 // script.
-#include "agent/host/foreign_fixture.h"
-#include "agent/host/host_fixture.h"
+#include "agent/testing/foreign_fixture.h"
+#include "agent/testing/host_fixture.h"
 #include "base/sys/unix_socket.h"
 
 namespace drover::agent {

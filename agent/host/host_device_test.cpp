@@ -3,7 +3,7 @@
 // through their death, hang, upgrade and refusal. A task holds nothing of such a plugin.
 #include <filesystem>
 
-#include "agent/host/host_fixture.h"
+#include "agent/testing/host_fixture.h"
 
 namespace drover::agent {
 namespace {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Plugins that are none (scripts that do everything but a proper handshake), wrong and refused
 // configurations.
-#include "agent/host/host_fixture.h"
+#include "agent/testing/host_fixture.h"
 
 namespace drover::agent {
 namespace {

@@ -4,7 +4,7 @@
 #include <atomic>
 #include <filesystem>
 
-#include "agent/host/host_fixture.h"
+#include "agent/testing/host_fixture.h"
 #include "base/log.h"
 
 namespace drover::agent {

@@ -7,7 +7,7 @@
 
 #include <boost/asio/post.hpp>
 
-#include "agent/host/host_fixture.h"
+#include "agent/testing/host_fixture.h"
 #include "tests/support/refuse_calls.h"
 
 namespace drover::agent {

@@ -20,7 +20,7 @@
 #include "agent/host/plugin_status.h"
 #include "agent/host/plugin_supervisor.h"
 #include "agent/host/subscribers.h"
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"

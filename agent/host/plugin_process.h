@@ -15,7 +15,7 @@
 #include <boost/asio/strand.hpp>
 
 #include "agent/host/plugin_log.h"
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 #include "base/fd.h"
 
 namespace drover::agent {

@@ -10,7 +10,7 @@
 
 #include "agent/host/dial.h"
 #include "agent/host/plugin_rpc_impl.h"
-#include "ports/grpc_channel.h"
+#include "rpc/grpc_channel.h"
 
 namespace drover::agent {
 

@@ -12,7 +12,7 @@
 #include <boost/asio/strand.hpp>
 
 #include "agent/host/plugin_rpc.h"
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 #include "base/clock.h"
 #include "base/fd.h"
 #include "plugin-sdk/wire/device_wire.h"

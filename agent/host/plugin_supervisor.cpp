@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"

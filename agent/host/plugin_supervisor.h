@@ -26,7 +26,7 @@
 #include "agent/host/plugin_rpc.h"
 #include "agent/host/record.h"
 #include "agent/host/spawn.h"
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 
 namespace drover::agent {
 

@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "agent/host/plugin_supervisor.h"
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"

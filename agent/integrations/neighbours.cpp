@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/neighbours.h"
+#include "agent/integrations/neighbours.h"
 
 #include "agent/agent.h"
-#include "agent/consul/attributes.h"
-#include "agent/consul/client.h"
+#include "agent/integrations/consul/attributes.h"
+#include "agent/integrations/consul/client.h"
 #include "agent/task/prove.h"
-#include "agent/vault/client.h"
+#include "agent/integrations/vault/client.h"
 #include "base/log_filter.h"
 #include "proto/model/model.pb.h"
 

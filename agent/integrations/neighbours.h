@@ -7,8 +7,8 @@
 #include <mutex>
 #include <vector>
 
-#include "agent/neighbour/tokens.h"
-#include "agent/neighbour/watch.h"
+#include "agent/integrations/common/tokens.h"
+#include "agent/integrations/common/watch.h"
 #include "agent/services/consul_logins.h"
 
 namespace drover::model {

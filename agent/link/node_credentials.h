@@ -9,7 +9,7 @@
 #include <string>
 
 #include "agent/identity.h"
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 #include "ports/cluster_port.h"
 #include "proto/cluster/cluster.pb.h"
 

@@ -8,7 +8,7 @@
 #include "base/host_port.h"
 #include "base/strings.h"
 #include "base/uuid.h"
-#include "ports/server_channel.h"
+#include "rpc/server_channel.h"
 
 namespace drover::agent {
 namespace {

@@ -8,7 +8,7 @@
 
 #include "base/result.h"
 #include "ports/cluster_port.h"
-#include "ports/cluster_tls.h"
+#include "rpc/cluster_tls.h"
 
 namespace drover::agent {
 

@@ -8,7 +8,7 @@
 
 #include "agent/link/backoff.h"
 #include "agent/link/node_credentials.h"
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "model/node_instance.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "logd/common.h"
+#include "agent/logd/common.h"
 
 #include <dirent.h>
 #include <signal.h>

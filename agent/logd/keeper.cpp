@@ -12,7 +12,7 @@
 #include <sys/wait.h>
 
 #include "base/sys/unix_socket.h"
-#include "logd/common.h"
+#include "agent/logd/common.h"
 
 namespace drover::logd {
 namespace {

@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 
 #include "base/sys/standard_fds.h"
-#include "logd/common.h"
+#include "agent/logd/common.h"
 
 namespace {
 

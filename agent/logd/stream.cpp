@@ -2,7 +2,7 @@
 // Moves bytes by splice(2), pipe to file inside the kernel: a kill can come between two calls, never between
 // reading and writing. Nothing here keeps a byte of a task in memory, but for copies that are looked at for
 // newlines.
-#include "logd/stream.h"
+#include "agent/logd/stream.h"
 
 #include <dirent.h>
 #include <stdio.h>

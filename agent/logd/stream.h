@@ -4,7 +4,7 @@
 #pragma once
 #include <string>
 
-#include "logd/common.h"
+#include "agent/logd/common.h"
 
 namespace drover::logd {
 

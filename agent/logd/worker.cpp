@@ -9,7 +9,7 @@
 #include <memory>
 #include <utility>
 
-#include "logd/stream.h"
+#include "agent/logd/stream.h"
 
 namespace drover::logd {
 namespace {

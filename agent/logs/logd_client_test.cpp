@@ -6,7 +6,7 @@
 
 #include <thread>
 
-#include "agent/logs/logd_fixture.h"
+#include "agent/testing/logd_fixture.h"
 #include "base/sys/logd_wire.h"
 
 namespace drover::agent {

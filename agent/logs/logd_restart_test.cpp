@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 #include <signal.h>
 
-#include "agent/logs/logd_fixture.h"
+#include "agent/testing/logd_fixture.h"
 #include "base/subprocess.h"
 
 namespace drover::agent {

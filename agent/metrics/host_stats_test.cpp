@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/stats/host_stats.h"
+#include "agent/metrics/host_stats.h"
 
 #include <gtest/gtest.h>
 

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "agent/metrics/task_counts.h"
-#include "agent/stats/host_stats.h"
+#include "agent/metrics/host_stats.h"
 
 namespace drover::agentconfig {
 class Telemetry;

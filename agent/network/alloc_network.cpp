@@ -8,11 +8,11 @@
 #include <boost/asio/thread_pool.hpp>
 #include <thread>
 
-#include "agent/failpoint.h"
+#include "agent/common/failpoint.h"
 #include "agent/network/host_ports.h"
 #include "agent/network/leases.h"
 #include "agent/network/netns.h"
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/reach/port_relay.h"
+#include "agent/remote/port_relay.h"
 
 #include <sys/socket.h>
 
@@ -9,7 +9,7 @@
 #include <boost/asio/write.hpp>
 
 #include "agent/network/netns.h"
-#include "agent/reach/session_handle.h"
+#include "agent/remote/session_handle.h"
 #include "base/fd.h"
 #include "base/strings.h"
 #include "proto/model/model.pb.h"

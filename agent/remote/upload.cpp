@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/reach/upload.h"
+#include "agent/remote/upload.h"
 
 #include <sys/stat.h>
 
 #include <boost/asio/strand.hpp>
 
 #include "agent/allocdir/task_files.h"
-#include "agent/reach/session_handle.h"
+#include "agent/remote/session_handle.h"
 #include "base/files.h"
 #include "base/strings.h"
 #include "base/uuid.h"

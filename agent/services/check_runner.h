@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "agent/services/check.h"
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 #include "base/result.h"
 
 namespace drover::agent {

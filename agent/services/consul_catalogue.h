@@ -8,11 +8,11 @@
 
 #include <boost/asio/steady_timer.hpp>
 
-#include "agent/consul/client.h"
+#include "agent/integrations/consul/client.h"
 #include "agent/services/catalogue.h"
 #include "agent/services/consul_logins.h"
 #include "agent/services/consul_plan.h"
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 
 namespace drover::agent {
 

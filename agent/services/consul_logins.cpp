@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/services/consul_logins.h"
 
-#include "agent/consul/client.h"
+#include "agent/integrations/consul/client.h"
 #include "agent/services/offer.h"
 #include "base/strings.h"
 

@@ -7,7 +7,7 @@
 #include <memory>
 #include <string>
 
-#include "agent/neighbour/token_life.h"
+#include "agent/integrations/common/token_life.h"
 
 namespace drover::model {
 class Service;

@@ -10,7 +10,7 @@
 #include <future>
 
 #include "base/host_port.h"
-#include "ports/grpc_channel.h"
+#include "rpc/grpc_channel.h"
 #include "proto/plugin/health.grpc.pb.h"
 
 namespace drover::agent {

@@ -10,7 +10,7 @@
 #include <boost/asio/steady_timer.hpp>
 
 #include "agent/services/catalogue.h"
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 #include "base/result.h"
 
 namespace drover::cluster {

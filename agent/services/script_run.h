@@ -5,7 +5,7 @@
 #include <memory>
 
 #include "agent/services/check_runner.h"
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 
 namespace drover::ports {
 class ExecSession;

@@ -8,7 +8,7 @@
 #include <ctime>
 #include <thread>
 
-#include "agent/store/sqlite.h"
+#include "sqlite/sqlite.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/task/start_environment.h"
 
-#include "agent/neighbour/tokens.h"
+#include "agent/integrations/common/tokens.h"
 #include "agent/task/task_runner.h"
 #include "base/log.h"
 

@@ -9,7 +9,7 @@
 
 #include <boost/asio/steady_timer.hpp>
 
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 
 namespace drover::agent {
 

@@ -5,9 +5,9 @@
 #include <boost/asio/thread_pool.hpp>
 
 #include "agent/allocdir/mounts.h"
-#include "agent/failpoint.h"
+#include "agent/common/failpoint.h"
 #include "agent/logs/logd_client.h"
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 #include "agent/task/events.h"
 #include "agent/task/task_runner.h"
 #include "base/clock.h"

@@ -3,7 +3,7 @@
 
 #include <boost/asio/thread_pool.hpp>
 
-#include "agent/failpoint.h"
+#include "agent/common/failpoint.h"
 
 namespace drover::agent {
 

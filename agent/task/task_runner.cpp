@@ -6,11 +6,11 @@
 #include <boost/asio/thread_pool.hpp>
 #include <random>
 
-#include "agent/failpoint.h"
+#include "agent/common/failpoint.h"
 #include "agent/logs/logd_client.h"
-#include "agent/neighbour/tokens.h"
+#include "agent/integrations/common/tokens.h"
 #include "agent/store/store.h"
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 #include "agent/task/events.h"
 #include "agent/task/reserved_devices.h"
 #include "agent/task/shared_cores.h"

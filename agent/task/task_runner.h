@@ -13,12 +13,12 @@
 #include <boost/asio/strand.hpp>
 
 #include "agent/host/driver.h"
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 #include "agent/task/hooks/hook.h"
 #include "agent/task/runner_context.h"
 #include "agent/task/task_hooks.h"
 #include "agent/task/task_machine.h"
-#include "agent/task/user_pool.h"
+#include "agent/allocdir/user_pool.h"
 
 namespace drover::agent {
 

@@ -2,5 +2,5 @@
 drover_room(NAME agent_template_watcher ROOM agent SRCS env_file.cpp template_watcher.cpp DEPS base template)
 drover_test(NAME agent_template_watcher SRCS template_watcher_test.cpp DEPS agent_template_watcher)
 drover_room(NAME agent_templates ROOM agent PCH FULL SRCS consul_source.cpp follower.cpp render.cpp script.cpp secret_values.cpp update.cpp vault_source.cpp
-  DEPS base http template model ports SUBS agent_allocdir agent_consul agent_life agent_vault agent_template_watcher)
+  DEPS base http template model ports SUBS agent_allocdir agent_consul agent_common agent_vault agent_template_watcher)
 drover_test(NAME agent_consul_source PCH FULL SRCS consul_source_test.cpp secret_values_test.cpp vault_source_test.cpp DEPS agent_templates http_testing)

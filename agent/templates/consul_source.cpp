@@ -3,8 +3,8 @@
 
 #include <boost/asio/steady_timer.hpp>
 
-#include "agent/consul/attributes.h"
-#include "agent/consul/client.h"
+#include "agent/integrations/consul/attributes.h"
+#include "agent/integrations/consul/client.h"
 #include "base/clock.h"
 #include "base/strings.h"
 #include "http/url.h"

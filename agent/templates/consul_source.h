@@ -6,7 +6,7 @@
 #include <functional>
 #include <memory>
 
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 #include "base/result.h"
 #include "template/sources.h"
 

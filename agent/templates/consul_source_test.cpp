@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-#include "agent/consul/client.h"
+#include "agent/integrations/consul/client.h"
 #include "base/clock.h"
 #include "http/testing/server.h"
 #include "ports/cluster_port.h"

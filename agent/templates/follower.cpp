@@ -3,7 +3,7 @@
 
 #include <boost/asio/thread_pool.hpp>
 
-#include "agent/neighbour/request_policy.h"
+#include "agent/integrations/common/request_policy.h"
 #include "agent/templates/consul_source.h"
 #include "agent/templates/vault_source.h"
 #include "base/clock.h"

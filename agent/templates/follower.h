@@ -12,7 +12,7 @@
 
 #include <boost/asio/steady_timer.hpp>
 
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 #include "base/result.h"
 #include "template/sources.h"
 

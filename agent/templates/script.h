@@ -6,7 +6,7 @@
 
 #include <boost/asio/steady_timer.hpp>
 
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 #include "base/result.h"
 
 namespace drover::ports {

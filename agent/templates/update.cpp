@@ -3,7 +3,7 @@
 
 #include <algorithm>
 
-#include "agent/failpoint.h"
+#include "agent/common/failpoint.h"
 #include "agent/templates/vault_source.h"
 #include "base/uuid.h"
 #include "model/json/json.h"

@@ -5,7 +5,7 @@
 #include <set>
 #include <string>
 
-#include "agent/neighbour/task_store.h"
+#include "agent/integrations/common/task_store.h"
 #include "agent/templates/render.h"
 
 namespace drover::agent {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/templates/vault_source.h"
 
-#include "agent/neighbour/lease.h"
-#include "agent/vault/lifetime.h"
+#include "agent/integrations/common/lease.h"
+#include "agent/integrations/vault/lifetime.h"
 #include "base/clock.h"
 #include "base/strings.h"
 #include "http/url.h"

@@ -13,10 +13,10 @@
 
 #include <boost/asio/steady_timer.hpp>
 
-#include "agent/neighbour/task_store.h"
-#include "agent/neighbour/tokens.h"
-#include "agent/strand.h"
-#include "agent/vault/client.h"
+#include "agent/integrations/common/task_store.h"
+#include "agent/integrations/common/tokens.h"
+#include "agent/common/strand.h"
+#include "agent/integrations/vault/client.h"
 #include "template/sources.h"
 
 namespace drover::agent {

@@ -3,8 +3,8 @@
 
 #include <gtest/gtest.h>
 
-#include "agent/neighbour/lease.h"
-#include "agent/vault/lifetime.h"
+#include "agent/integrations/common/lease.h"
+#include "agent/integrations/vault/lifetime.h"
 
 namespace drover::agent {
 namespace {

@@ -10,7 +10,7 @@
 
 #include <future>
 
-#include "agent/host/host_fixture.h"
+#include "agent/testing/host_fixture.h"
 #include "proto/plugin/base.grpc.pb.h"
 #include "proto/plugin/device.grpc.pb.h"
 #include "proto/plugin/driver.grpc.pb.h"

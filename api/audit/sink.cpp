@@ -5,7 +5,7 @@
 #include <poll.h>
 #include <sys/socket.h>
 
-#include "api/limits.h"
+#include "api/server/limits.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"

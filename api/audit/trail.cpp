@@ -3,8 +3,8 @@
 
 #include <nlohmann/json.hpp>
 
-#include "api/exchange.h"
-#include "api/services.h"
+#include "api/server/exchange.h"
+#include "api/server/services.h"
 #include "base/clock.h"
 #include "base/glob.h"
 #include "base/uuid.h"

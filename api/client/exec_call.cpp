@@ -6,7 +6,7 @@
 #include <boost/beast/core/flat_buffer.hpp>
 #include <boost/beast/websocket.hpp>
 
-#include "api/exec_frames.h"
+#include "api/exec/exec_frames.h"
 #include "base/strings.h"
 #include "http/stream.h"
 #include "model/json/json.h"

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME discovery PCH FULL
+drover_room(NAME discovery ROOM api/discovery PCH FULL
   SRCS catalogue.cpp discovery.cpp follower.cpp consul/api.cpp consul/view.cpp dns/message.cpp dns/resolve.cpp dns/server.cpp
   DEPS base proto model ports api
   LIBS drover_proto_consul)

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "discovery/discovery.h"
+#include "api/discovery/discovery.h"
 
 #include <random>
 #include <thread>
 
-#include "api/exchange.h"
-#include "api/host_check.h"
-#include "api/http_server.h"
-#include "discovery/dns/resolve.h"
-#include "discovery/dns/server.h"
-#include "discovery/follower.h"
-#include "discovery/limits.h"
+#include "api/server/exchange.h"
+#include "api/server/host_check.h"
+#include "api/server/http_server.h"
+#include "api/discovery/dns/resolve.h"
+#include "api/discovery/dns/server.h"
+#include "api/discovery/follower.h"
+#include "api/discovery/limits.h"
 
 namespace drover::discovery {
 namespace {

@@ -8,8 +8,8 @@
 
 #include "base/host_port.h"
 #include "base/result.h"
-#include "discovery/catalogue.h"
-#include "discovery/consul/api.h"
+#include "api/discovery/catalogue.h"
+#include "api/discovery/consul/api.h"
 
 namespace drover::ports {
 class ClusterPort;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Discovery from outside: its ports, with a cluster behind them that changes, goes away and comes back.
-#include "discovery/discovery.h"
+#include "api/discovery/discovery.h"
 
 #include <gtest/gtest.h>
 
@@ -9,8 +9,8 @@
 #include "api/testing/http_fixture.h"
 #include "base/clock.h"
 #include "base/strings.h"
-#include "discovery/dns/message.h"
-#include "discovery/testing/fake_cluster.h"
+#include "api/discovery/dns/message.h"
+#include "api/discovery/testing/fake_cluster.h"
 
 namespace drover::discovery {
 namespace {

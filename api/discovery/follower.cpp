@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "discovery/follower.h"
+#include "api/discovery/follower.h"
 
 #include <condition_variable>
 #include <future>
@@ -7,7 +7,7 @@
 #include <mutex>
 
 #include "base/log.h"
-#include "discovery/limits.h"
+#include "api/discovery/limits.h"
 #include "ports/cluster_port.h"
 #include "proto/cluster/cluster.pb.h"
 

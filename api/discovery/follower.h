@@ -7,7 +7,7 @@
 #include <functional>
 #include <memory>
 
-#include "discovery/catalogue.h"
+#include "api/discovery/catalogue.h"
 
 namespace boost::asio {
 class io_context;

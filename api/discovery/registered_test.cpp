@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // From a node that registers an instance to who looks for it, with a real server in between.
 #include "api/testing/http_fixture.h"
-#include "discovery/discovery.h"
-#include "server-lite/server_fixture.h"
+#include "api/discovery/discovery.h"
+#include "server-lite/testing/server_fixture.h"
 #include "tests/support/eventually.h"
 
 namespace drover::discovery {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "api/exec_frames.h"
+#include "api/exec/exec_frames.h"
 
 #include "base/strings.h"
 #include "model/json/json.h"

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Fuzzes the WebSocket handshake frame and the JSON messages of alloc exec.
-#include "api/exec_frames.h"
+#include "api/exec/exec_frames.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     using namespace drover::api;

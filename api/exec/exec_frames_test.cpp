@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "api/exec_frames.h"
+#include "api/exec/exec_frames.h"
 
 #include <gtest/gtest.h>
 

@@ -2,7 +2,7 @@
 // What answers the second request, here or on another agent, begins with a 101 and reads the handshake
 // itself. So it gets one end of a socket pair: its 101 is taken off the other end, which is tunnelled to the
 // client from there on.
-#include "api/exec_handshake.h"
+#include "api/exec/exec_handshake.h"
 
 #include <fcntl.h>
 #include <sys/socket.h>
@@ -11,10 +11,10 @@
 #include <boost/asio/read_until.hpp>
 #include <boost/asio/steady_timer.hpp>
 
-#include "api/exec_frames.h"
-#include "api/services.h"
-#include "api/tunnel.h"
-#include "api/websocket.h"
+#include "api/exec/exec_frames.h"
+#include "api/server/services.h"
+#include "api/exec/tunnel.h"
+#include "api/exec/websocket.h"
 #include "base/strings.h"
 
 namespace drover::api {

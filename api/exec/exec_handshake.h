@@ -6,7 +6,7 @@
 #pragma once
 #include <functional>
 
-#include "api/exchange.h"
+#include "api/server/exchange.h"
 
 namespace drover::api {
 

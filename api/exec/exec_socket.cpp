@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "api/exec_socket.h"
+#include "api/exec/exec_socket.h"
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -8,10 +8,10 @@
 #include <boost/beast/core/buffers_to_string.hpp>
 #include <boost/beast/core/flat_buffer.hpp>
 
-#include "api/exec_frames.h"
-#include "api/hangup.h"
-#include "api/services.h"
-#include "api/websocket.h"
+#include "api/exec/exec_frames.h"
+#include "api/server/hangup.h"
+#include "api/server/services.h"
+#include "api/exec/websocket.h"
 #include "base/strings.h"
 
 namespace drover::api {

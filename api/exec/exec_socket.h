@@ -6,7 +6,7 @@
 #include <functional>
 #include <memory>
 
-#include "api/exchange.h"
+#include "api/server/exchange.h"
 #include "ports/exec_session.h"
 
 namespace drover::api {

@@ -8,8 +8,8 @@
 
 #include <condition_variable>
 
-#include "api/exec_frames.h"
-#include "api/http_server.h"
+#include "api/exec/exec_frames.h"
+#include "api/server/http_server.h"
 #include "api/testing/fake_ports.h"
 #include "base/clock.h"
 #include "base/files.h"

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "api/tunnel.h"
+#include "api/exec/tunnel.h"
 
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/write.hpp>
 
-#include "api/hangup.h"
+#include "api/server/hangup.h"
 #include "base/strings.h"
 #include "http/stream.h"
 

@@ -5,7 +5,7 @@
 #include <memory>
 #include <string>
 
-#include "api/exchange.h"
+#include "api/server/exchange.h"
 #include "http/connection.h"
 
 namespace drover::api {

@@ -7,7 +7,7 @@
 
 #include <boost/beast/websocket.hpp>
 
-#include "api/request.h"
+#include "api/server/request.h"
 #include "http/stream.h"
 
 namespace drover::api {

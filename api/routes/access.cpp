@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // /v1/acl/*: policies, tokens and roles.
 #include "api/routes/access.h"
-#include "api/router.h"
+#include "api/server/router.h"
 #include "base/strings.h"
 
 namespace drover::api {

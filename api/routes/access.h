@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the routes below /v1/acl share.
 #pragma once
-#include "api/context.h"
+#include "api/server/context.h"
 #include "proto/cluster/access.pb.h"
 
 namespace drover::api {

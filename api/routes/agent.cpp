@@ -2,8 +2,8 @@
 // /v1/agent/*: what this very process says about itself.
 #include <condition_variable>
 
-#include "api/context.h"
-#include "api/router.h"
+#include "api/server/context.h"
+#include "api/server/router.h"
 #include "api/routes/metrics.h"
 #include "api/routes/proxy.h"
 #include "base/clock.h"

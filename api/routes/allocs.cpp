@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // /v1/allocations, /v1/allocation/*: what the servers know. What only the node knows is in client.cpp.
-#include "api/context.h"
-#include "api/router.h"
+#include "api/server/context.h"
+#include "api/server/router.h"
 #include "model/resources.h"
 
 namespace drover::api {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Questions about the cluster as a whole: /v1/status/*, regions, search, system/gc, the scheduler's settings,
 // and the keys by which others check what it has signed.
-#include "api/context.h"
-#include "api/router.h"
+#include "api/server/context.h"
+#include "api/server/router.h"
 #include "base/strings.h"
 #include "proto/cluster/identities.pb.h"
 #include "proto/cluster/regions.pb.h"

@@ -2,8 +2,8 @@
 // Volumes of storage plugins, their snapshots, and the plugins.
 #include "api/routes/csi.h"
 
-#include "api/context.h"
-#include "api/router.h"
+#include "api/server/context.h"
+#include "api/server/router.h"
 #include "base/strings.h"
 #include "proto/cluster/csi.pb.h"
 

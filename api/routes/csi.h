@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The handlers of csi.cpp for paths that it shares with others: they are chosen by ?type=csi.
 #pragma once
-#include "api/exchange.h"
+#include "api/server/exchange.h"
 
 namespace drover::api {
 

@@ -2,7 +2,7 @@
 // /v1/job/**/dispatch and /v1/job/**/periodic/force: jobs that others are the pattern of.
 #include "api/routes/dispatch.h"
 
-#include "api/context.h"
+#include "api/server/context.h"
 #include "base/strings.h"
 #include "proto/cluster/dispatch.pb.h"
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Handlers for the table of routes in jobs.cpp.
 #pragma once
-#include "api/exchange.h"
+#include "api/server/exchange.h"
 
 namespace drover::api {
 

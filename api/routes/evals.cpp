@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // /v1/evaluation(s) and /v1/deployment(s).
-#include "api/context.h"
-#include "api/router.h"
+#include "api/server/context.h"
+#include "api/server/router.h"
 #include "proto/cluster/rollouts.pb.h"
 
 namespace drover::api {

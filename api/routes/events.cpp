@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // /v1/event/stream: what changes in the cluster, a line of JSON for each log entry.
-#include "api/context.h"
-#include "api/router.h"
+#include "api/server/context.h"
+#include "api/server/router.h"
 #include "base/clock.h"
 #include "base/strings.h"
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "api/routes/exec.h"
 
-#include "api/context.h"
-#include "api/exec_socket.h"
+#include "api/server/context.h"
+#include "api/exec/exec_socket.h"
 #include "api/routes/proxy.h"
 #include "base/strings.h"
 #include "model/status.h"

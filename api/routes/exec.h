@@ -2,7 +2,7 @@
 // The routes that run a program inside a task, over a WebSocket: any command, or an action of the task's job.
 // And those that speak the same way: a connection to a port of an allocation, a file for its directory.
 #pragma once
-#include "api/exchange.h"
+#include "api/server/exchange.h"
 
 namespace drover::api {
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // /v1/jobs, /v1/job/**, /v1/validate/job, /v1/scaling. Parsing of HCL (/v1/jobs/parse) is in parse.cpp.
-#include "api/context.h"
-#include "api/router.h"
+#include "api/server/context.h"
+#include "api/server/router.h"
 #include "api/routes/dispatch.h"
 #include "api/routes/exec.h"
 #include "api/routes/multiregion.h"

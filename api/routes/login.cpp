@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // /v1/acl/*: auth methods, binding rules, logins and one-time tokens.
-#include "api/router.h"
+#include "api/server/router.h"
 #include "api/routes/access.h"
 #include "proto/cluster/login.pb.h"
 

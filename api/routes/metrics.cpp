@@ -4,7 +4,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-#include "api/context.h"
+#include "api/server/context.h"
 #include "api/routes/metrics_format.h"
 #include "base/clock.h"
 #include "base/files.h"

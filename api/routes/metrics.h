@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // /v1/metrics: what is measured now, as Nomad's JSON or, when the configuration allows it, as Prometheus' text.
 #pragma once
-#include "api/exchange.h"
+#include "api/server/exchange.h"
 
 namespace drover::api {
 

@@ -2,7 +2,7 @@
 // Jobs with a `multiregion` block: what is asked of one is asked of each of its regions, with the caller's
 // token.
 #pragma once
-#include "api/context.h"
+#include "api/server/context.h"
 
 namespace drover::api {
 

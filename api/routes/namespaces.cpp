@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // /v1/namespaces, /v1/namespace, and the quotas of what their jobs may use: /v1/quotas, /v1/quota,
 // /v1/quota-usages.
-#include "api/context.h"
-#include "api/router.h"
+#include "api/server/context.h"
+#include "api/server/router.h"
 #include "proto/cluster/namespaces.pb.h"
 
 namespace drover::api {

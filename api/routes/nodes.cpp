@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // /v1/nodes, /v1/node/*, /v1/node/pools, and introduction tokens.
-#include "api/context.h"
-#include "api/router.h"
+#include "api/server/context.h"
+#include "api/server/router.h"
 #include "api/routes/access.h"
 #include "model/devices.h"
 #include "model/resources.h"

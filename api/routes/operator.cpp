@@ -2,9 +2,9 @@
 // /v1/operator/raft/*, autopilot/* and snapshot: the servers of a cluster, and copies of its state.
 #include <unistd.h>
 
-#include "api/body_pump.h"
-#include "api/context.h"
-#include "api/router.h"
+#include "api/server/body_pump.h"
+#include "api/server/context.h"
+#include "api/server/router.h"
 #include "base/strings.h"
 #include "base/uuid.h"
 #include "proto/cluster/operator.pb.h"

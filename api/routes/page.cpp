@@ -3,8 +3,8 @@
 
 #include <zlib.h>
 
-#include "api/exchange.h"
-#include "api/services.h"
+#include "api/server/exchange.h"
+#include "api/server/services.h"
 #include "base/strings.h"
 #include "base/uuid.h"
 

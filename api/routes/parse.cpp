@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "api/routes/parse.h"
 
-#include "api/context.h"
+#include "api/server/context.h"
 #include "base/strings.h"
 #include "jobspec/job.h"
 #include "model/canonicalize.h"

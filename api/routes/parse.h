@@ -2,7 +2,7 @@
 // PUT /v1/jobs/parse: a job file's text -> the job as JSON. Apart because it is the only route that needs
 // jobspec.
 #pragma once
-#include "api/exchange.h"
+#include "api/server/exchange.h"
 
 namespace drover::api {
 

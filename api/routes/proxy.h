@@ -2,7 +2,7 @@
 // Passing a /v1/client request on to the agent whose node has the allocation, by HTTP, once: a request that
 // was passed on already is never passed on again.
 #pragma once
-#include "api/exchange.h"
+#include "api/server/exchange.h"
 
 namespace drover::api {
 

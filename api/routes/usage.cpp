@@ -4,8 +4,8 @@
 #include <condition_variable>
 #include <mutex>
 
-#include "api/context.h"
-#include "api/router.h"
+#include "api/server/context.h"
+#include "api/server/router.h"
 #include "api/routes/proxy.h"
 #include "ports/node_port.h"
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // /v1/vars, /v1/var/*, and the keyring that seals them: /v1/operator/keyring/*.
-#include "api/context.h"
-#include "api/router.h"
+#include "api/server/context.h"
+#include "api/server/router.h"
 #include "base/strings.h"
 
 namespace drover::api {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "api/body_pump.h"
+#include "api/server/body_pump.h"
 
-#include "api/services.h"
+#include "api/server/services.h"
 
 namespace drover::api {
 namespace {

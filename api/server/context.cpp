@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "api/context.h"
+#include "api/server/context.h"
 
-#include "api/limits.h"
-#include "api/page_token.h"
+#include "api/server/limits.h"
+#include "api/server/page_token.h"
 #include "base/clock.h"
 #include "base/strings.h"
 

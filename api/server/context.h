@@ -7,8 +7,8 @@
 #include <string>
 #include <utility>
 
-#include "api/exchange.h"
-#include "api/services.h"
+#include "api/server/exchange.h"
+#include "api/server/services.h"
 #include "model/json/json.h"
 #include "ports/cluster_port.h"
 #include "proto/cluster/cluster.pb.h"

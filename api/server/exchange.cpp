@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "api/exchange.h"
+#include "api/server/exchange.h"
 
 #include <future>
 
-#include "api/services.h"
+#include "api/server/services.h"
 #include "base/strings.h"
 
 namespace drover::api {

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "api/audit/trail.h"
-#include "api/request.h"
+#include "api/server/request.h"
 #include "base/result.h"
 #include "http/stream.h"
 #include "ports/cluster_port.h"
@@ -35,7 +35,7 @@ class BodyStream {
     virtual void abort() = 0;  // cut off, so that nobody takes what was sent for the whole
 };
 
-// What a connection becomes when its request asked for another protocol (api/exec_socket, api/tunnel). It
+// What a connection becomes when its request asked for another protocol (api/exec/exec_socket, api/tunnel). It
 // keeps itself alive until `ended`.
 class Upgrade {
  public:

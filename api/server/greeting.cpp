@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "api/greeting.h"
+#include "api/server/greeting.h"
 
 #include <sys/socket.h>
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "api/host_check.h"
+#include "api/server/host_check.h"
 
 #include <arpa/inet.h>
 

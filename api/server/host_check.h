@@ -3,7 +3,7 @@
 #pragma once
 #include <span>
 
-#include "api/request.h"
+#include "api/server/request.h"
 
 namespace drover::api {
 

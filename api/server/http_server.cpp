@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "api/http_server.h"
+#include "api/server/http_server.h"
 
 #include <fcntl.h>
 #include <netinet/in.h>
@@ -16,8 +16,8 @@
 #include <boost/asio/local/stream_protocol.hpp>
 #include <boost/asio/posix/stream_descriptor.hpp>
 
-#include "api/services.h"
-#include "api/session.h"
+#include "api/server/services.h"
+#include "api/server/session.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "http/connection.h"

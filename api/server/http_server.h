@@ -12,7 +12,7 @@
 #include <string>
 #include <vector>
 
-#include "api/limits.h"
+#include "api/server/limits.h"
 #include "api/routes/page.h"
 #include "base/result.h"
 #include "http/tls_server.h"

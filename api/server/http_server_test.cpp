@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The server from outside: bytes on a socket in, bytes out. What a hostile or broken client can send must be
 // answered or cut off, and must never cost more than its limits.
-#include "api/http_server.h"
+#include "api/server/http_server.h"
 
 #include <arpa/inet.h>
 #include <gtest/gtest.h>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "api/message.h"
+#include "api/server/message.h"
 
 #include <boost/beast/http/status.hpp>
 

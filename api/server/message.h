@@ -6,8 +6,8 @@
 
 #include <boost/beast/http/message.hpp>
 
-#include "api/request.h"
-#include "api/request_body.h"
+#include "api/server/request.h"
+#include "api/server/request_body.h"
 
 namespace drover::api {
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "api/page_token.h"
+#include "api/server/page_token.h"
 
 #include <fmt/format.h>
 

@@ -7,7 +7,7 @@
 #include <thread>
 
 #include "api/client/client.h"
-#include "api/http_server.h"
+#include "api/server/http_server.h"
 #include "api/testing/fake_ports.h"
 #include "base/fd.h"
 #include "base/files.h"

@@ -8,7 +8,7 @@
 #include <string_view>
 #include <unordered_map>
 
-#include "api/request.h"
+#include "api/server/request.h"
 
 namespace drover::api {
 

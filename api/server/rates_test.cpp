@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "api/rates.h"
+#include "api/server/rates.h"
 
 #include <gtest/gtest.h>
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "api/request.h"
+#include "api/server/request.h"
 
 #include <zlib.h>
 
-#include "api/limits.h"
+#include "api/server/limits.h"
 #include "base/strings.h"
 
 namespace drover::api {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "api/request_body.h"
+#include "api/server/request_body.h"
 
 #include <unistd.h>
 

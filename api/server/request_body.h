@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // RequestBody: where Beast puts the body of a request: into memory, or into a file that was made for it.
-// For api/session.cpp.
+// For api/server/session.cpp.
 #pragma once
 #include <cstdint>
 #include <memory>

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "api/request.h"
+#include "api/server/request.h"
 
 #include <gtest/gtest.h>
 #include <zlib.h>
 
-#include "api/limits.h"
-#include "api/page_token.h"
+#include "api/server/limits.h"
+#include "api/server/page_token.h"
 
 namespace drover::api {
 namespace {

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "api/router.h"
+#include "api/server/router.h"
 
-#include "api/context.h"
-#include "api/exec_handshake.h"
-#include "api/host_check.h"
+#include "api/server/context.h"
+#include "api/exec/exec_handshake.h"
+#include "api/server/host_check.h"
 #include "api/routes/page.h"
-#include "api/services.h"
+#include "api/server/services.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/strings.h"

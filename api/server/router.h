@@ -7,7 +7,7 @@
 #include <span>
 #include <string_view>
 
-#include "api/exchange.h"
+#include "api/server/exchange.h"
 
 namespace drover::api {
 

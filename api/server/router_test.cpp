@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "api/router.h"
+#include "api/server/router.h"
 
 #include <gtest/gtest.h>
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What single endpoints answer, from outside.
-#include "api/router.h"
+#include "api/server/router.h"
 #include "api/testing/http_fixture.h"
 #include "base/strings.h"
 #include "base/uuid.h"

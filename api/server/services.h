@@ -6,9 +6,9 @@
 #include <condition_variable>
 #include <mutex>
 
-#include "api/http_server.h"
-#include "api/rates.h"
-#include "api/workers.h"
+#include "api/server/http_server.h"
+#include "api/server/rates.h"
+#include "api/server/workers.h"
 
 namespace drover::api {
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "api/session.h"
+#include "api/server/session.h"
 
 #include <sys/socket.h>
 
@@ -10,11 +10,11 @@
 #include <boost/beast/core/flat_buffer.hpp>
 #include <boost/beast/http.hpp>
 
-#include "api/deadline.h"
-#include "api/greeting.h"
-#include "api/message.h"
-#include "api/router.h"
-#include "api/services.h"
+#include "api/server/deadline.h"
+#include "api/server/greeting.h"
+#include "api/server/message.h"
+#include "api/server/router.h"
+#include "api/server/services.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/strings.h"

@@ -6,7 +6,7 @@
 #include <memory>
 #include <string>
 
-#include "api/exchange.h"
+#include "api/server/exchange.h"
 
 namespace drover::api {
 

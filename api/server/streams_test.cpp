@@ -6,7 +6,7 @@
 #include <thread>
 
 #include "api/client/client.h"
-#include "api/http_server.h"
+#include "api/server/http_server.h"
 #include "api/testing/http_fixture.h"
 #include "base/clock.h"
 #include "base/fd.h"

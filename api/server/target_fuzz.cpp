@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Request targets and bodies as they come from the network: parsing, routing, indenting.
-#include "api/host_check.h"
-#include "api/page_token.h"
-#include "api/router.h"
+#include "api/server/host_check.h"
+#include "api/server/page_token.h"
+#include "api/server/router.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     std::string_view text(reinterpret_cast<const char*>(data), size);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "api/workers.h"
+#include "api/server/workers.h"
 
 #include <system_error>
 #include <thread>

@@ -10,7 +10,7 @@
 #include <map>
 #include <string>
 
-#include "api/http_server.h"
+#include "api/server/http_server.h"
 #include "api/testing/fake_ports.h"
 #include "base/fd.h"
 #include "base/log.h"

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // login: a token for who proves elsewhere who they are.
-#include "api/request.h"
+#include "api/server/request.h"
 #include "base/strings.h"
 #include "base/uuid.h"
 #include "cli/acl/acl_common.h"

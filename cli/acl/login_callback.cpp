@@ -5,7 +5,7 @@
 #include <poll.h>
 #include <sys/socket.h>
 
-#include "api/request.h"
+#include "api/server/request.h"
 #include "base/clock.h"
 #include "base/escape.h"
 #include "base/host_port.h"

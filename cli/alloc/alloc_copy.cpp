@@ -3,7 +3,7 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
-#include "api/exec_frames.h"
+#include "api/exec/exec_frames.h"
 #include "base/files.h"
 #include "cli/alloc/alloc_stream.h"
 #include "cli/alloc/alloc_download.h"

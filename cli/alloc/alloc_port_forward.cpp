@@ -10,7 +10,7 @@
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/write.hpp>
 
-#include "api/exec_frames.h"
+#include "api/exec/exec_frames.h"
 #include "base/fd.h"
 #include "base/strings.h"
 #include "cli/alloc/alloc_stream.h"

@@ -10,7 +10,7 @@
 
 #include <thread>
 
-#include "api/exec_frames.h"
+#include "api/exec/exec_frames.h"
 #include "base/fd.h"
 
 namespace drover::cli {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/framework/flags.h"
 
-#include "api/request.h"
+#include "api/server/request.h"
 #include "base/clock.h"
 #include "base/strings.h"
 

@@ -3,7 +3,7 @@
 #pragma once
 #include <gtest/gtest.h>
 
-#include "api/http_server.h"
+#include "api/server/http_server.h"
 #include "api/testing/fake_ports.h"
 #include "base/log.h"
 #include "cli/testing/console.h"

@@ -3,13 +3,13 @@
 #include <gtest/gtest.h>
 #include <unistd.h>
 
-#include "api/http_server.h"
+#include "api/server/http_server.h"
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "cli/testing/console.h"
 #include "server-lite/server.h"
-#include "server-lite/testing.h"
+#include "server-lite/testing/testing.h"
 
 namespace drover::cli {
 namespace {

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 drover_room(NAME crypto
   SRCS
-    digest.cpp
+    seal.cpp digest.cpp
   DEPS base
   LIBS PkgConfig::OPENSSL)
 drover_test(NAME crypto

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/keyring/seal.h"
+#include "crypto/seal.h"
 
 #include <openssl/crypto.h>
 #include <openssl/evp.h>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "ports/cluster_tls.h"
+#include "rpc/cluster_tls.h"
 
 #include <grpc/grpc.h>
 #include <grpc/grpc_security.h>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "ports/grpc_channel.h"
+#include "rpc/grpc_channel.h"
 
 #include <absl/synchronization/mutex.h>
 #include <grpc/support/log.h>

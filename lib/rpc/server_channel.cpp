@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "ports/server_channel.h"
+#include "rpc/server_channel.h"
 
 #include <grpcpp/channel.h>
 #include <grpcpp/client_context.h>
@@ -8,8 +8,8 @@
 
 #include "base/clock.h"
 #include "model/readable.h"
-#include "ports/cluster_tls.h"
-#include "ports/grpc_channel.h"
+#include "rpc/cluster_tls.h"
+#include "rpc/grpc_channel.h"
 
 namespace drover::ports {
 namespace {

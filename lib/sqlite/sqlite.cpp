@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/store/sqlite.h"
+#include "sqlite/sqlite.h"
 
 #include <sqlite3.h>
 

@@ -25,7 +25,7 @@ Status sync_records(int dir_fd);
 // As if the task had never run.
 void forget_records(int dir_fd);
 
-// The process that shims are forked from (shim/main.cpp): started with the first of them, anew when it was killed, and
+// The process that shims are forked from (plugin-sdk/shim/main.cpp): started with the first of them, anew when it was killed, and
 // gone with this object. Any thread.
 class ShimServer {
  public:

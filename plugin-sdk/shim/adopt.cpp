@@ -4,8 +4,8 @@
 // not at all.
 #include <sys/wait.h>
 
-#include "shim/failpoint.h"
-#include "shim/shim.h"
+#include "plugin-sdk/shim/failpoint.h"
+#include "plugin-sdk/shim/shim.h"
 
 namespace drover::shim {
 

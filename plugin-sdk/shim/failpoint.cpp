@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "shim/failpoint.h"
+#include "plugin-sdk/shim/failpoint.h"
 
 #include <signal.h>
 #include <stdlib.h>

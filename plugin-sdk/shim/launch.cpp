@@ -12,8 +12,8 @@
 #include <sys/wait.h>
 
 #include "base/sys/task_output.h"
-#include "shim/failpoint.h"
-#include "shim/shim.h"
+#include "plugin-sdk/shim/failpoint.h"
+#include "plugin-sdk/shim/shim.h"
 
 namespace drover::shim {
 namespace {

@@ -8,8 +8,8 @@
 #include <sys/wait.h>
 
 #include "base/sys/unix_socket.h"
-#include "shim/failpoint.h"
-#include "shim/shim.h"
+#include "plugin-sdk/shim/failpoint.h"
+#include "plugin-sdk/shim/shim.h"
 
 namespace drover::shim {
 namespace {

@@ -9,8 +9,8 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 
-#include "shim/failpoint.h"
-#include "shim/shim.h"
+#include "plugin-sdk/shim/failpoint.h"
+#include "plugin-sdk/shim/shim.h"
 
 namespace drover::shim {
 namespace {

@@ -4,7 +4,7 @@
 #include <signal.h>
 #include <sys/wait.h>
 
-#include "shim/shim.h"
+#include "plugin-sdk/shim/shim.h"
 
 namespace drover::shim {
 

@@ -2,8 +2,8 @@
 // What the shim writes: a record before the command runs, another when it ended, a note when something went wrong.
 #include <signal.h>
 
-#include "shim/failpoint.h"
-#include "shim/shim.h"
+#include "plugin-sdk/shim/failpoint.h"
+#include "plugin-sdk/shim/shim.h"
 
 namespace drover::shim {
 bool read_record(const Shim& shim, Record* record) {

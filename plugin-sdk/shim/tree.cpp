@@ -8,8 +8,8 @@
 #include <sys/syscall.h>
 #include <sys/wait.h>
 
-#include "shim/failpoint.h"
-#include "shim/shim.h"
+#include "plugin-sdk/shim/failpoint.h"
+#include "plugin-sdk/shim/shim.h"
 
 namespace drover::shim {
 namespace {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/access/callers.h"
+#include "server-lite/auth/callers.h"
 
 #include <mutex>
 
@@ -7,7 +7,7 @@
 #include "jwt/token.h"
 #include "model/own_variables.h"
 #include "model/status.h"
-#include "server-lite/access/cluster_token.h"
+#include "server-lite/auth/cluster_token.h"
 
 namespace drover::server {
 namespace {

@@ -10,7 +10,7 @@
 #include "acl/policy_text.h"
 #include "ports/cluster_port.h"
 #include "proto/cluster/cluster.pb.h"
-#include "server-lite/access/judge.h"
+#include "server-lite/auth/judge.h"
 
 namespace {
 std::atomic<size_t> g_allocations = 0;

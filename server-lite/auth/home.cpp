@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/access/home.h"
+#include "server-lite/auth/home.h"
 
 #include "proto/cluster/access.pb.h"
 #include "proto/cluster/home.pb.h"

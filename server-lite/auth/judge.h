@@ -6,7 +6,7 @@
 #include <google/protobuf/descriptor.h>
 #include <google/protobuf/message.h>
 
-#include "server-lite/access/callers.h"
+#include "server-lite/auth/callers.h"
 
 namespace drover::server {
 

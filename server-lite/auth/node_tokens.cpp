@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/access/node_tokens.h"
+#include "server-lite/auth/node_tokens.h"
 
 #include "proto/agent/config.pb.h"
-#include "server-lite/access/cluster_token.h"
+#include "server-lite/auth/cluster_token.h"
 
 namespace drover::server {
 namespace {

@@ -3,7 +3,7 @@
 // admit a node to a pool (rpc/node_admission.h).
 #pragma once
 #include "jwt/token.h"
-#include "server-lite/core.h"
+#include "server-lite/leader/core.h"
 
 namespace drover::server {
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/access/onlooker.h"
+#include "server-lite/auth/onlooker.h"
 
 namespace drover::server {
 

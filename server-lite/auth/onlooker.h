@@ -4,7 +4,7 @@
 #pragma once
 #include <optional>
 
-#include "server-lite/access/callers.h"
+#include "server-lite/auth/callers.h"
 
 namespace drover::server {
 

@@ -7,7 +7,7 @@
 #include <string>
 
 #include "base/result.h"
-#include "server-lite/keyring/seal.h"
+#include "crypto/seal.h"
 #include "server-lite/keyring/transit.h"
 
 namespace drover::server {

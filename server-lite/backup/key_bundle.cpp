@@ -3,7 +3,7 @@
 
 #include "base/strings.h"
 #include "proto/cluster/root_keys.pb.h"
-#include "server-lite/keyring/signer.h"
+#include "server-lite/leader/signer.h"
 
 namespace drover::server {
 namespace {

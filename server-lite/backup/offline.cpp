@@ -11,7 +11,7 @@
 #include "server-lite/backup/archive.h"
 #include "server-lite/backup/key_bundle.h"
 #include "server-lite/fsm/fsm.h"
-#include "server-lite/raft_io/raft_store.h"
+#include "server-lite/log/raft_io/raft_store.h"
 
 namespace drover::server {
 namespace {

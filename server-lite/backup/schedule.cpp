@@ -12,7 +12,7 @@
 #include "base/strings.h"
 #include "proto/agent/config.pb.h"
 #include "server-lite/backup/save_restore.h"
-#include "server-lite/core.h"
+#include "server-lite/leader/core.h"
 
 namespace drover::server {
 namespace {

@@ -2,7 +2,7 @@
 #include "server-lite/broker/client_updates.h"
 
 #include "model/status.h"
-#include "server-lite/core.h"
+#include "server-lite/leader/core.h"
 #include "server-lite/scheduler/reconcile.h"
 
 namespace drover::server {

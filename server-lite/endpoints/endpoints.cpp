@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/rpc/endpoints.h"
+#include "server-lite/endpoints/endpoints.h"
 
 #include <optional>
 

@@ -11,9 +11,9 @@
 
 #include "ports/cluster_port.h"
 #include "proto/cluster/cluster.pb.h"
-#include "server-lite/access/onlooker.h"
-#include "server-lite/access/sight.h"
-#include "server-lite/core.h"
+#include "server-lite/auth/onlooker.h"
+#include "server-lite/auth/sight.h"
+#include "server-lite/leader/core.h"
 #include "server-lite/rpc/page.h"
 
 namespace drover::server {

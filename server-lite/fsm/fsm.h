@@ -11,7 +11,7 @@
 
 #include "server-lite/fsm/proposals.h"
 #include "server-lite/fsm/snapshot.h"
-#include "server-lite/raft/consensus.h"
+#include "server-lite/log/consensus.h"
 #include "server-lite/state/state_store.h"
 
 namespace drover::server {

@@ -4,7 +4,7 @@
 #include <map>
 #include <vector>
 
-#include "server-lite/raft/consensus.h"
+#include "server-lite/log/consensus.h"
 #include "server-lite/runtime/parallel.h"
 #include "server-lite/state/state.h"
 

@@ -3,10 +3,10 @@
 
 #include "base/log.h"
 #include "base/strings.h"
-#include "ports/server_channel.h"
+#include "rpc/server_channel.h"
 #include "proto/cluster/operator.pb.h"
 #include "proto/cluster/root_keys.pb.h"
-#include "server-lite/core.h"
+#include "server-lite/leader/core.h"
 #include "server-lite/keyring/keyring.h"
 #include "server-lite/state/feature_level.h"
 

@@ -19,7 +19,7 @@
 #include <string_view>
 
 #include "base/result.h"
-#include "server-lite/keyring/seal.h"
+#include "crypto/seal.h"
 
 namespace drover::cluster {
 class RootKeyBytes;

@@ -7,7 +7,7 @@
 #include <memory>
 
 #include "server-lite/keyring/keyring_config.h"
-#include "server-lite/keyring/seal.h"
+#include "crypto/seal.h"
 
 namespace drover::cmd {
 class KeyFile;

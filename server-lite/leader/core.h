@@ -7,10 +7,10 @@
 #include <mutex>
 
 #include "proto/raft/command.pb.h"
-#include "server-lite/access/callers.h"
+#include "server-lite/auth/callers.h"
 #include "server-lite/fsm/fsm.h"
-#include "server-lite/raft/consensus.h"
-#include "server-lite/rpc/driver_configs.h"
+#include "server-lite/log/consensus.h"
+#include "server-lite/endpoints/job/driver_configs.h"
 #include "server-lite/runtime/awake.h"
 #include "server-lite/runtime/runtime.h"
 #include "server-lite/server.h"

@@ -2,11 +2,11 @@
 // How a cluster begins; what the leader sees to when two log entries cross, neither knowing of the other, and when the
 // log takes no writes for a while. Method: the entries are put into the log in the order that the race would give them;
 // a log between the core and the real one refuses what a test names.
-#include "server-lite/core.h"
+#include "server-lite/leader/core.h"
 
 #include "model/status.h"
-#include "server-lite/core_fixture.h"
-#include "server-lite/raft_io/raft_log.h"
+#include "server-lite/testing/core_fixture.h"
+#include "server-lite/log/raft_io/raft_log.h"
 
 namespace drover::server {
 namespace {

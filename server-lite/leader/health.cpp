@@ -2,11 +2,11 @@
 #include "server-lite/leader/health.h"
 
 #include "base/clock.h"
-#include "ports/server_channel.h"
+#include "rpc/server_channel.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/autopilot.h"
+#include "server-lite/membership/autopilot.h"
 #include "server-lite/leader/term.h"
-#include "server-lite/members.h"
+#include "server-lite/membership/members.h"
 
 namespace drover::server {
 namespace {

@@ -4,7 +4,7 @@
 #include "base/clock.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/handover.h"
+#include "server-lite/scheduler/handover.h"
 #include "server-lite/leader/term.h"
 #include "server-lite/scheduler/reconcile.h"
 #include "server-lite/scheduler/rollout.h"

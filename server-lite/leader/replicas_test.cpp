@@ -5,9 +5,9 @@
 
 #include <deque>
 
-#include "server-lite/core_fixture.h"
+#include "server-lite/testing/core_fixture.h"
 #include "server-lite/keyring/keyring.h"
-#include "server-lite/raft_io/raft_log.h"
+#include "server-lite/log/raft_io/raft_log.h"
 #include "server-lite/rpc/door.h"
 
 namespace drover::server {

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/keyring/signer.h"
+#include "server-lite/leader/signer.h"
 
 #include "base/log.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/access/node_tokens.h"
+#include "server-lite/auth/node_tokens.h"
 #include "server-lite/keyring/keyring.h"
 #include "server-lite/leader/term.h"
 

@@ -10,9 +10,9 @@
 #include <functional>
 #include <memory>
 
-#include "server-lite/core.h"
-#include "server-lite/keyring/key_keeper.h"
-#include "server-lite/keyring/signer.h"
+#include "server-lite/leader/core.h"
+#include "server-lite/leader/key_keeper.h"
+#include "server-lite/leader/signer.h"
 #include "server-lite/leader/csi_attacher.h"
 #include "server-lite/leader/csi_calls.h"
 #include "server-lite/leader/deployment_watcher.h"

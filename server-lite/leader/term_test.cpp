@@ -3,7 +3,7 @@
 // begun, the term ends at once, and a later term of the same server must bring it to its end.
 #include "server-lite/leader/term.h"
 
-#include "server-lite/core_fixture.h"
+#include "server-lite/testing/core_fixture.h"
 #include "server-lite/fsm/apply.h"
 #include "server-lite/fsm/snapshot.h"
 #include "server-lite/keyring/keyring.h"

@@ -9,7 +9,7 @@
 
 #include "proto/raft/command.pb.h"
 #include "server-lite/leader/duty.h"
-#include "server-lite/raft/consensus.h"
+#include "server-lite/log/consensus.h"
 
 namespace drover::server {
 

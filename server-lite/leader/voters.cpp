@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/voters.h"
+#include "server-lite/leader/voters.h"
 
 #include <algorithm>
 #include <future>
@@ -7,15 +7,15 @@
 #include "base/host_port.h"
 #include "base/log.h"
 #include "base/strings.h"
-#include "ports/server_channel.h"
+#include "rpc/server_channel.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/cluster.pb.h"
-#include "server-lite/autopilot.h"
-#include "server-lite/core.h"
+#include "server-lite/membership/autopilot.h"
+#include "server-lite/leader/core.h"
 #include "server-lite/keyring/key_exchange.h"
-#include "server-lite/known_servers.h"
+#include "server-lite/membership/known_servers.h"
 #include "server-lite/leader/term.h"
-#include "server-lite/members.h"
+#include "server-lite/membership/members.h"
 #include "server-lite/state/feature_level.h"
 
 namespace drover::server {

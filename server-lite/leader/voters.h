@@ -16,8 +16,8 @@
 #include <string>
 
 #include "base/result.h"
-#include "server-lite/raft/consensus.h"
-#include "server-lite/raft_io/network.h"
+#include "server-lite/log/consensus.h"
+#include "server-lite/log/raft_io/network.h"
 
 namespace drover::model {
 class ServerMembers;

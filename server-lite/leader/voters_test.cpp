@@ -6,7 +6,7 @@
 #include "ports/members_port.h"
 #include "proto/cluster/operator.pb.h"
 #include "proto/cluster/root_keys.pb.h"
-#include "server-lite/server_fixture.h"
+#include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {
 namespace {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/runtime/log_thread.h"
+#include "server-lite/log/log_thread.h"
 
 #include <utility>
 

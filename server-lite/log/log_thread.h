@@ -10,7 +10,7 @@
 #include <mutex>
 #include <optional>
 
-#include "server-lite/raft/consensus.h"
+#include "server-lite/log/consensus.h"
 #include "server-lite/runtime/runtime.h"
 
 namespace drover::server {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Tests stall detection on simulated time.
-#include "server-lite/runtime/log_thread.h"
+#include "server-lite/log/log_thread.h"
 
-#include "server-lite/server_fixture.h"
+#include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {
 namespace {

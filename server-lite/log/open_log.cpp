@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/open_log.h"
+#include "server-lite/log/open_log.h"
 
 #include "base/files.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/core.h"
-#include "server-lite/etcd/open.h"
-#include "server-lite/peers_file.h"
-#include "server-lite/raft_io/raft_log.h"
+#include "server-lite/leader/core.h"
+#include "server-lite/log/etcd/open.h"
+#include "server-lite/log/peers_file.h"
+#include "server-lite/log/raft_io/raft_log.h"
 
 namespace drover::server {
 

@@ -4,7 +4,7 @@
 #pragma once
 #include <memory>
 
-#include "server-lite/raft/consensus.h"
+#include "server-lite/log/consensus.h"
 
 namespace drover::server {
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/peers_file.h"
+#include "server-lite/log/peers_file.h"
 
 #include <fcntl.h>
 #include <unistd.h>
@@ -14,7 +14,7 @@
 #include "base/uuid.h"
 #include "model/json/json.h"
 #include "proto/model/value.pb.h"
-#include "server-lite/raft_io/raft_store.h"
+#include "server-lite/log/raft_io/raft_store.h"
 
 namespace drover::server {
 namespace {

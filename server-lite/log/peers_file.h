@@ -6,7 +6,7 @@
 #include <string>
 
 #include "base/result.h"
-#include "server-lite/raft/message.h"
+#include "server-lite/log/raft/message.h"
 
 namespace drover::server {
 

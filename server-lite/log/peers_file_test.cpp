@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Goal: who is left of a cluster goes on with all that it has stored, and a file that says something else is
 // refused before anything changes. Method: the log of one of three servers, written by hand.
-#include "server-lite/peers_file.h"
+#include "server-lite/log/peers_file.h"
 
 #include <gtest/gtest.h>
 
@@ -9,7 +9,7 @@
 
 #include "base/files.h"
 #include "base/uuid.h"
-#include "server-lite/raft_io/raft_store.h"
+#include "server-lite/log/raft_io/raft_store.h"
 
 namespace drover::server {
 namespace {

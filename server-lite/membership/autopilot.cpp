@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/autopilot.h"
+#include "server-lite/membership/autopilot.h"
 
 #include <algorithm>
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Goal: what an operator configures decides over servers. Method: single cases around each limit.
-#include "server-lite/autopilot.h"
+#include "server-lite/membership/autopilot.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/known_servers.h"
+#include "server-lite/membership/known_servers.h"
 
 #include <algorithm>
 #include <set>

@@ -7,7 +7,7 @@
 
 #include "proto/model/model.pb.h"
 #include "proto/raft/feature_level.pb.h"
-#include "server-lite/raft/consensus.h"
+#include "server-lite/log/consensus.h"
 
 namespace drover::server {
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/members.h"
+#include "server-lite/membership/members.h"
 
 #include <set>
 
@@ -9,8 +9,8 @@
 #include "base/strings.h"
 #include "base/version.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/core.h"
-#include "server-lite/gossip_io/gossip.h"
+#include "server-lite/leader/core.h"
+#include "server-lite/membership/gossip_io/gossip.h"
 #include "server-lite/state/feature_level.h"
 
 namespace drover::server {

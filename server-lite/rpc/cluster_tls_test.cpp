@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Who gets into a server whose port speaks TLS, and what the others are told: each side of every refusal.
-#include "ports/cluster_tls.h"
+#include "rpc/cluster_tls.h"
 
 #include <grpcpp/generic/generic_stub.h>
 #include <grpcpp/grpcpp.h>
 
 #include "base/log.h"
-#include "ports/server_channel.h"
+#include "rpc/server_channel.h"
 #include "proto/cluster/restart.pb.h"
-#include "server-lite/server_fixture.h"
+#include "server-lite/testing/server_fixture.h"
 #include "tls/authority.h"
 
 namespace drover::server {

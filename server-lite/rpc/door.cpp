@@ -2,13 +2,13 @@
 #include "server-lite/rpc/door.h"
 
 #include "base/clock.h"
-#include "ports/server_channel.h"
+#include "rpc/server_channel.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/home.pb.h"
 #include "proto/cluster/policy.pb.h"
-#include "server-lite/access/home.h"
-#include "server-lite/core.h"
-#include "server-lite/rpc/endpoints.h"
+#include "server-lite/auth/home.h"
+#include "server-lite/leader/core.h"
+#include "server-lite/endpoints/endpoints.h"
 #include "server-lite/rpc/servers.h"
 
 namespace drover::server {

@@ -11,8 +11,8 @@
 #include "proto/cluster/policy.pb.h"
 #include "proto/cluster/restart.pb.h"
 #include "proto/cluster/root_keys.pb.h"
-#include "server-lite/core.h"
-#include "server-lite/server_fixture.h"
+#include "server-lite/leader/core.h"
+#include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {
 namespace {

@@ -10,9 +10,9 @@
 
 #include "base/log.h"
 #include "base/strings.h"
-#include "ports/cluster_tls.h"
-#include "ports/grpc_channel.h"
-#include "ports/server_channel.h"
+#include "rpc/cluster_tls.h"
+#include "rpc/grpc_channel.h"
+#include "rpc/server_channel.h"
 #include "proto/cluster/cluster.pb.h"
 #include "proto/cluster/policy.pb.h"
 #include "server-lite/rpc/connection_counts.h"

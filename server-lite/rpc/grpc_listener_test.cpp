@@ -11,7 +11,7 @@
 #include "base/fd.h"
 #include "base/files.h"
 #include "proto/cluster/regions.pb.h"
-#include "server-lite/server_fixture.h"
+#include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {
 namespace {

@@ -5,7 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "base/strings.h"
-#include "server-lite/server_fixture.h"
+#include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {
 namespace {

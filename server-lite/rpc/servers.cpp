@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "server-lite/rpc/servers.h"
 
-#include "server-lite/core.h"
+#include "server-lite/leader/core.h"
 
 namespace drover::server {
 

@@ -2,7 +2,7 @@
 // A server that was stopped for a while gives everybody their time anew.
 #include "server-lite/runtime/awake.h"
 
-#include "server-lite/core_fixture.h"
+#include "server-lite/testing/core_fixture.h"
 
 namespace drover::server {
 namespace {

@@ -11,9 +11,9 @@
 #include "server-lite/broker/rejections.h"
 #include "server-lite/fsm/apply.h"
 #include "server-lite/leader/janitor.h"
-#include "server-lite/scheduler/golden_input.h"
-#include "server-lite/scheduler/golden_queue.h"
-#include "server-lite/scheduler/golden_text.h"
+#include "server-lite/testing/golden_input.h"
+#include "server-lite/testing/golden_queue.h"
+#include "server-lite/testing/golden_text.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "tests/support/golden.h"
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/handover.h"
+#include "server-lite/scheduler/handover.h"
 
 #include "model/status.h"
 #include "model/volumes.h"

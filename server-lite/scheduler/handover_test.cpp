@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Chains of replacements, on a state that the test writes directly.
-#include "server-lite/handover.h"
+#include "server-lite/scheduler/handover.h"
 
 #include <gtest/gtest.h>
 

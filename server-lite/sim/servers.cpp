@@ -2,8 +2,8 @@
 #include "server-lite/sim/servers.h"
 
 #include "base/files.h"
-#include "server-lite/core.h"
-#include "server-lite/raft_io/raft_log.h"
+#include "server-lite/leader/core.h"
+#include "server-lite/log/raft_io/raft_log.h"
 #include "server-lite/rpc/door.h"
 
 namespace drover::server::sim {

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "ports/cluster_port.h"
-#include "server-lite/raft/consensus.h"
+#include "server-lite/log/consensus.h"
 #include "server-lite/runtime/simulated_runtime.h"
 #include "server-lite/server.h"
 #include "server-lite/state/state.h"

@@ -9,9 +9,9 @@
 #include "model/canonicalize.h"
 #include "model/status.h"
 #include "server-lite/leader/term.h"
-#include "server-lite/open_log.h"
-#include "server-lite/raft_io/shaky_log.h"
-#include "server-lite/server_fixture.h"
+#include "server-lite/log/open_log.h"
+#include "server-lite/testing/shaky_log.h"
+#include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {
 

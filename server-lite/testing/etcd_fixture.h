@@ -10,8 +10,8 @@
 #include "base/files.h"
 #include "base/launch.h"
 #include "base/subprocess.h"
-#include "server-lite/etcd/etcd_log.h"
-#include "server-lite/raft_io/log_fixture.h"
+#include "server-lite/log/etcd/etcd_log.h"
+#include "server-lite/testing/log_fixture.h"
 #include "tests/support/ports.h"
 
 namespace drover::server::etcd {

@@ -3,7 +3,7 @@
 #pragma once
 #include "server-lite/broker/eval_broker.h"
 #include "server-lite/broker/plan_queue.h"
-#include "server-lite/scheduler/golden_input.h"
+#include "server-lite/testing/golden_input.h"
 
 namespace drover::server::story {
 

@@ -12,8 +12,8 @@
 #include <vector>
 
 #include "base/files.h"
-#include "server-lite/raft/consensus.h"
-#include "server-lite/raft_io/snapshot_file.h"
+#include "server-lite/log/consensus.h"
+#include "server-lite/log/raft_io/snapshot_file.h"
 #include "tests/support/eventually.h"
 
 namespace drover::server::raft {

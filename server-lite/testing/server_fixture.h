@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "base/files.h"
-#include "server-lite/testing.h"
+#include "server-lite/testing/testing.h"
 #include "tests/support/eventually.h"
 
 namespace drover::server::testing {

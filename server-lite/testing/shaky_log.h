@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "server-lite/raft/consensus.h"
+#include "server-lite/log/consensus.h"
 #include "server-lite/runtime/testing.h"
 
 namespace drover::server::raft {

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """One job that uses every hook of tasks and allocations, and an agent that is killed at each turn of each of them
-(agent/failpoint.h): while the job begins, when it is taken over, while it is changed and while it ends. The task runs
+(agent/common/failpoint.h): while the job begins, when it is taken over, while it is changed and while it ends. The task runs
 once, with all that it was to have, and in the end nothing is left.
 """
 import http.client
@@ -253,7 +253,7 @@ plugin "mock" {{
             self.check_and_purge()
 
         hooks = set()
-        for table in ("agent/task/hooks/order.cpp", "agent/alloc/hooks.cpp"):
+        for table in ("agent/task/hooks/order.cpp", "agent/alloc/hooks/hooks.cpp"):
             with open(os.path.join(SOURCE, table)) as f:
                 hooks |= set(re.findall(r'(?m)^ *{"(\w+)", ', f.read()))
         hooks -= {"csi", "csi_plugin"}  # they need a storage plugin: tests/csi walks them

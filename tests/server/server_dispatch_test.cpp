@@ -2,7 +2,7 @@
 // Jobs that others are the pattern of: what is dispatched with which parameters, and that periodic ones are
 // launched when they are due, once, whatever becomes of the leader.
 #include "proto/cluster/dispatch.pb.h"
-#include "server-lite/core_fixture.h"
+#include "server-lite/testing/core_fixture.h"
 
 namespace drover::server {
 namespace {

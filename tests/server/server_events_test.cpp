@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // What followers of the event stream are told, and when they are cut off.
-#include "server-lite/core.h"
+#include "server-lite/leader/core.h"
 #include "server-lite/rpc/door.h"
-#include "server-lite/server_fixture.h"
+#include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {
 namespace {

@@ -6,7 +6,7 @@
 #include "jwt/token.h"
 #include "proto/cluster/access.pb.h"
 #include "proto/cluster/identities.pb.h"
-#include "server-lite/server_fixture.h"
+#include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {
 namespace {

@@ -2,7 +2,7 @@
 // Job health (state/job_health.h), as the job list reports it.
 #include <gtest/gtest.h>
 
-#include "server-lite/server_fixture.h"
+#include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {
 namespace {

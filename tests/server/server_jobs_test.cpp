@@ -5,7 +5,7 @@
 #include "base/clock.h"
 #include "proto/cluster/cluster.pb.h"
 #include "server-lite/server.h"
-#include "server-lite/server_fixture.h"
+#include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {
 namespace {

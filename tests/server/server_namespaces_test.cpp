@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "proto/cluster/namespaces.pb.h"
-#include "server-lite/server_fixture.h"
+#include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {
 namespace {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Nodes that are lost, drained or not who they say: what becomes of their allocations. Method: as in server_test.cpp.
-#include "server-lite/server_fixture.h"
+#include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {
 namespace {

@@ -3,9 +3,9 @@
 #include "base/strings.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/search.pb.h"
-#include "server-lite/core.h"
+#include "server-lite/leader/core.h"
 #include "server-lite/rpc/door.h"
-#include "server-lite/server_fixture.h"
+#include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {
 namespace {

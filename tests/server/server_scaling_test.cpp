@@ -4,7 +4,7 @@
 
 #include "proto/cluster/scaling.pb.h"
 #include "server-lite/server.h"
-#include "server-lite/server_fixture.h"
+#include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {
 namespace {

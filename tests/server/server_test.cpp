@@ -11,7 +11,7 @@
 #include "base/uuid.h"
 #include "ports/cluster_port.h"
 #include "proto/cluster/cluster.pb.h"
-#include "server-lite/server_fixture.h"
+#include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {
 namespace {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Variables, their locks and keys, as agents and the HTTP API meet them.
 #include "base/log.h"
-#include "server-lite/core.h"
-#include "server-lite/server_fixture.h"
+#include "server-lite/leader/core.h"
+#include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {
 namespace {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/alloc/csi_hook.h"
+#include "agent/alloc/hooks/csi_hook.h"
 
-#include "agent/csi/csi.h"
+#include "agent/storage/csi/csi.h"
 #include "agent/task/runner_context.h"
 #include "base/clock.h"
 

@@ -2,7 +2,7 @@
 // The allocation's volumes of storage plugins: mounted before its first task starts, unmounted after the
 // last.
 #pragma once
-#include "agent/alloc/hooks.h"
+#include "agent/alloc/hooks/hooks.h"
 
 namespace drover::agent {
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/alloc/disk_transfer.h"
+#include "agent/alloc/hooks/disk_transfer.h"
 
-#include "agent/failpoint.h"
+#include "agent/common/failpoint.h"
 #include "agent/task/runner_context.h"
 #include "base/clock.h"
 #include "base/files.h"

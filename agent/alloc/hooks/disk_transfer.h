@@ -8,7 +8,7 @@
 #include <memory>
 #include <string>
 
-#include "agent/volumes/disk.h"
+#include "agent/storage/volumes/disk.h"
 #include "http/client.h"
 #include "proto/model/allocation.pb.h"
 

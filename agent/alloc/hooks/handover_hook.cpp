@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/alloc/handover_hook.h"
+#include "agent/alloc/hooks/handover_hook.h"
 
 #include <thread>
 
-#include "agent/alloc/disk_transfer.h"
-#include "agent/alloc/handover_watch.h"
+#include "agent/alloc/hooks/disk_transfer.h"
+#include "agent/alloc/hooks/handover_watch.h"
 #include "agent/task/events.h"
 #include "agent/task/runner_context.h"
 #include "base/clock.h"

@@ -6,7 +6,7 @@
 #pragma once
 #include <memory>
 
-#include "agent/alloc/hooks.h"
+#include "agent/alloc/hooks/hooks.h"
 
 namespace drover::agent {
 

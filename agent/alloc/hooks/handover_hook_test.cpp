@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Replacements on one node. tests/e2e/handover_test.py covers those between nodes.
-#include "agent/alloc/handover_hook.h"
+#include "agent/alloc/hooks/handover_hook.h"
 
-#include "agent/alloc/test_agent.h"
+#include "agent/testing/test_agent.h"
 
 namespace drover::agent {
 namespace {

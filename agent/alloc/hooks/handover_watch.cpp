@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/alloc/handover_watch.h"
+#include "agent/alloc/hooks/handover_watch.h"
 
 #include "agent/task/runner_context.h"
 #include "proto/cluster/cluster.pb.h"

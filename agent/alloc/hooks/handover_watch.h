@@ -8,7 +8,7 @@
 
 #include <boost/asio/steady_timer.hpp>
 
-#include "agent/alloc/hooks.h"
+#include "agent/alloc/hooks/hooks.h"
 #include "ports/cluster_port.h"
 
 namespace drover::agent {

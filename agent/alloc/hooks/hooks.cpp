@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/alloc/hooks.h"
+#include "agent/alloc/hooks/hooks.h"
 
-#include "agent/alloc/csi_hook.h"
-#include "agent/alloc/handover_hook.h"
-#include "agent/alloc/network_hook.h"
-#include "agent/alloc/services_hook.h"
-#include "agent/alloc/transparent_hook.h"
+#include "agent/alloc/hooks/csi_hook.h"
+#include "agent/alloc/hooks/handover_hook.h"
+#include "agent/alloc/hooks/network_hook.h"
+#include "agent/alloc/hooks/services_hook.h"
+#include "agent/alloc/hooks/transparent_hook.h"
 
 namespace drover::agent {
 

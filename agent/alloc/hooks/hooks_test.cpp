@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Goal: a hook hears of an allocation's whole life, and the end waits for it. Method: a runner of its own,
 // with a table of one hook that writes down what it hears.
-#include "agent/alloc/hooks.h"
+#include "agent/alloc/hooks/hooks.h"
 
 #include <condition_variable>
 
-#include "agent/alloc/test_agent.h"
+#include "agent/testing/test_agent.h"
 
 namespace drover::agent {
 namespace {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/alloc/network_hook.h"
+#include "agent/alloc/hooks/network_hook.h"
 
 #include <set>
 #include <utility>
@@ -7,10 +7,10 @@
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/thread_pool.hpp>
 
-#include "agent/alloc/hooks.h"
-#include "agent/failpoint.h"
+#include "agent/alloc/hooks/hooks.h"
+#include "agent/common/failpoint.h"
 #include "agent/network/alloc_network.h"
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 #include "agent/task/env.h"
 #include "agent/task/runner_context.h"
 #include "base/clock.h"

@@ -6,7 +6,7 @@
 
 #include <future>
 
-#include "agent/alloc/test_agent.h"
+#include "agent/testing/test_agent.h"
 #include "agent/network/alloc_network.h"
 #include "agent/network/netns.h"
 #include "base/clock.h"

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/alloc/services_hook.h"
+#include "agent/alloc/hooks/services_hook.h"
 
 #include <boost/asio/steady_timer.hpp>
 
-#include "agent/alloc/hooks.h"
-#include "agent/neighbour/tokens.h"
+#include "agent/alloc/hooks/hooks.h"
+#include "agent/integrations/common/tokens.h"
 #include "agent/services/service_set.h"
 #include "agent/task/env.h"
 #include "agent/task/events.h"

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Goal: the services of a group and of its tasks are registered and removed in time. Method: a catalogue in
 // memory that outlives the agents.
-#include "agent/alloc/services_hook.h"
+#include "agent/alloc/hooks/services_hook.h"
 
 #include <atomic>
 
-#include "agent/alloc/test_agent.h"
+#include "agent/testing/test_agent.h"
 #include "agent/services/offer.h"
 #include "agent/services/services.h"
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/alloc/transparent_hook.h"
+#include "agent/alloc/hooks/transparent_hook.h"
 
-#include "agent/alloc/hooks.h"
-#include "agent/consul/attributes.h"
+#include "agent/alloc/hooks/hooks.h"
+#include "agent/integrations/consul/attributes.h"
 #include "agent/network/alloc_network.h"
 #include "agent/network/redirect.h"
 #include "agent/services/mesh_offer.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/neighbour/client.h"
+#include "agent/integrations/common/client.h"
 
 #include "base/log.h"
 #include "base/strings.h"

@@ -9,8 +9,8 @@
 #include <memory>
 #include <string>
 
-#include "agent/neighbour/request_policy.h"
-#include "agent/strand.h"
+#include "agent/integrations/common/request_policy.h"
+#include "agent/common/strand.h"
 #include "base/result.h"
 #include "http/client.h"
 

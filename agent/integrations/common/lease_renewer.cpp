@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/neighbour/lease_renewer.h"
+#include "agent/integrations/common/lease_renewer.h"
 
-#include "agent/neighbour/lease.h"
+#include "agent/integrations/common/lease.h"
 
 namespace drover::agent {
 

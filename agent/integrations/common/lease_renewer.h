@@ -10,7 +10,7 @@
 
 #include <boost/asio/steady_timer.hpp>
 
-#include "agent/neighbour/tokens.h"
+#include "agent/integrations/common/tokens.h"
 
 namespace drover::agent {
 

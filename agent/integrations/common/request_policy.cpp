@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/neighbour/request_policy.h"
+#include "agent/integrations/common/request_policy.h"
 
 #include <algorithm>
 #include <random>

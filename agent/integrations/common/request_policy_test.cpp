@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/neighbour/request_policy.h"
+#include "agent/integrations/common/request_policy.h"
 
 #include <gtest/gtest.h>
 
-#include "agent/neighbour/lease.h"
+#include "agent/integrations/common/lease.h"
 
 namespace drover::agent {
 namespace {

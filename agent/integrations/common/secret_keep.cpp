@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/neighbour/secret_keep.h"
+#include "agent/integrations/common/secret_keep.h"
 
 #include <unistd.h>
 
 #include <cstdio>
 
 #include "agent/allocdir/mounts.h"
-#include "agent/neighbour/secret_versions.h"
+#include "agent/integrations/common/secret_versions.h"
 #include "base/files.h"
 #include "base/hash.h"
 #include "base/log.h"

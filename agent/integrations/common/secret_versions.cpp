@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/neighbour/secret_versions.h"
+#include "agent/integrations/common/secret_versions.h"
 
 #include <algorithm>
 

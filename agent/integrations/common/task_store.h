@@ -5,8 +5,8 @@
 #include <memory>
 #include <string>
 
-#include "agent/neighbour/secret_versions.h"
-#include "agent/neighbour/tokens.h"
+#include "agent/integrations/common/secret_versions.h"
+#include "agent/integrations/common/tokens.h"
 #include "base/clock.h"
 
 namespace drover::agent {

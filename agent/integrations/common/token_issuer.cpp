@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/neighbour/token_issuer.h"
+#include "agent/integrations/common/token_issuer.h"
 
 #include "proto/client/secrets.pb.h"
 

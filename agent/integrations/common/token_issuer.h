@@ -4,7 +4,7 @@
 #include <functional>
 #include <string>
 
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 #include "base/result.h"
 
 namespace drover::client {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/neighbour/token_life.h"
+#include "agent/integrations/common/token_life.h"
 
-#include "agent/neighbour/lease.h"
+#include "agent/integrations/common/lease.h"
 #include "base/clock.h"
 #include "base/log.h"
 

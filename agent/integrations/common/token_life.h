@@ -10,9 +10,9 @@
 
 #include <boost/asio/steady_timer.hpp>
 
-#include "agent/neighbour/request_policy.h"
-#include "agent/neighbour/tokens.h"
-#include "agent/strand.h"
+#include "agent/integrations/common/request_policy.h"
+#include "agent/integrations/common/tokens.h"
+#include "agent/common/strand.h"
 
 namespace drover::agent {
 

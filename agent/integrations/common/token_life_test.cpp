@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/neighbour/token_life.h"
+#include "agent/integrations/common/token_life.h"
 
 #include <gtest/gtest.h>
 
 #include "agent/allocdir/mounts.h"
-#include "agent/neighbour/lease.h"
+#include "agent/integrations/common/lease.h"
 #include "base/files.h"
 #include "base/log.h"
 #include "base/uuid.h"

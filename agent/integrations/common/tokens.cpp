@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/neighbour/tokens.h"
+#include "agent/integrations/common/tokens.h"
 
 #include <algorithm>
 
-#include "agent/neighbour/lease.h"
-#include "agent/neighbour/lease_renewer.h"
-#include "agent/neighbour/secret_versions.h"
+#include "agent/integrations/common/lease.h"
+#include "agent/integrations/common/lease_renewer.h"
+#include "agent/integrations/common/secret_versions.h"
 #include "base/clock.h"
 #include "base/log.h"
 

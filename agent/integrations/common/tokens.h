@@ -13,10 +13,10 @@
 
 #include <boost/asio/steady_timer.hpp>
 
-#include "agent/neighbour/request_policy.h"
-#include "agent/neighbour/secret_keep.h"
-#include "agent/neighbour/token_issuer.h"
-#include "agent/strand.h"
+#include "agent/integrations/common/request_policy.h"
+#include "agent/integrations/common/secret_keep.h"
+#include "agent/integrations/common/token_issuer.h"
+#include "agent/common/strand.h"
 
 namespace drover::agent {
 

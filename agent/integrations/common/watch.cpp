@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/neighbour/watch.h"
+#include "agent/integrations/common/watch.h"
 
 #include "base/clock.h"
 #include "base/log.h"

@@ -10,8 +10,8 @@
 
 #include <boost/asio/steady_timer.hpp>
 
-#include "agent/neighbour/client.h"
-#include "agent/strand.h"
+#include "agent/integrations/common/client.h"
+#include "agent/common/strand.h"
 
 namespace drover::agent {
 

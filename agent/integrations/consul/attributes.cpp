@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/consul/attributes.h"
+#include "agent/integrations/consul/attributes.h"
 
 #include "base/host_port.h"
 #include "model/json/json.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/consul/client.h"
+#include "agent/integrations/consul/client.h"
 
 #include <cstdlib>
 

@@ -6,8 +6,8 @@
 #include <memory>
 #include <string>
 
-#include "agent/neighbour/client.h"
-#include "agent/neighbour/token_issuer.h"
+#include "agent/integrations/common/client.h"
+#include "agent/integrations/common/token_issuer.h"
 
 namespace drover::agentconfig {
 class AgentConfig;

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/consul/client.h"
+#include "agent/integrations/consul/client.h"
 
 #include <gtest/gtest.h>
 
-#include "agent/consul/attributes.h"
+#include "agent/integrations/consul/attributes.h"
 #include "base/clock.h"
 #include "http/testing/server.h"
 #include "proto/agent/config.pb.h"

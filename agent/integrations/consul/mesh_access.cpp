@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/consul/mesh_access.h"
+#include "agent/integrations/consul/mesh_access.h"
 
-#include "agent/consul/attributes.h"
+#include "agent/integrations/consul/attributes.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/host_port.h"

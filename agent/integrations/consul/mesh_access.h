@@ -5,7 +5,7 @@
 #include <map>
 #include <string>
 
-#include "agent/consul/client.h"
+#include "agent/integrations/consul/client.h"
 
 namespace drover::model {
 class Node;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/consul/relay.h"
+#include "agent/integrations/consul/relay.h"
 
 #include <sys/un.h>
 

@@ -7,7 +7,7 @@
 #include <memory>
 #include <string>
 
-#include "agent/strand.h"
+#include "agent/common/strand.h"
 #include "base/fd.h"
 
 namespace drover::agent {

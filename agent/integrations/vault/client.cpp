@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/vault/client.h"
+#include "agent/integrations/vault/client.h"
 
-#include "agent/neighbour/lease.h"
+#include "agent/integrations/common/lease.h"
 #include "base/clock.h"
 #include "base/strings.h"
 #include "http/url.h"

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/vault/lifetime.h"
+#include "agent/integrations/vault/lifetime.h"
 
-#include "agent/neighbour/lease.h"
+#include "agent/integrations/common/lease.h"
 #include "model/json/json.h"
 #include "proto/model/value.pb.h"
 

@@ -1,3 +1,3 @@
 # SPDX-License-Identifier: Apache-2.0
 drover_room(NAME agent_csi ROOM agent PCH FULL SRCS call.cpp csi.cpp mounts.cpp plugins.cpp relay.cpp
-  DEPS base proto model ports SUBS agent_life LIBS drover_grpc drover_proto_client)
+  DEPS base proto model ports rpc SUBS agent_common LIBS drover_grpc drover_proto_client)

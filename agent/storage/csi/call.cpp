@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/csi/call.h"
+#include "agent/storage/csi/call.h"
 
 #include <fcntl.h>
 #include <grpcpp/create_channel_posix.h>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/csi/csi.h"
+#include "agent/storage/csi/csi.h"
 
 namespace drover::agent {
 

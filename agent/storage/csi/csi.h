@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Csi: the parts of this room put together, one for an agent. No thread is made before a plugin runs.
 #pragma once
-#include "agent/csi/relay.h"
+#include "agent/storage/csi/relay.h"
 
 namespace drover::agent {
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/csi/mounts.h"
+#include "agent/storage/csi/mounts.h"
 
-#include "agent/failpoint.h"
+#include "agent/common/failpoint.h"
 #include "base/directory.h"
 #include "base/files.h"
 #include "base/log.h"

@@ -6,7 +6,7 @@
 #include <condition_variable>
 #include <set>
 
-#include "agent/csi/plugins.h"
+#include "agent/storage/csi/plugins.h"
 #include "proto/client/csi.pb.h"
 
 namespace drover::agent {

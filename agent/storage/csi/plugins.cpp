@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/csi/plugins.h"
+#include "agent/storage/csi/plugins.h"
 
 #include "base/clock.h"
 

@@ -6,7 +6,7 @@
 #include <mutex>
 #include <optional>
 
-#include "agent/csi/call.h"
+#include "agent/storage/csi/call.h"
 
 namespace drover::agent {
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/csi/relay.h"
+#include "agent/storage/csi/relay.h"
 
 #include "base/log.h"
 

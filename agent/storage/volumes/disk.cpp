@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/volumes/disk.h"
+#include "agent/storage/volumes/disk.h"
 
 #include <archive.h>
 #include <archive_entry.h>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/volumes/host_volumes.h"
+#include "agent/storage/volumes/host_volumes.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -8,7 +8,7 @@
 #include <future>
 
 #include "agent/allocdir/mounts.h"
-#include "agent/volumes/volume_access.h"
+#include "agent/storage/volumes/volume_access.h"
 #include "base/files.h"
 #include "base/log.h"
 #include "base/uuid.h"

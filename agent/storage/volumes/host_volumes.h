@@ -9,9 +9,9 @@
 #include <boost/asio/steady_timer.hpp>
 
 #include "agent/identity.h"
-#include "agent/plugin_calls.h"
-#include "agent/strand.h"
-#include "agent/volumes/volume_plugins.h"
+#include "agent/common/plugin_calls.h"
+#include "agent/common/strand.h"
+#include "agent/storage/volumes/volume_plugins.h"
 #include "proto/cluster/volumes.pb.h"
 
 namespace boost::asio {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/volumes/volume_access.h"
+#include "agent/storage/volumes/volume_access.h"
 
 #include <linux/posix_acl.h>
 #include <linux/posix_acl_xattr.h>

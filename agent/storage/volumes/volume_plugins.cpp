@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/volumes/volume_plugins.h"
+#include "agent/storage/volumes/volume_plugins.h"
 
 #include <fcntl.h>
 #include <sys/file.h>

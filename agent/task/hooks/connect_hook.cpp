@@ -7,9 +7,9 @@
 
 #include "agent/allocdir/secret_socket.h"
 #include "agent/allocdir/task_files.h"
-#include "agent/consul/attributes.h"
-#include "agent/consul/mesh_access.h"
-#include "agent/consul/relay.h"
+#include "agent/integrations/consul/attributes.h"
+#include "agent/integrations/consul/mesh_access.h"
+#include "agent/integrations/consul/relay.h"
 #include "agent/services/mesh_offer.h"
 #include "agent/task/events.h"
 #include "agent/task/hooks/hook.h"

@@ -3,7 +3,7 @@
 // probed for as long as it runs. One that is not healthy within its health_timeout fails.
 #include <unistd.h>
 
-#include "agent/csi/csi.h"
+#include "agent/storage/csi/csi.h"
 #include "agent/task/events.h"
 #include "agent/task/hooks/hook.h"
 #include "agent/task/runner_context.h"

@@ -11,8 +11,8 @@
 #include <string>
 
 #include "agent/allocdir/alloc_dir.h"
-#include "agent/life_hook.h"
-#include "agent/strand.h"
+#include "agent/common/life_hook.h"
+#include "agent/common/strand.h"
 #include "agent/task/env.h"
 #include "base/result.h"
 #include "drover/device.h"

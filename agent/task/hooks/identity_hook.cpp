@@ -7,7 +7,7 @@
 #include <random>
 
 #include "agent/allocdir/task_files.h"
-#include "agent/neighbour/lease.h"
+#include "agent/integrations/common/lease.h"
 #include "agent/task/events.h"
 #include "agent/task/hooks/hook.h"
 #include "agent/task/hooks/notify.h"

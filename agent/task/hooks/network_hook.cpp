@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The allocation's network, as the driver is told of it: the namespace to join, and name servers. A hosts file is made
 // by the drivers whose tasks have files of their own, from the network's `hosts`.
-#include "agent/consul/attributes.h"
+#include "agent/integrations/consul/attributes.h"
 #include "agent/task/hooks/hook.h"
 #include "base/files.h"
 #include "model/connect.h"

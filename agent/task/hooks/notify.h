@@ -6,7 +6,7 @@
 #include <memory>
 #include <string>
 
-#include "agent/neighbour/task_store.h"
+#include "agent/integrations/common/task_store.h"
 
 namespace drover::agent {
 

@@ -4,7 +4,7 @@
 // already. Plugins are asked last and one after the other, since their `env` may have what others gave.
 #include <boost/asio/steady_timer.hpp>
 
-#include "agent/plugin_calls.h"
+#include "agent/common/plugin_calls.h"
 #include "agent/task/events.h"
 #include "agent/task/hooks/hook.h"
 #include "agent/task/hooks/notify.h"

@@ -2,7 +2,7 @@
 // The task's services: offered and checked while it runs, gone before it is told to end.
 #include "agent/task/hooks/services_hook.h"
 
-#include "agent/neighbour/tokens.h"
+#include "agent/integrations/common/tokens.h"
 #include "agent/task/events.h"
 #include "agent/task/hooks/hook.h"
 #include "agent/task/runner_context.h"

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/task/hooks/task_sources.h"
 
-#include "agent/consul/client.h"
-#include "agent/neighbour/tokens.h"
+#include "agent/integrations/consul/client.h"
+#include "agent/integrations/common/tokens.h"
 #include "agent/task/hooks/hook.h"
 #include "agent/task/hooks/notify.h"
 #include "agent/task/runner_context.h"
 #include "agent/templates/secret_values.h"
 #include "agent/templates/vault_source.h"
-#include "agent/vault/client.h"
+#include "agent/integrations/vault/client.h"
 #include "base/clock.h"
 #include "model/own_variables.h"
 #include "proto/agent/config.pb.h"

@@ -5,8 +5,8 @@
 #include <boost/asio/thread_pool.hpp>
 
 #include "agent/allocdir/task_files.h"
-#include "agent/consul/client.h"
-#include "agent/neighbour/token_life.h"
+#include "agent/integrations/consul/client.h"
+#include "agent/integrations/common/token_life.h"
 #include "agent/task/events.h"
 #include "agent/task/hooks/hook.h"
 #include "agent/task/hooks/notify.h"

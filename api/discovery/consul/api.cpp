@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "discovery/consul/api.h"
+#include "api/discovery/consul/api.h"
 
 #include <algorithm>
 #include <set>
 
-#include "api/exchange.h"
+#include "api/server/exchange.h"
 #include "base/clock.h"
 #include "base/strings.h"
 #include "base/version.h"
-#include "discovery/consul/view.h"
-#include "discovery/follower.h"
-#include "discovery/limits.h"
+#include "api/discovery/consul/view.h"
+#include "api/discovery/follower.h"
+#include "api/discovery/limits.h"
 #include "model/filter.h"
 #include "model/json/json.h"
 #include "model/status.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "discovery/consul/view.h"
+#include "api/discovery/consul/view.h"
 
 #include "model/status.h"
 #include "proto/model/service.pb.h"

@@ -3,7 +3,7 @@
 #pragma once
 #include <vector>
 
-#include "discovery/catalogue.h"
+#include "api/discovery/catalogue.h"
 #include "proto/consul/catalogue.pb.h"
 
 namespace drover::discovery::consul_api {

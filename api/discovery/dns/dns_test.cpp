@@ -5,9 +5,9 @@
 #include <resolv.h>
 
 #include "base/strings.h"
-#include "discovery/dns/message.h"
-#include "discovery/dns/resolve.h"
-#include "discovery/testing/fake_cluster.h"
+#include "api/discovery/dns/message.h"
+#include "api/discovery/dns/resolve.h"
+#include "api/discovery/testing/fake_cluster.h"
 
 namespace drover::discovery::dns {
 namespace {

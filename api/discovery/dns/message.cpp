@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "discovery/dns/message.h"
+#include "api/discovery/dns/message.h"
 
 #include <map>
 
 #include "base/strings.h"
-#include "discovery/limits.h"
+#include "api/discovery/limits.h"
 
 namespace drover::discovery::dns {
 namespace {

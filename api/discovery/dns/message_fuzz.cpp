@@ -2,8 +2,8 @@
 // Anyone who reaches the port sends questions: reading and answering one must neither crash nor hang, and the
 // answer must fit.
 #include "base/result.h"
-#include "discovery/dns/message.h"
-#include "discovery/dns/resolve.h"
+#include "api/discovery/dns/message.h"
+#include "api/discovery/dns/resolve.h"
 #include "proto/cluster/cluster.pb.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "discovery/dns/resolve.h"
+#include "api/discovery/dns/resolve.h"
 
 #include <arpa/inet.h>
 

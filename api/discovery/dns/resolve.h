@@ -11,8 +11,8 @@
 #pragma once
 #include <random>
 
-#include "discovery/catalogue.h"
-#include "discovery/dns/message.h"
+#include "api/discovery/catalogue.h"
+#include "api/discovery/dns/message.h"
 
 namespace drover::discovery::dns {
 

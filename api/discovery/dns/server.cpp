@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "discovery/dns/server.h"
+#include "api/discovery/dns/server.h"
 
 #include <netinet/in.h>
 #include <sys/socket.h>
@@ -13,7 +13,7 @@
 #include <boost/asio/write.hpp>
 
 #include "base/log.h"
-#include "discovery/limits.h"
+#include "api/discovery/limits.h"
 
 namespace drover::discovery::dns {
 namespace {

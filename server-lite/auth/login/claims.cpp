@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/login/claims.h"
+#include "server-lite/auth/login/claims.h"
 
 #include "base/strings.h"
 #include "model/filter.h"

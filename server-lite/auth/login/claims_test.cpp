@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Goal: who logs in gets what the binding rules say, whatever is claimed of them; and another region copies
 // that, with no change of what is its own.
-#include "server-lite/login/claims.h"
+#include "server-lite/auth/login/claims.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/login/oidc.h"
+#include "server-lite/auth/login/oidc.h"
 
 #include <openssl/sha.h>
 

@@ -4,7 +4,7 @@
 // issuer is asked again then, but not for each.
 #pragma once
 #include "jwt/token.h"
-#include "server-lite/login/providers.h"
+#include "server-lite/auth/login/providers.h"
 #include "server-lite/state/state.h"
 
 namespace drover::server {

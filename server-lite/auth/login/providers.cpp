@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/login/providers.h"
+#include "server-lite/auth/login/providers.h"
 
 #include "base/clock.h"
 

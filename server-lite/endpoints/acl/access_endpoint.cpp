@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Access service: policies, tokens and roles. What a caller may not see is not there for it.
-#include "server-lite/access/judge.h"
+#include "server-lite/auth/judge.h"
 
 #include "acl/policy_text.h"
 #include "base/clock.h"
@@ -11,7 +11,7 @@
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/access.pb.h"
 #include "server-lite/fsm/apply_access.h"
-#include "server-lite/rpc/access_parts.h"
+#include "server-lite/endpoints/acl/access_parts.h"
 
 namespace drover::server {
 namespace {

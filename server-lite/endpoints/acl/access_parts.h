@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "proto/cluster/access.pb.h"
-#include "server-lite/rpc/endpoints.h"
+#include "server-lite/endpoints/endpoints.h"
 
 namespace drover::server {
 

@@ -6,7 +6,7 @@
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/identities.pb.h"
 #include "server-lite/leader/term.h"
-#include "server-lite/rpc/endpoints.h"
+#include "server-lite/endpoints/endpoints.h"
 
 namespace drover::server {
 namespace {

@@ -6,9 +6,9 @@
 #include "http/url.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/login.pb.h"
-#include "server-lite/login/claims.h"
-#include "server-lite/login/oidc.h"
-#include "server-lite/rpc/access_parts.h"
+#include "server-lite/auth/login/claims.h"
+#include "server-lite/auth/login/oidc.h"
+#include "server-lite/endpoints/acl/access_parts.h"
 
 namespace drover::server {
 namespace {

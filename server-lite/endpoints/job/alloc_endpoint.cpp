@@ -3,8 +3,8 @@
 #include "model/status.h"
 #include "proto/cluster/restart.pb.h"
 #include "server-lite/leader/term.h"
-#include "server-lite/rpc/client_allocs.h"
-#include "server-lite/rpc/endpoints.h"
+#include "server-lite/endpoints/node/client_allocs.h"
+#include "server-lite/endpoints/endpoints.h"
 #include "server-lite/scheduler/disconnect.h"
 
 namespace drover::server {

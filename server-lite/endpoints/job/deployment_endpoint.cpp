@@ -4,7 +4,7 @@
 #include "model/status.h"
 #include "proto/cluster/rollouts.pb.h"
 #include "server-lite/leader/term.h"
-#include "server-lite/rpc/endpoints.h"
+#include "server-lite/endpoints/endpoints.h"
 #include "server-lite/scheduler/multiregion.h"
 #include "server-lite/state/canaries.h"
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/rpc/driver_configs.h"
+#include "server-lite/endpoints/job/driver_configs.h"
 
 #include "model/status.h"
 

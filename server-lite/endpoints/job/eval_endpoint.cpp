@@ -2,7 +2,7 @@
 // The Eval service, and reading deployments.
 #include "model/status.h"
 #include "server-lite/leader/term.h"
-#include "server-lite/rpc/endpoints.h"
+#include "server-lite/endpoints/endpoints.h"
 
 namespace drover::server {
 namespace {

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/rpc/job_admission.h"
+#include "server-lite/endpoints/job/job_admission.h"
 
 #include "base/strings.h"
 #include "model/next_launch.h"
 #include "model/status.h"
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/rpc/endpoints.h"
-#include "server-lite/rpc/namespace_admission.h"
+#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/operator/namespace_admission.h"
 #include "server-lite/scheduler/multiregion.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/scheduler/unmet.h"

@@ -6,7 +6,7 @@
 
 #include "model/canonicalize.h"
 #include "proto/cluster/cluster.pb.h"
-#include "server-lite/core.h"
+#include "server-lite/leader/core.h"
 
 namespace drover::server {
 

@@ -10,9 +10,9 @@
 #include "model/status.h"
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/rpc/endpoints.h"
-#include "server-lite/rpc/job_admission.h"
-#include "server-lite/rpc/namespace_admission.h"
+#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/job/job_admission.h"
+#include "server-lite/endpoints/operator/namespace_admission.h"
 #include "server-lite/state/job_health.h"
 
 namespace drover::server {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The JobVersions service: tags, and which versions are stable.
 #include "proto/cluster/job_versions.pb.h"
-#include "server-lite/rpc/endpoints.h"
+#include "server-lite/endpoints/endpoints.h"
 
 namespace drover::server {
 namespace {

@@ -5,7 +5,7 @@
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/scaling.pb.h"
-#include "server-lite/rpc/endpoints.h"
+#include "server-lite/endpoints/endpoints.h"
 #include "server-lite/scheduler/place.h"
 
 namespace drover::server {

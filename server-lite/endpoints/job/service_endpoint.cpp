@@ -3,7 +3,7 @@
 #include "base/hash.h"
 #include "base/strings.h"
 #include "model/status.h"
-#include "server-lite/rpc/endpoints.h"
+#include "server-lite/endpoints/endpoints.h"
 
 namespace drover::server {
 namespace {

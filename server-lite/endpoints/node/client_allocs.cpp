@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/rpc/client_allocs.h"
+#include "server-lite/endpoints/node/client_allocs.h"
 
 #include "model/wire_fields.h"
-#include "server-lite/handover.h"
+#include "server-lite/scheduler/handover.h"
 
 namespace drover::server {
 namespace {

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/rpc/node_admission.h"
+#include "server-lite/endpoints/node/node_admission.h"
 
 #include "base/log.h"
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/access/node_tokens.h"
+#include "server-lite/auth/node_tokens.h"
 
 namespace drover::server {
 namespace {

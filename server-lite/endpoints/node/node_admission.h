@@ -2,7 +2,7 @@
 // Decides whether a node may register, and which parts of its registration the servers accept.
 #pragma once
 #include "proto/cluster/cluster.pb.h"
-#include "server-lite/core.h"
+#include "server-lite/leader/core.h"
 
 namespace drover::server {
 

@@ -6,7 +6,7 @@
 #include "proto/cluster/access.pb.h"
 #include "proto/cluster/node_identities.pb.h"
 #include "proto/cluster/node_pools.pb.h"
-#include "server-lite/server_fixture.h"
+#include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {
 namespace {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/rpc/node_claim.h"
+#include "server-lite/endpoints/node/node_claim.h"
 
 #include "base/clock.h"
 #include "model/node_instance.h"

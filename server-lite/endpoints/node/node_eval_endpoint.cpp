@@ -2,7 +2,7 @@
 // The NodeEvals service.
 #include "model/status.h"
 #include "proto/cluster/node_evals.pb.h"
-#include "server-lite/rpc/endpoints.h"
+#include "server-lite/endpoints/endpoints.h"
 
 namespace drover::server {
 namespace {

@@ -3,9 +3,9 @@
 #include "model/status.h"
 #include "proto/cluster/access.pb.h"
 #include "proto/cluster/node_pools.pb.h"
-#include "server-lite/access/node_tokens.h"
-#include "server-lite/rpc/endpoints.h"
-#include "server-lite/rpc/node_admission.h"
+#include "server-lite/auth/node_tokens.h"
+#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/node/node_admission.h"
 
 namespace drover::server {
 namespace {

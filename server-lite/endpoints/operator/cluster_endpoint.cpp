@@ -9,8 +9,8 @@
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/regions.pb.h"
 #include "server-lite/leader/term.h"
-#include "server-lite/members.h"
-#include "server-lite/rpc/endpoints.h"
+#include "server-lite/membership/members.h"
+#include "server-lite/endpoints/endpoints.h"
 #include "server-lite/rpc/servers.h"
 
 namespace drover::server {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Event service: changes as Nomad's event stream tells them.
 #include "proto/agent/config.pb.h"
-#include "server-lite/rpc/endpoints.h"
+#include "server-lite/endpoints/endpoints.h"
 #include "server-lite/state/csi_plugins.h"
 
 namespace drover::server {

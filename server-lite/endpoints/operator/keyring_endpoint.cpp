@@ -2,7 +2,7 @@
 // The Keyring service: what operators see of the root keys, and do to them.
 #include "proto/cluster/root_keys.pb.h"
 #include "server-lite/leader/term.h"
-#include "server-lite/rpc/endpoints.h"
+#include "server-lite/endpoints/endpoints.h"
 
 namespace drover::server {
 namespace {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/rpc/namespace_admission.h"
+#include "server-lite/endpoints/operator/namespace_admission.h"
 
 #include <openssl/evp.h>
 
@@ -7,7 +7,7 @@
 #include "base/glob.h"
 #include "base/strings.h"
 #include "model/status.h"
-#include "server-lite/rpc/endpoints.h"
+#include "server-lite/endpoints/endpoints.h"
 
 namespace drover::server {
 namespace {

@@ -4,9 +4,9 @@
 #include "base/strings.h"
 #include "model/status.h"
 #include "proto/cluster/namespaces.pb.h"
-#include "server-lite/members.h"
-#include "server-lite/rpc/access_parts.h"
-#include "server-lite/rpc/namespace_admission.h"
+#include "server-lite/membership/members.h"
+#include "server-lite/endpoints/acl/access_parts.h"
+#include "server-lite/endpoints/operator/namespace_admission.h"
 #include "server-lite/scheduler/quota_room.h"
 
 namespace drover::server {

@@ -6,8 +6,8 @@
 #include "proto/cluster/operator.pb.h"
 #include "proto/raft/command.pb.h"
 #include "server-lite/leader/term.h"
-#include "server-lite/members.h"
-#include "server-lite/rpc/endpoints.h"
+#include "server-lite/membership/members.h"
+#include "server-lite/endpoints/endpoints.h"
 
 namespace drover::server {
 namespace {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Replication service: what other regions copy from this one (leader/region_copy.h).
 #include "proto/cluster/replication.pb.h"
-#include "server-lite/rpc/endpoints.h"
+#include "server-lite/endpoints/endpoints.h"
 
 namespace drover::server {
 namespace {

@@ -7,7 +7,7 @@
 
 #include "base/strings.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/rpc/endpoints.h"
+#include "server-lite/endpoints/endpoints.h"
 #include "server-lite/state/csi_plugins.h"
 
 namespace drover::server {

@@ -5,7 +5,7 @@
 #include "proto/cluster/operator.pb.h"
 #include "server-lite/backup/save_restore.h"
 #include "server-lite/backup/transfers.h"
-#include "server-lite/rpc/endpoints.h"
+#include "server-lite/endpoints/endpoints.h"
 
 namespace drover::server {
 namespace {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/rpc/variable_admission.h"
+#include "server-lite/endpoints/variable/variable_admission.h"
 
 #include "base/clock.h"
 #include "model/status.h"

@@ -5,8 +5,8 @@
 #include "model/own_variables.h"
 #include "model/status.h"
 #include "server-lite/leader/term.h"
-#include "server-lite/rpc/endpoints.h"
-#include "server-lite/rpc/variable_admission.h"
+#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/variable/variable_admission.h"
 
 namespace drover::server {
 namespace {

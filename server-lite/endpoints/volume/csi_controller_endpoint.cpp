@@ -4,8 +4,8 @@
 #include "base/uuid.h"
 #include "model/csi.h"
 #include "server-lite/leader/term.h"
-#include "server-lite/rpc/csi_ownership.h"
-#include "server-lite/rpc/endpoints.h"
+#include "server-lite/endpoints/volume/csi_ownership.h"
+#include "server-lite/endpoints/endpoints.h"
 #include "server-lite/state/csi_plugins.h"
 
 namespace drover::server {

@@ -4,7 +4,7 @@
 #include "model/csi.h"
 #include "model/status.h"
 #include "proto/cluster/csi.pb.h"
-#include "server-lite/rpc/endpoints.h"
+#include "server-lite/endpoints/endpoints.h"
 #include "server-lite/state/csi_plugins.h"
 
 namespace drover::server {

@@ -4,7 +4,7 @@
 #include "model/csi.h"
 #include "model/status.h"
 #include "server-lite/leader/term.h"
-#include "server-lite/rpc/endpoints.h"
+#include "server-lite/endpoints/endpoints.h"
 
 namespace drover::server {
 namespace {

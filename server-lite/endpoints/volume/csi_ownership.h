@@ -6,7 +6,7 @@
 #include <set>
 #include <string>
 
-#include "server-lite/core.h"
+#include "server-lite/leader/core.h"
 
 namespace drover::server {
 

@@ -4,7 +4,7 @@
 #include "model/status.h"
 #include "model/volumes.h"
 #include "proto/cluster/volumes.pb.h"
-#include "server-lite/rpc/endpoints.h"
+#include "server-lite/endpoints/endpoints.h"
 #include "server-lite/scheduler/feasible.h"
 
 namespace drover::server {

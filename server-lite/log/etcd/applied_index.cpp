@@ -3,8 +3,8 @@
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
-#include "server-lite/etcd/errors.h"
-#include "server-lite/etcd/etcd_log.h"
+#include "server-lite/log/etcd/errors.h"
+#include "server-lite/log/etcd/etcd_log.h"
 
 namespace drover::server::etcd {
 namespace {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/etcd/client.h"
+#include "server-lite/log/etcd/client.h"
 
 #include <grpcpp/grpcpp.h>
 

@@ -5,7 +5,7 @@
 #include <fstream>
 
 #include "http/testing/authority.h"
-#include "server-lite/etcd/etcd_fixture.h"
+#include "server-lite/testing/etcd_fixture.h"
 
 namespace drover::server::etcd {
 namespace {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/etcd/etcd_log.h"
+#include "server-lite/log/etcd/etcd_log.h"
 
 #include "base/files.h"
 #include "base/log.h"
-#include "server-lite/etcd/errors.h"
+#include "server-lite/log/etcd/errors.h"
 
 namespace drover::server::etcd {
 namespace {

@@ -16,11 +16,11 @@
 #include <string>
 
 #include "proto/etcd/log.pb.h"
-#include "server-lite/etcd/client.h"
-#include "server-lite/etcd/keys.h"
-#include "server-lite/etcd/lease.h"
-#include "server-lite/raft/consensus.h"
-#include "server-lite/runtime/log_thread.h"
+#include "server-lite/log/etcd/client.h"
+#include "server-lite/log/etcd/keys.h"
+#include "server-lite/log/etcd/lease.h"
+#include "server-lite/log/consensus.h"
+#include "server-lite/log/log_thread.h"
 
 namespace drover::server::etcd {
 

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the conformance suite does not know of: several servers with one etcd, and an etcd that is away, full,
 // another one, or does not trust us.
-#include "server-lite/etcd/etcd_log.h"
+#include "server-lite/log/etcd/etcd_log.h"
 
 #include <gtest/gtest.h>
 
-#include "server-lite/etcd/etcd_fixture.h"
+#include "server-lite/testing/etcd_fixture.h"
 
 namespace drover::server::etcd {
 namespace {

@@ -3,9 +3,9 @@
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
-#include "server-lite/etcd/errors.h"
-#include "server-lite/etcd/etcd_log.h"
-#include "server-lite/etcd/snapshot.h"
+#include "server-lite/log/etcd/errors.h"
+#include "server-lite/log/etcd/etcd_log.h"
+#include "server-lite/log/etcd/snapshot.h"
 
 namespace drover::server::etcd {
 namespace {

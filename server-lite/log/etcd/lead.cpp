@@ -3,9 +3,9 @@
 #include <algorithm>
 
 #include "base/log.h"
-#include "server-lite/etcd/errors.h"
-#include "server-lite/etcd/etcd_log.h"
-#include "server-lite/etcd/snapshot.h"
+#include "server-lite/log/etcd/errors.h"
+#include "server-lite/log/etcd/etcd_log.h"
+#include "server-lite/log/etcd/snapshot.h"
 
 namespace drover::server::etcd {
 namespace {

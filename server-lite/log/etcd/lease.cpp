@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/etcd/lease.h"
+#include "server-lite/log/etcd/lease.h"
 
 namespace drover::server::etcd {
 namespace {

@@ -5,7 +5,7 @@
 #include <atomic>
 #include <memory>
 
-#include "server-lite/etcd/client.h"
+#include "server-lite/log/etcd/client.h"
 #include "server-lite/runtime/runtime.h"
 
 namespace drover::server::etcd {

@@ -3,7 +3,7 @@
 #pragma once
 #include <memory>
 
-#include "server-lite/raft/consensus.h"
+#include "server-lite/log/consensus.h"
 
 namespace drover::server {
 struct Core;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Terms and elections (dissertation 3.4, 3.6, 9.6), and the way in and out of the core.
-#include "server-lite/raft/core.h"
+#include "server-lite/log/raft/core.h"
 
 #include <algorithm>
 

@@ -30,8 +30,8 @@
 #include <set>
 
 #include "base/result.h"
-#include "server-lite/raft/consensus.h"
-#include "server-lite/raft/log.h"
+#include "server-lite/log/consensus.h"
+#include "server-lite/log/raft/log.h"
 
 namespace drover::server::raft {
 

@@ -2,7 +2,7 @@
 // A follower and its leader's log (dissertation 3.5), and its leader's snapshot (5.1, 5.2).
 #include <algorithm>
 
-#include "server-lite/raft/core.h"
+#include "server-lite/log/raft/core.h"
 
 namespace drover::server::raft {
 namespace {

@@ -3,7 +3,7 @@
 // membership (4), reads (6.4) and transfer of leadership (3.10).
 #include <algorithm>
 
-#include "server-lite/raft/core.h"
+#include "server-lite/log/raft/core.h"
 
 namespace drover::server::raft {
 namespace {

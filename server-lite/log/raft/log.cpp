@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/raft/log.h"
+#include "server-lite/log/raft/log.h"
 
 #include <algorithm>
 

@@ -5,7 +5,7 @@
 #include <deque>
 #include <optional>
 
-#include "server-lite/raft/message.h"
+#include "server-lite/log/raft/message.h"
 
 namespace drover::server::raft {
 

@@ -9,7 +9,7 @@
 #include <variant>
 #include <vector>
 
-#include "server-lite/raft/consensus.h"
+#include "server-lite/log/consensus.h"
 
 namespace drover::server::raft {
 

@@ -12,7 +12,7 @@
 // cluster of two recover, and one whose servers were all restored from copies.
 #include <algorithm>
 
-#include "server-lite/raft/core.h"
+#include "server-lite/log/raft/core.h"
 
 namespace drover::server::raft {
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/raft_io/network.h"
+#include "server-lite/log/raft_io/network.h"
 
 #include <grpcpp/grpcpp.h>
 
@@ -8,7 +8,7 @@
 #include <shared_mutex>
 
 #include "proto/raft/peer.grpc.pb.h"
-#include "server-lite/raft_io/wire.h"
+#include "server-lite/log/raft_io/wire.h"
 
 namespace drover::server::raft {
 namespace {

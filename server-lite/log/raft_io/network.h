@@ -8,8 +8,8 @@
 #include <mutex>
 #include <string>
 
-#include "ports/cluster_tls.h"
-#include "server-lite/raft/message.h"
+#include "rpc/cluster_tls.h"
+#include "server-lite/log/raft/message.h"
 
 namespace grpc {
 class Service;

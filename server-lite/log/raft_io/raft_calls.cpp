@@ -2,7 +2,7 @@
 // What RaftLog is asked from outside: each call becomes an event for the thread of the log.
 #include <algorithm>
 
-#include "server-lite/raft_io/raft_log.h"
+#include "server-lite/log/raft_io/raft_log.h"
 
 namespace drover::server::raft {
 namespace {

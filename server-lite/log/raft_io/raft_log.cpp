@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/raft_io/raft_log.h"
+#include "server-lite/log/raft_io/raft_log.h"
 
 #include <algorithm>
 

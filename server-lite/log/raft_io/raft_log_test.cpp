@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Three logs in one process that speak gRPC on loopback: what a cluster adds to what every log must do
 // (conformance_test.cpp).
-#include "server-lite/raft_io/raft_log.h"
+#include "server-lite/log/raft_io/raft_log.h"
 
 #include <grpcpp/grpcpp.h>
 #include <gtest/gtest.h>
@@ -10,8 +10,8 @@
 
 #include "base/log.h"
 #include "proto/raft/peer.grpc.pb.h"
-#include "server-lite/raft_io/log_fixture.h"
-#include "server-lite/raft_io/wire.h"
+#include "server-lite/testing/log_fixture.h"
+#include "server-lite/log/raft_io/wire.h"
 
 namespace drover::server::raft {
 namespace {

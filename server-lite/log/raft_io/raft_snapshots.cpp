@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/log.h"
-#include "server-lite/raft_io/raft_log.h"
+#include "server-lite/log/raft_io/raft_log.h"
 
 namespace drover::server::raft {
 namespace {

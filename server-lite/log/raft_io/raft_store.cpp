@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/raft_io/raft_store.h"
+#include "server-lite/log/raft_io/raft_store.h"
 
 #include <fcntl.h>
 #include <sqlite3.h>
@@ -7,8 +7,8 @@
 
 #include "base/files.h"
 #include "base/strings.h"
-#include "server-lite/raft_io/snapshot_file.h"
-#include "server-lite/raft_io/wire.h"
+#include "server-lite/log/raft_io/snapshot_file.h"
+#include "server-lite/log/raft_io/wire.h"
 #include "sqlite/disk_reserve.h"
 
 namespace drover::server::raft {

@@ -10,8 +10,8 @@
 #include <memory>
 #include <string>
 
-#include "server-lite/raft/core.h"
-#include "server-lite/raft_io/watermark.h"
+#include "server-lite/log/raft/core.h"
+#include "server-lite/log/raft_io/watermark.h"
 
 struct sqlite3;
 struct sqlite3_stmt;

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a disk may do to a log, and what a kill leaves: found out when it is opened, never taken for the
 // truth.
-#include "server-lite/raft_io/raft_store.h"
+#include "server-lite/log/raft_io/raft_store.h"
 
 #include <gtest/gtest.h>
 #include <sqlite3.h>
 
-#include "server-lite/raft_io/log_fixture.h"
-#include "server-lite/raft_io/snapshot_file.h"
+#include "server-lite/testing/log_fixture.h"
+#include "server-lite/log/raft_io/snapshot_file.h"
 
 namespace drover::server::raft {
 namespace {

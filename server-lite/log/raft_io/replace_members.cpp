@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 
-#include "server-lite/raft_io/raft_store.h"
+#include "server-lite/log/raft_io/raft_store.h"
 
 namespace drover::server::raft {
 

@@ -7,7 +7,7 @@
 #include <functional>
 #include <string>
 
-#include "server-lite/raft/consensus.h"
+#include "server-lite/log/consensus.h"
 
 namespace drover::server::raft {
 

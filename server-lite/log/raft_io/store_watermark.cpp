@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "base/files.h"
-#include "server-lite/raft_io/raft_store.h"
+#include "server-lite/log/raft_io/raft_store.h"
 
 namespace drover::server::raft {
 

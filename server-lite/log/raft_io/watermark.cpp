@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/raft_io/watermark.h"
+#include "server-lite/log/raft_io/watermark.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -10,7 +10,7 @@
 
 #include "base/files.h"
 #include "base/sys/proc.h"
-#include "server-lite/raft_io/snapshot_file.h"
+#include "server-lite/log/raft_io/snapshot_file.h"
 
 namespace drover::server::raft {
 namespace {

@@ -4,7 +4,7 @@
 #include <optional>
 #include <string>
 
-#include "server-lite/raft/message.h"
+#include "server-lite/log/raft/message.h"
 
 namespace drover::raftwire {
 class Envelope;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What a pool knows, and whose account wins. pool_tick.cpp has what happens with time.
-#include "server-lite/gossip/pool.h"
+#include "server-lite/membership/gossip/pool.h"
 
 #include <algorithm>
 

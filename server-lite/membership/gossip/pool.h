@@ -19,7 +19,7 @@
 
 #include "base/result.h"
 #include "proto/gossip/gossip.pb.h"
-#include "server-lite/gossip/limits.h"
+#include "server-lite/membership/gossip/limits.h"
 
 namespace drover::server::gossip {
 

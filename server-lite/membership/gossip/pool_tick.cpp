@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <cmath>
 
-#include "server-lite/gossip/pool.h"
+#include "server-lite/membership/gossip/pool.h"
 
 namespace drover::server::gossip {
 namespace {

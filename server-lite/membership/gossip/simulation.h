@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "server-lite/gossip/pool.h"
+#include "server-lite/membership/gossip/pool.h"
 
 namespace drover::server::gossip {
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Pools of up to hundreds of servers in simulated time, over networks that lose, delay and part. A
 // failure names its seed: DROVER_GOSSIP_SEEDS=N runs that one alone, and =1-10000 many.
-#include "server-lite/gossip/simulation.h"
+#include "server-lite/membership/gossip/simulation.h"
 
 #include <gtest/gtest.h>
 

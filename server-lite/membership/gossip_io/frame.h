@@ -7,7 +7,7 @@
 
 #include "base/result.h"
 #include "proto/gossip/gossip.pb.h"
-#include "server-lite/gossip_io/keys.h"
+#include "server-lite/membership/gossip_io/keys.h"
 
 namespace drover::server::gossip {
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/gossip_io/gossip.h"
+#include "server-lite/membership/gossip_io/gossip.h"
 
 #include <random>
 
@@ -7,7 +7,7 @@
 
 #include "base/host_port.h"
 #include "base/strings.h"
-#include "server-lite/gossip_io/gossip_impl.h"
+#include "server-lite/membership/gossip_io/gossip_impl.h"
 
 namespace drover::server::gossip {
 namespace {

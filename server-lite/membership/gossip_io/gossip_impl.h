@@ -12,11 +12,11 @@
 #include <boost/asio/steady_timer.hpp>
 
 #include "base/files.h"
-#include "server-lite/gossip/pool.h"
-#include "server-lite/gossip_io/complaints.h"
-#include "server-lite/gossip_io/frame.h"
-#include "server-lite/gossip_io/gossip.h"
-#include "server-lite/gossip_io/stream.h"
+#include "server-lite/membership/gossip/pool.h"
+#include "server-lite/membership/gossip_io/complaints.h"
+#include "server-lite/membership/gossip_io/frame.h"
+#include "server-lite/membership/gossip_io/gossip.h"
+#include "server-lite/membership/gossip_io/stream.h"
 
 namespace drover::server::gossip {
 

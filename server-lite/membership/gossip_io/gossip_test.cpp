@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Servers that gossip over real sockets of the loopback.
-#include "server-lite/gossip_io/gossip.h"
+#include "server-lite/membership/gossip_io/gossip.h"
 
 #include <gtest/gtest.h>
 #include <sys/socket.h>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // How servers find one another, and what an operator asks of all of them.
 #include "base/host_port.h"
-#include "server-lite/gossip_io/gossip_impl.h"
+#include "server-lite/membership/gossip_io/gossip_impl.h"
 
 namespace drover::server::gossip {
 namespace {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/gossip_io/keys.h"
+#include "server-lite/membership/gossip_io/keys.h"
 
 #include <algorithm>
 

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "base/result.h"
-#include "server-lite/keyring/seal.h"
+#include "crypto/seal.h"
 
 namespace drover::server::gossip {
 

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/gossip_io/stream.h"
+#include "server-lite/membership/gossip_io/stream.h"
 
 #include <boost/asio/read.hpp>
 #include <boost/asio/write.hpp>
 
-#include "server-lite/gossip/limits.h"
+#include "server-lite/membership/gossip/limits.h"
 
 namespace drover::server::gossip {
 namespace {

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "server-lite/raft/consensus.h"
+#include "server-lite/log/consensus.h"
 #include "server-lite/state/state.h"
 
 namespace drover::server::sim {

@@ -6,7 +6,7 @@
 
 #include "proto/raft/command.pb.h"
 #include "server-lite/fsm/apply.h"
-#include "server-lite/testing.h"
+#include "server-lite/testing/testing.h"
 
 namespace drover::server::sim {
 namespace {

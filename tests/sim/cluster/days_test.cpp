@@ -15,7 +15,7 @@
 #include "model/status.h"
 #include "proto/cluster/scaling.pb.h"
 #include "proto/raft/command.pb.h"
-#include "server-lite/server_fixture.h"
+#include "server-lite/testing/server_fixture.h"
 #include "server-lite/sim/machine.h"
 #include "server-lite/sim/servers.h"
 #include "tests/sim/cluster/checks.h"

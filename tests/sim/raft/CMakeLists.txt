@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # The core is compiled here once more: with base and nothing else, so it stays pure, and optimized, also in the preset
 # dev. Hence a precompiled header of its own.
-set(core ${PROJECT_SOURCE_DIR}/server-lite/raft)
+set(core ${PROJECT_SOURCE_DIR}/server-lite/log/raft)
 add_library(drover_raft_sim STATIC cluster.cpp rollbacks.cpp server.cpp simulation.cpp
   ${core}/core.cpp ${core}/follow.cpp ${core}/lead.cpp ${core}/log.cpp ${core}/recover.cpp)
 drover_for_tests(drover_raft_sim)

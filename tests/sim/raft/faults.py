@@ -20,7 +20,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(HERE)))
 BUILD = os.environ.get("DROVER_BUILD_DIR") or os.path.join(ROOT, "build", "dev")
 FOLDER = os.path.join(BUILD, "tests", "sim", "raft", "faults")
-CORE = os.path.join(ROOT, "server-lite", "raft")
+CORE = os.path.join(ROOT, "server-lite", "log", "raft")
 SEEDS = 50_000
 LIMITS = ("--cpu=300:310", f"--as={1 << 30}")  # seconds and bytes: a fault may make it run in circles
 

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "server-lite/raft/core.h"
+#include "server-lite/log/raft/core.h"
 
 namespace drover::sim {
 

@@ -1,0 +1,2 @@
+# SPDX-License-Identifier: Apache-2.0
+drover_server_module(SRCS drainer.cpp launcher.cpp restart_turns.cpp effects.cpp workers.cpp key_keeper.cpp variable_locks.cpp janitor.cpp region_copy.cpp region_rollouts.cpp term.cpp voters.cpp upgrade_watcher.cpp founder.cpp deployment_watcher.cpp plan_applier.cpp health.cpp core.cpp csi_attacher.cpp signer.cpp csi_calls.cpp evaluations.cpp heartbeats.cpp journeys.cpp)
