@@ -3,14 +3,14 @@
 // Method: all of them, with tokens of every kind, as one table to read: tests/golden/access.
 #include <gtest/gtest.h>
 
-#include "acl/policy_text.h"
+#include "acl/policy_parser.h"
 #include "api/client/client.h"
 #include "api/server/http_server.h"
 #include "api/server/router.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "proto/cluster/policy.pb.h"
-#include "server-lite/auth/judge.h"
+#include "server-lite/auth/authorizer.h"
 #include "server-lite/testing/server_fixture.h"
 #include "tests/support/golden.h"
 

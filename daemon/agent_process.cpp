@@ -8,7 +8,7 @@
 #include "agent/integrations/consul/client.h"
 #include "agent/host/config_check.h"
 #include "agent/link/remote_cluster.h"
-#include "agent/services/consul_advert.h"
+#include "agent/services/consul_advertiser.h"
 #include "agent/integrations/vault/client.h"
 #include "api/audit/trail.h"
 #include "api/server/http_server.h"

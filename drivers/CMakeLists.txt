@@ -1,12 +1,24 @@
 # SPDX-License-Identifier: Apache-2.0
 # One plugin binary a folder; common/ is what drivers of processes share, oci/ what those with containers do.
-drover_room(NAME drivers_common ROOM drivers
-  SRCS common/alloc_files.cpp common/command_path.cpp common/limits.cpp common/resolv_conf.cpp common/run_dir.cpp common/users.cpp
-  DEPS base cgroup plugin-sdk)
-drover_room(NAME drivers_oci ROOM drivers
-  SRCS oci/bundle.cpp oci/bundle_files.cpp oci/capabilities.cpp oci/container_driver.cpp
-       oci/root_guards.cpp oci/seccomp.cpp oci/task_bundle.cpp
-  DEPS base cgroup plugin-sdk SUBS drivers_common)
+drover_room(NAME drivers_common ROOM drivers DEPS base cgroup plugin-sdk
+  SRCS
+    common/alloc_files.cpp
+    common/command_path.cpp
+    common/limits.cpp
+    common/resolv_conf.cpp
+    common/run_dir.cpp
+    common/users.cpp
+)
+drover_room(NAME drivers_oci ROOM drivers DEPS base cgroup plugin-sdk SUBS drivers_common
+  SRCS
+    oci/bundle.cpp
+    oci/bundle_files.cpp
+    oci/capabilities.cpp
+    oci/container_driver.cpp
+    oci/root_guards.cpp
+    oci/seccomp.cpp
+    oci/task_bundle.cpp
+)
 add_subdirectory(mock)
 add_subdirectory(raw_exec)
 add_subdirectory(exec)
@@ -14,8 +26,18 @@ add_subdirectory(docker)
 add_subdirectory(java)
 add_subdirectory(qemu)
 
-drover_test(NAME drivers
-  SRCS common/alloc_files_test.cpp common/common_test.cpp oci/bundle_test.cpp oci/task_bundle_test.cpp java/java_command.cpp java/java_command_test.cpp
-       qemu/qemu_command.cpp qemu/qemu_command_test.cpp qemu/qemu_image.cpp qemu/qemu_image_test.cpp
-       qemu/qemu_kvm.cpp qemu/qemu_kvm_test.cpp
-  LIBS drover_drivers_oci)
+drover_test(NAME drivers LIBS drover_drivers_oci
+  SRCS
+    common/alloc_files_test.cpp
+    common/common_test.cpp
+    java/java_command.cpp
+    java/java_command_test.cpp
+    oci/bundle_test.cpp
+    oci/task_bundle_test.cpp
+    qemu/qemu_command.cpp
+    qemu/qemu_command_test.cpp
+    qemu/qemu_image.cpp
+    qemu/qemu_image_test.cpp
+    qemu/qemu_kvm.cpp
+    qemu/qemu_kvm_test.cpp
+)

@@ -1,33 +1,75 @@
 # SPDX-License-Identifier: Apache-2.0
 # sdk_wire: values, schemas and their wire forms, for both ends of the protocol. plugin-sdk: what a plugin links.
-drover_room(NAME sdk_wire ROOM plugin-sdk
-  SRCS values/config.cpp values/types.cpp
-       wire/device_wire.cpp wire/driver_wire.cpp wire/hclspec_wire.cpp wire/msgpack.cpp wire/stats_wire.cpp wire/status_wire.cpp
-  DEPS base
-  LIBS drover_plugin_proto)
+drover_room(NAME sdk_wire ROOM plugin-sdk DEPS base LIBS drover_plugin_proto
+  SRCS
+    values/config.cpp
+    values/types.cpp
+    wire/device_wire.cpp
+    wire/driver_wire.cpp
+    wire/hclspec_wire.cpp
+    wire/msgpack.cpp
+    wire/stats_wire.cpp
+    wire/status_wire.cpp
+)
 target_include_directories(drover_sdk_wire PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/include)
 
-drover_room(NAME plugin-sdk
-  SRCS values/driver.cpp process/process_driver.cpp process/remote_driver.cpp server/device_service.cpp server/driver_service.cpp server/exec_call.cpp server/goplugin_services.cpp server/handshake.cpp server/sample_rounds.cpp
-       server/serve.cpp server/streams.cpp server/worker_pool.cpp
-  DEPS base SUBS sdk_wire sdk_process)
+drover_room(NAME plugin-sdk DEPS base SUBS sdk_wire sdk_process
+  SRCS
+    process/process_driver.cpp
+    process/remote_driver.cpp
+    server/device_service.cpp
+    server/driver_service.cpp
+    server/exec_call.cpp
+    server/goplugin_services.cpp
+    server/handshake.cpp
+    server/sample_rounds.cpp
+    server/serve.cpp
+    server/streams.cpp
+    server/worker_pool.cpp
+    values/driver.cpp
+)
 
 if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/process/CMakeLists.txt)
   add_subdirectory(process)
 endif()
 
 # The conformance kit: a small host for tests of any plugin, and the table of checks.
-drover_room(NAME sdk_testing ROOM plugin-sdk
-  SRCS testing/bench.cpp testing/checks_device.cpp testing/checks_driver.cpp testing/checks_launch.cpp
-       testing/checks_recovery.cpp testing/checks_task.cpp testing/device_calls.cpp testing/exec_session.cpp
-       testing/patience.cpp testing/plugin_process.cpp testing/streams.cpp testing/suite.cpp testing/usage.cpp
-  DEPS base cgroup SUBS plugin-sdk)
+drover_room(NAME sdk_testing ROOM plugin-sdk DEPS base cgroup SUBS plugin-sdk
+  SRCS
+    testing/bench.cpp
+    testing/checks_device.cpp
+    testing/checks_driver.cpp
+    testing/checks_launch.cpp
+    testing/checks_recovery.cpp
+    testing/checks_task.cpp
+    testing/device_calls.cpp
+    testing/exec_session.cpp
+    testing/patience.cpp
+    testing/plugin_process.cpp
+    testing/streams.cpp
+    testing/suite.cpp
+    testing/usage.cpp
+)
 
-drover_test(NAME sdk_wire SRCS values/config_test.cpp wire/msgpack_test.cpp wire/device_wire_test.cpp
-  wire/driver_wire_test.cpp DEPS sdk_wire)
-drover_test(NAME sdk_process_driver SRCS process/process_driver_test.cpp process/remote_driver_test.cpp DEPS plugin-sdk cgroup base)
-drover_test(NAME sdk_server SRCS server/device_service_test.cpp server/handshake_test.cpp
-  server/sample_rounds_test.cpp server/worker_pool_test.cpp DEPS plugin-sdk)
+drover_test(NAME sdk_wire DEPS sdk_wire
+  SRCS
+    values/config_test.cpp
+    wire/device_wire_test.cpp
+    wire/driver_wire_test.cpp
+    wire/msgpack_test.cpp
+)
+drover_test(NAME sdk_process_driver DEPS plugin-sdk cgroup base
+  SRCS
+    process/process_driver_test.cpp
+    process/remote_driver_test.cpp
+)
+drover_test(NAME sdk_server DEPS plugin-sdk
+  SRCS
+    server/device_service_test.cpp
+    server/handshake_test.cpp
+    server/sample_rounds_test.cpp
+    server/worker_pool_test.cpp
+)
 drover_fuzz(NAME sdk_msgpack SRCS wire/msgpack_fuzz.cpp DEPS sdk_wire)
 drover_fuzz(NAME sdk_hclspec SRCS wire/hclspec_fuzz.cpp DEPS sdk_wire)
 

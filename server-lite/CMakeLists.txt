@@ -20,28 +20,92 @@ foreach(module IN LISTS modules)
   add_subdirectory(${module})
 endforeach()
 
-drover_room(NAME server-lite PCH FULL SUBS server_endpoints SRCS server.cpp unused_cluster.cpp joinable_server.cpp)
-drover_room(NAME simulation ROOM server-lite PCH FULL
-  SRCS runtime/simulated_runtime.cpp sim/machine.cpp sim/servers.cpp DEPS base proto model ports server-lite)
+drover_room(NAME server-lite PCH FULL SUBS server_endpoints
+  SRCS
+    joinable_server.cpp
+    server.cpp
+    unused_cluster.cpp
+)
+drover_room(NAME simulation ROOM server-lite PCH FULL DEPS base proto model ports server-lite
+  SRCS
+    runtime/simulated_runtime.cpp
+    sim/machine.cpp
+    sim/servers.cpp
+)
 
-drover_test(NAME server_leader PCH FULL DEPS server-lite simulation jobspec SRCS leader/core_test.cpp endpoints/node/node_claim_test.cpp log/log_thread_test.cpp leader/founder_test.cpp leader/term_test.cpp leader/upgrade_watcher_test.cpp runtime/awake_test.cpp rpc/grpc_listener_test.cpp rpc/door_test.cpp leader/restart_turns_test.cpp)
+drover_test(NAME server_leader PCH FULL DEPS server-lite simulation jobspec
+  SRCS
+    endpoints/node/node_claim_test.cpp
+    leader/bootstrapper_test.cpp
+    leader/core_test.cpp
+    leader/rolling_restart_test.cpp
+    leader/term_test.cpp
+    leader/upgrade_watcher_test.cpp
+    log/log_thread_test.cpp
+    rpc/grpc_listener_test.cpp
+    rpc/rpc_router_test.cpp
+    runtime/suspend_detector_test.cpp
+)
 drover_test(NAME server_parts PCH FULL DEPS server-lite simulation
-  SRCS membership/autopilot_test.cpp broker/eval_broker_test.cpp fsm/fsm_test.cpp fsm/state_writer_test.cpp keyring/keyring_test.cpp auth/login/claims_test.cpp log/peers_file_test.cpp log/raft_io/conformance_test.cpp log/raft_io/log_files_test.cpp log/raft_io/raft_log_test.cpp log/raft_io/raft_store_test.cpp rpc/connection_counts_test.cpp rpc/page_test.cpp
-       scheduler/device_match_test.cpp scheduler/feasible_test.cpp scheduler/fit_test.cpp scheduler/multiregion_test.cpp scheduler/roster_test.cpp scheduler/standings_test.cpp scheduler/unmet_test.cpp state/alloc_record_test.cpp state/table_test.cpp state/tables_test.cpp
-       broker/turns_test.cpp membership/gossip_io/gossip_test.cpp membership/known_servers_test.cpp scheduler/hardware_offer_test.cpp)
+  SRCS
+    auth/login/claims_test.cpp
+    broker/eval_broker_test.cpp
+    broker/plan_throttle_test.cpp
+    fsm/fsm_test.cpp
+    fsm/state_writer_test.cpp
+    keyring/keyring_test.cpp
+    log/peers_file_test.cpp
+    log/raft_io/conformance_test.cpp
+    log/raft_io/log_files_test.cpp
+    log/raft_io/raft_log_test.cpp
+    log/raft_io/raft_store_test.cpp
+    membership/autopilot_test.cpp
+    membership/gossip_io/gossip_test.cpp
+    membership/known_servers_test.cpp
+    rpc/connection_limiter_test.cpp
+    rpc/page_test.cpp
+    scheduler/device_match_test.cpp
+    scheduler/feasible_test.cpp
+    scheduler/fit_test.cpp
+    scheduler/hardware_offer_test.cpp
+    scheduler/multiregion_test.cpp
+    scheduler/node_cache_test.cpp
+    scheduler/node_ranking_test.cpp
+    scheduler/unmet_test.cpp
+    state/alloc_record_test.cpp
+    state/table_test.cpp
+    state/tables_test.cpp
+)
 drover_fuzz(NAME alloc_record PCH FULL SRCS state/alloc_record_fuzz.cpp DEPS server-lite)
 drover_fuzz(NAME server_input PCH FULL SRCS input_fuzz.cpp DEPS server-lite SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/server_input)
 drover_fuzz(NAME snapshot_archive PCH FULL SRCS backup/archive_fuzz.cpp DEPS server-lite SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/snapshot_archive)
 drover_test(NAME server_backup PCH FULL DEPS server-lite simulation jobspec
-  SRCS backup/archive_test.cpp backup/data_key_test.cpp backup/key_bundle_test.cpp backup/schedule_test.cpp backup/transfers_test.cpp)
+  SRCS
+    backup/archive_test.cpp
+    backup/data_key_test.cpp
+    backup/key_bundle_test.cpp
+    backup/schedule_test.cpp
+    backup/transfers_test.cpp
+)
 drover_test(NAME server_handover PCH FULL DEPS server-lite SRCS scheduler/handover_test.cpp)
-drover_test(NAME server_access PCH FULL DEPS server-lite SRCS auth/callers_test.cpp)
-drover_test(NAME server_etcd PCH FULL DEPS server-lite http_testing SRCS log/etcd/etcd_faults_test.cpp log/etcd/etcd_log_test.cpp)
-drover_test(NAME server_replicas PCH FULL DEPS server-lite simulation jobspec SRCS leader/replicas_test.cpp leader/voters_test.cpp)
+drover_test(NAME server_access PCH FULL DEPS server-lite SRCS auth/token_resolver_test.cpp)
+drover_test(NAME server_etcd PCH FULL DEPS server-lite http_testing
+  SRCS
+    log/etcd/etcd_faults_test.cpp
+    log/etcd/etcd_log_test.cpp
+)
+drover_test(NAME server_replicas PCH FULL DEPS server-lite simulation jobspec
+  SRCS
+    leader/peer_manager_test.cpp
+    leader/replicas_test.cpp
+)
 drover_test(NAME server_admission PCH FULL DEPS server-lite SRCS endpoints/job/admission_test.cpp)
 drover_test(NAME server_node_access PCH FULL DEPS server-lite simulation jobspec SRCS endpoints/node/node_admission_test.cpp)
 drover_test(NAME server_tls PCH FULL DEPS server-lite simulation jobspec tls SRCS rpc/cluster_tls_test.cpp)
 drover_test(NAME gossip PCH FULL DEPS server-lite SRCS membership/gossip/pool_test.cpp)
 drover_test(NAME gossip_simulation LABEL sim PCH FULL DEPS server-lite SRCS membership/gossip/simulation_test.cpp)
-drover_test(NAME scheduler_golden LABEL golden PCH FULL DEPS server-lite 
-  SRCS scheduler/golden_test.cpp ${CMAKE_SOURCE_DIR}/tests/support/golden.cpp)
+drover_test(NAME scheduler_golden LABEL golden PCH FULL DEPS server-lite
+  SRCS
+    ${CMAKE_SOURCE_DIR}/tests/support/golden.cpp
+    scheduler/golden_test.cpp
+)

@@ -10,12 +10,12 @@
 #include "server-lite/membership/gossip_io/gossip.h"
 #include "server-lite/membership/members.h"
 #include "server-lite/log/open_log.h"
-#include "server-lite/rpc/door.h"
+#include "server-lite/rpc/rpc_router.h"
 #include "server-lite/rpc/grpc_listener.h"
 #include "server-lite/rpc/servers.h"
 #include "server-lite/rpc/tcp_listener.h"
 #include "server-lite/unused_cluster.h"
-#include "server-lite/leader/voters.h"
+#include "server-lite/leader/peer_manager.h"
 
 namespace drover::server {
 

@@ -4,7 +4,7 @@
 #pragma once
 #include <span>
 
-#include "api/routes/page.h"
+#include "api/routes/web_ui.h"
 
 namespace drover::ui {
 

@@ -1,18 +1,62 @@
 # SPDX-License-Identifier: Apache-2.0
 # What is pure, apart from the runner.
-drover_room(NAME agent_coordinator ROOM agent PCH STD SRCS coordinator.cpp diff.cpp health.cpp DEPS base)
-drover_test(NAME agent_coordinator SRCS coordinator_test.cpp diff_test.cpp health_test.cpp DEPS agent_coordinator)
-drover_room(NAME agent_alloc_machine ROOM agent PCH FULL
-  SRCS alloc_machine.cpp alloc_machine_pause.cpp alloc_machine_restart.cpp alloc_spec.cpp DEPS base model SUBS agent_coordinator agent_task_machine)
-drover_test(NAME agent_alloc_machine PCH FULL SRCS alloc_machine_crash_test.cpp alloc_machine_test.cpp DEPS agent_alloc_machine)
+drover_room(NAME agent_coordinator ROOM agent PCH STD DEPS base
+  SRCS
+    coordinator.cpp
+    diff.cpp
+    health.cpp
+)
+drover_test(NAME agent_coordinator DEPS agent_coordinator
+  SRCS
+    coordinator_test.cpp
+    diff_test.cpp
+    health_test.cpp
+)
+drover_room(NAME agent_alloc_machine ROOM agent PCH FULL DEPS base model SUBS agent_coordinator agent_task_machine
+  SRCS
+    alloc_machine.cpp
+    alloc_machine_pause.cpp
+    alloc_machine_restart.cpp
+    alloc_spec.cpp
+)
+drover_test(NAME agent_alloc_machine PCH FULL DEPS agent_alloc_machine
+  SRCS
+    alloc_machine_crash_test.cpp
+    alloc_machine_test.cpp
+)
 
-drover_room(NAME agent_alloc ROOM agent PCH FULL
-  SRCS alloc_registry.cpp alloc_requests.cpp alloc_runner.cpp hooks/csi_hook.cpp hooks/disk_transfer.cpp hooks/handover_hook.cpp hooks/handover_watch.cpp
-       hooks/hooks.cpp instances.cpp hooks/network_hook.cpp
-       hooks/services_hook.cpp hooks/transparent_hook.cpp
-  DEPS base http model ports SUBS agent_alloc_machine agent_network agent_metrics agent_task agent_volumes)
+drover_room(NAME agent_alloc ROOM agent PCH FULL DEPS base http model ports SUBS agent_alloc_machine agent_network
+  agent_metrics agent_task agent_volumes
+  SRCS
+    alloc_registry.cpp
+    alloc_requests.cpp
+    alloc_runner.cpp
+    hooks/csi_hook.cpp
+    hooks/disk_transfer.cpp
+    hooks/handover_hook.cpp
+    hooks/handover_watch.cpp
+    hooks/hooks.cpp
+    hooks/network_hook.cpp
+    hooks/services_hook.cpp
+    hooks/transparent_hook.cpp
+    instances.cpp
+)
 drover_test(NAME agent_alloc PCH FULL DEPS agent_alloc http_testing
-  SRCS alloc_registry_test.cpp alloc_requests_test.cpp alloc_runner_test.cpp alloc_stats_test.cpp capabilities_test.cpp
-       hooks/handover_hook_test.cpp hooks/hooks_test.cpp identity_test.cpp lost_state_test.cpp hooks/network_hook_test.cpp recover_test.cpp hooks/services_hook_test.cpp
-       templates_test.cpp upgrade_test.cpp credentials_test.cpp)
+  SRCS
+    alloc_registry_test.cpp
+    alloc_requests_test.cpp
+    alloc_runner_test.cpp
+    alloc_stats_test.cpp
+    capabilities_test.cpp
+    credentials_test.cpp
+    hooks/handover_hook_test.cpp
+    hooks/hooks_test.cpp
+    hooks/network_hook_test.cpp
+    hooks/services_hook_test.cpp
+    identity_test.cpp
+    lost_state_test.cpp
+    recover_test.cpp
+    templates_test.cpp
+    upgrade_test.cpp
+)
 add_dependencies(agent_alloc_test drover-logd)

@@ -29,7 +29,7 @@
 #include "agent/alloc/coordinator.h"
 #include "agent/alloc/health.h"
 #include "agent/task/task_machine.h"
-#include "model/task_hours.h"
+#include "model/run_schedule.h"
 #include "proto/client/state.pb.h"
 
 namespace drover::agent {

@@ -6,7 +6,7 @@
 
 #include "agent/alloc/diff.h"
 #include "agent/logs/logd_client.h"
-#include "agent/services/services.h"
+#include "agent/services/node_services.h"
 #include "agent/metrics/host_stats.h"
 #include "agent/common/strand.h"
 #include "agent/allocdir/user_pool.h"

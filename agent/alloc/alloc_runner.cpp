@@ -9,7 +9,7 @@
 #include "agent/logs/logd_client.h"
 #include "agent/integrations/common/tokens.h"
 #include "agent/network/alloc_network.h"
-#include "agent/services/services.h"
+#include "agent/services/node_services.h"
 #include "agent/task/events.h"
 #include "agent/task/task_scope.h"
 #include "base/clock.h"

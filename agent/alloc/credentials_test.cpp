@@ -4,7 +4,7 @@
 
 #include "agent/testing/test_agent.h"
 #include "agent/integrations/common/task_store.h"
-#include "agent/services/services.h"
+#include "agent/services/node_services.h"
 #include "agent/integrations/vault/client.h"
 #include "http/testing/server.h"
 #include "ports/cluster_port.h"

@@ -1,5 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME agent_allocdir ROOM agent PCH FULL SRCS alloc_dir.cpp mounts.cpp ownership.cpp secret_socket.cpp
-  task_files.cpp tree_walk.cpp user_pool.cpp DEPS base)
-drover_test(NAME agent_allocdir PCH FULL SRCS alloc_dir_test.cpp mounts_test.cpp user_pool_test.cpp ownership_test.cpp task_files_test.cpp
-  DEPS agent_allocdir)
+drover_room(NAME agent_allocdir ROOM agent PCH FULL DEPS base
+  SRCS
+    alloc_dir.cpp
+    mounts.cpp
+    ownership.cpp
+    secret_socket.cpp
+    task_files.cpp
+    tree_walk.cpp
+    user_pool.cpp
+)
+drover_test(NAME agent_allocdir PCH FULL DEPS agent_allocdir
+  SRCS
+    alloc_dir_test.cpp
+    mounts_test.cpp
+    ownership_test.cpp
+    task_files_test.cpp
+    user_pool_test.cpp
+)

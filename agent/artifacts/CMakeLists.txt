@@ -1,11 +1,28 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME agent_artifacts ROOM agent PCH FULL
-  SRCS artifacts.cpp aws_signature.cpp checksum.cpp downloads.cpp git.cpp place.cpp run_confined.cpp s3.cpp source.cpp
-       staging.cpp task_fetch.cpp
-  DEPS base http template SUBS agent_allocdir)
-drover_test(NAME agent_artifacts PCH FULL
-  SRCS artifacts_test.cpp checksum_test.cpp downloads_test.cpp place_test.cpp run_confined_test.cpp s3_test.cpp source_test.cpp
-  DEPS agent_artifacts http_testing)
+drover_room(NAME agent_artifacts ROOM agent PCH FULL DEPS base http template SUBS agent_allocdir
+  SRCS
+    artifacts.cpp
+    aws_signature.cpp
+    checksum.cpp
+    downloads.cpp
+    git.cpp
+    place.cpp
+    run_confined.cpp
+    s3.cpp
+    source.cpp
+    staging.cpp
+    task_fetch.cpp
+)
+drover_test(NAME agent_artifacts PCH FULL DEPS agent_artifacts http_testing
+  SRCS
+    artifacts_test.cpp
+    checksum_test.cpp
+    downloads_test.cpp
+    place_test.cpp
+    run_confined_test.cpp
+    s3_test.cpp
+    source_test.cpp
+)
 add_dependencies(agent_artifacts_test drover-confined)
 drover_fuzz(NAME artifacts PCH FULL SRCS artifacts_fuzz.cpp DEPS agent_artifacts)
 

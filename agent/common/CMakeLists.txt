@@ -1,2 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME agent_common ROOM agent PCH FULL DEPS base SRCS failpoint.cpp life_hooks.cpp)
+drover_room(NAME agent_common ROOM agent PCH FULL DEPS base
+  SRCS
+    failpoint.cpp
+    hook_runner.cpp
+)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/common/life_hooks.h"
+#include "agent/common/hook_runner.h"
 
 #include <utility>
 

@@ -6,7 +6,7 @@
 #include <memory>
 #include <vector>
 
-#include "agent/common/life_hook.h"
+#include "agent/common/lifecycle_hook.h"
 #include "agent/common/strand.h"
 
 namespace drover::agent {

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "agent/host/limits.h"
-#include "base/process_end.h"
+#include "base/process_exit.h"
 
 namespace drover::agent {
 namespace {

@@ -9,7 +9,7 @@
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"
-#include "base/process_end.h"
+#include "base/process_exit.h"
 #include "base/strings.h"
 #include "base/sys/unix_socket.h"
 #include "cgroup/services.h"

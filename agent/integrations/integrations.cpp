@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/integrations/neighbours.h"
+#include "agent/integrations/integrations.h"
 
 #include "agent/agent.h"
 #include "agent/integrations/consul/attributes.h"
 #include "agent/integrations/consul/client.h"
-#include "agent/task/prove.h"
+#include "agent/task/sign_identity.h"
 #include "agent/integrations/vault/client.h"
 #include "base/log_filter.h"
 #include "proto/model/model.pb.h"

@@ -11,7 +11,7 @@
 
 #include <boost/asio/thread_pool.hpp>
 
-#include "ports/alloc_reach.h"
+#include "ports/alloc_access.h"
 #include "ports/exec_session.h"
 
 namespace drover::agent {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/services/check_judge.h"
+#include "agent/services/check_policy.h"
 
 #include <algorithm>
 #include <functional>

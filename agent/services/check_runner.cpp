@@ -3,7 +3,7 @@
 
 #include <boost/asio/steady_timer.hpp>
 
-#include "agent/services/check_judge.h"
+#include "agent/services/check_policy.h"
 #include "agent/services/grpc_health.h"
 #include "base/clock.h"
 #include "base/host_port.h"

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/services/consul_advert.h"
+#include "agent/services/consul_advertiser.h"
 
 #include <thread>
 
-#include "agent/services/consul_catalogue.h"
-#include "agent/services/offer.h"
+#include "agent/services/consul_catalog.h"
+#include "agent/services/resolved_service.h"
 #include "base/clock.h"
 #include "base/host_port.h"
 #include "proto/agent/config.pb.h"

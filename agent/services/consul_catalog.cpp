@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/services/consul_catalogue.h"
+#include "agent/services/consul_catalog.h"
 
-#include "agent/services/offer.h"
+#include "agent/services/resolved_service.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "model/json/json.h"

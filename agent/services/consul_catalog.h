@@ -9,7 +9,7 @@
 #include <boost/asio/steady_timer.hpp>
 
 #include "agent/integrations/consul/client.h"
-#include "agent/services/catalogue.h"
+#include "agent/services/catalog.h"
 #include "agent/services/consul_logins.h"
 #include "agent/services/consul_plan.h"
 #include "agent/common/strand.h"

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The catalogue against an agent of Consul in memory, which does what Consul's API says of services and
 // checks.
-#include "agent/services/consul_catalogue.h"
+#include "agent/services/consul_catalog.h"
 
 #include <gtest/gtest.h>
 
@@ -9,7 +9,7 @@
 #include <mutex>
 #include <thread>
 
-#include "agent/services/offer.h"
+#include "agent/services/resolved_service.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/uuid.h"

@@ -2,7 +2,7 @@
 #include "agent/services/consul_logins.h"
 
 #include "agent/integrations/consul/client.h"
-#include "agent/services/offer.h"
+#include "agent/services/resolved_service.h"
 #include "base/strings.h"
 
 namespace drover::agent {

@@ -7,7 +7,7 @@
 #include <memory>
 #include <string>
 
-#include "agent/integrations/common/token_life.h"
+#include "agent/integrations/common/token_renewer.h"
 
 namespace drover::model {
 class Service;

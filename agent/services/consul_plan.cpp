@@ -3,7 +3,7 @@
 
 #include <google/protobuf/util/message_differencer.h>
 
-#include "agent/services/offer.h"
+#include "agent/services/resolved_service.h"
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/host_port.h"

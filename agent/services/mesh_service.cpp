@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/services/mesh_offer.h"
+#include "agent/services/mesh_service.h"
 
 #include "base/clock.h"
 #include "base/host_port.h"

@@ -2,7 +2,7 @@
 // What a task of Consul's mesh offers: a sidecar the service "NAME-sidecar-proxy" that stands for it, a
 // gateway or a native task the job's service itself. Pure; for the task's hook `connect`.
 #pragma once
-#include "agent/services/offer.h"
+#include "agent/services/resolved_service.h"
 
 namespace drover::agent {
 

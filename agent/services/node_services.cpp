@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/services/services.h"
+#include "agent/services/node_services.h"
 
 #include <vector>
 
-#include "agent/services/offer.h"
+#include "agent/services/resolved_service.h"
 #include "base/log.h"
 #include "base/result.h"
 

@@ -5,9 +5,9 @@
 #include <memory>
 #include <string>
 
-#include "agent/services/catalogue.h"
+#include "agent/services/catalog.h"
 #include "agent/services/check_results.h"
-#include "agent/services/consul_catalogue.h"
+#include "agent/services/consul_catalog.h"
 #include "agent/services/registry.h"
 
 namespace drover::agent {

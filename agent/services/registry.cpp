@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/services/registry.h"
 
-#include "agent/services/offer.h"
+#include "agent/services/resolved_service.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "proto/cluster/cluster.pb.h"

@@ -9,7 +9,7 @@
 
 #include <boost/asio/steady_timer.hpp>
 
-#include "agent/services/catalogue.h"
+#include "agent/services/catalog.h"
 #include "agent/common/strand.h"
 #include "base/result.h"
 

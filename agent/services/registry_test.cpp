@@ -8,7 +8,7 @@
 #include <mutex>
 #include <thread>
 
-#include "agent/services/offer.h"
+#include "agent/services/resolved_service.h"
 #include "proto/cluster/cluster.pb.h"
 
 namespace drover::agent {

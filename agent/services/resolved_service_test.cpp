@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/services/offer.h"
+#include "agent/services/resolved_service.h"
 
 #include <gtest/gtest.h>
 

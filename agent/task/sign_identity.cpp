@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/task/prove.h"
+#include "agent/task/sign_identity.h"
 
 #include "agent/task/hooks/hook.h"
 #include "agent/task/runner_context.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/task/start_turns.h"
+#include "agent/task/start_limiter.h"
 
 namespace drover::agent {
 

@@ -4,7 +4,7 @@
 #include <memory>
 #include <span>
 
-#include "agent/common/life_hooks.h"
+#include "agent/common/hook_runner.h"
 #include "agent/task/hooks/hook.h"
 
 namespace boost::asio {

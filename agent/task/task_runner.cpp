@@ -15,7 +15,7 @@
 #include "agent/task/reserved_devices.h"
 #include "agent/task/shared_cores.h"
 #include "agent/task/start_environment.h"
-#include "agent/task/start_turns.h"
+#include "agent/task/start_limiter.h"
 #include "agent/task/task_spec.h"
 #include "base/clock.h"
 #include "base/log.h"

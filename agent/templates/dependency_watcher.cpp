@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/templates/follower.h"
+#include "agent/templates/dependency_watcher.h"
 
 #include <boost/asio/thread_pool.hpp>
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "api/discovery/catalogue.h"
+#include "api/discovery/catalog.h"
 
 #include "base/strings.h"
 #include "model/status.h"

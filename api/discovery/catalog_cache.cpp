@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "api/discovery/follower.h"
+#include "api/discovery/catalog_cache.h"
 
 #include <condition_variable>
 #include <future>

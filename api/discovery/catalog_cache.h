@@ -7,7 +7,7 @@
 #include <functional>
 #include <memory>
 
-#include "api/discovery/catalogue.h"
+#include "api/discovery/catalog.h"
 
 namespace boost::asio {
 class io_context;

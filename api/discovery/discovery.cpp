@@ -9,7 +9,7 @@
 #include "api/server/http_server.h"
 #include "api/discovery/dns/resolve.h"
 #include "api/discovery/dns/server.h"
-#include "api/discovery/follower.h"
+#include "api/discovery/catalog_cache.h"
 #include "api/discovery/limits.h"
 
 namespace drover::discovery {

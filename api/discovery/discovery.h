@@ -8,7 +8,7 @@
 
 #include "base/host_port.h"
 #include "base/result.h"
-#include "api/discovery/catalogue.h"
+#include "api/discovery/catalog.h"
 #include "api/discovery/consul/api.h"
 
 namespace drover::ports {

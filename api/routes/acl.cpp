@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // /v1/acl/*: policies, tokens and roles.
-#include "api/routes/access.h"
+#include "api/routes/acl.h"
 #include "api/server/router.h"
 #include "base/strings.h"
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "api/routes/page.h"
+#include "api/routes/web_ui.h"
 
 #include <zlib.h>
 

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "api/server/limits.h"
-#include "api/routes/page.h"
+#include "api/routes/web_ui.h"
 #include "base/result.h"
 #include "http/tls_server.h"
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "api/server/rates.h"
+#include "api/server/rate_limiter.h"
 
 #include <gtest/gtest.h>
 

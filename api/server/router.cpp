@@ -4,7 +4,7 @@
 #include "api/server/context.h"
 #include "api/exec/exec_handshake.h"
 #include "api/server/host_check.h"
-#include "api/routes/page.h"
+#include "api/routes/web_ui.h"
 #include "api/server/services.h"
 #include "base/clock.h"
 #include "base/log.h"

@@ -7,7 +7,7 @@
 #include <mutex>
 
 #include "api/server/http_server.h"
-#include "api/server/rates.h"
+#include "api/server/rate_limiter.h"
 #include "api/server/workers.h"
 
 namespace drover::api {

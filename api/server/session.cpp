@@ -11,7 +11,7 @@
 #include <boost/beast/http.hpp>
 
 #include "api/server/deadline.h"
-#include "api/server/greeting.h"
+#include "api/server/tls_handshake.h"
 #include "api/server/message.h"
 #include "api/server/router.h"
 #include "api/server/services.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "api/server/greeting.h"
+#include "api/server/tls_handshake.h"
 
 #include <sys/socket.h>
 

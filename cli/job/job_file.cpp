@@ -12,7 +12,7 @@
 #include "base/strings.h"
 #include "hcl/parser.h"
 #include "jobspec/job.h"
-#include "jobspec/places.h"
+#include "jobspec/config_locations.h"
 #include "model/json/json.h"
 #include "proto/model/model.pb.h"
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// fmt: finds the files, and replaces those whose layout (hcl/layout.h) differs.
+// fmt: finds the files, and replaces those whose layout (hcl/formatter.h) differs.
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -9,7 +9,7 @@
 #include "base/files.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verbs_comfort.h"
-#include "hcl/layout.h"
+#include "hcl/formatter.h"
 #include "hcl/limits.h"
 
 namespace drover::cli {

@@ -1,2 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_plugin(NAME drover-device-mock ROOM devices SRCS main.cpp mock_device.cpp DEPS base plugin-sdk TEST_ONLY)
+drover_plugin(NAME drover-device-mock ROOM devices DEPS base plugin-sdk TEST_ONLY
+  SRCS
+    main.cpp
+    mock_device.cpp
+)

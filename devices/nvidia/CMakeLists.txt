@@ -1,6 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_plugin(NAME drover-device-nvidia ROOM devices SRCS main.cpp gpu_nodes.cpp gpu_watch.cpp nvidia_device.cpp nvml.cpp
-  DEPS base plugin-sdk LIBS ${CMAKE_DL_LIBS})
+drover_plugin(NAME drover-device-nvidia ROOM devices DEPS base plugin-sdk LIBS ${CMAKE_DL_LIBS}
+  SRCS
+    gpu_nodes.cpp
+    gpu_watch.cpp
+    main.cpp
+    nvidia_device.cpp
+    nvml.cpp
+)
 
 # NVIDIA's library with the GPUs that a file tells of, under its real name; the plugin loads it as it would the real one.
 add_library(drover_fake_nvml SHARED fake_nvml.cpp)
@@ -9,6 +15,12 @@ target_link_libraries(drover_fake_nvml PRIVATE drover_flags)
 set_target_properties(drover_fake_nvml PROPERTIES OUTPUT_NAME nvidia-ml SOVERSION 1
   LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/lib/drover/fake-nvml)
 
-drover_test(NAME device_nvidia SRCS nvidia_device_test.cpp gpu_nodes.cpp gpu_watch.cpp nvidia_device.cpp nvml.cpp
-  DEPS base plugin-sdk LIBS ${CMAKE_DL_LIBS})
+drover_test(NAME device_nvidia DEPS base plugin-sdk LIBS ${CMAKE_DL_LIBS}
+  SRCS
+    gpu_nodes.cpp
+    gpu_watch.cpp
+    nvidia_device.cpp
+    nvidia_device_test.cpp
+    nvml.cpp
+)
 add_dependencies(device_nvidia_test drover_fake_nvml)

@@ -9,16 +9,46 @@ set(pause_file ${CMAKE_CURRENT_BINARY_DIR}/drover-pause)
 set_source_files_properties(pause_image.cpp PROPERTIES
   OBJECT_DEPENDS ${pause_file} COMPILE_DEFINITIONS DROVER_PAUSE_FILE="${pause_file}")
 
-drover_room(NAME drivers_docker ROOM drivers
-  SRCS container_mounts.cpp container_spec.cpp docker_config.cpp docker_driver.cpp docker_exec.cpp docker_network.cpp
-       docker_start.cpp docker_task.cpp docker_probe.cpp docker_upkeep.cpp docker_watch.cpp engine.cpp image_ref.cpp
-       image_store.cpp log_collector.cpp log_parser.cpp log_spool.cpp pause_image.cpp registry_auth.cpp
-  DEPS base cgroup http plugin-sdk
-  LIBS drover_drivers_common drover_drivers_oci)
+drover_room(NAME drivers_docker ROOM drivers DEPS base cgroup http plugin-sdk LIBS drover_drivers_common
+  drover_drivers_oci
+  SRCS
+    container_mounts.cpp
+    container_spec.cpp
+    docker_config.cpp
+    docker_driver.cpp
+    docker_exec.cpp
+    docker_network.cpp
+    docker_probe.cpp
+    docker_start.cpp
+    docker_task.cpp
+    docker_upkeep.cpp
+    docker_watch.cpp
+    engine.cpp
+    image_ref.cpp
+    image_store.cpp
+    log_collector.cpp
+    log_parser.cpp
+    log_spool.cpp
+    pause_image.cpp
+    registry_auth.cpp
+)
 add_dependencies(drover_drivers_docker drover-pause)
 drover_plugin(NAME drover-driver-docker ROOM drivers SRCS main.cpp DEPS base cgroup plugin-sdk
   LIBS drover_drivers_docker)
-drover_test(NAME docker_driver SRCS docker_test.cpp log_test.cpp trouble_test.cpp LIBS drover_drivers_docker)
+drover_test(NAME docker_driver LIBS drover_drivers_docker
+  SRCS
+    docker_test.cpp
+    log_test.cpp
+    trouble_test.cpp
+)
 # The parser alone: nothing else of the driver sees these bytes first.
-drover_fuzz(NAME docker_log SRCS log_fuzz.cpp log_parser.cpp DEPS base)
-drover_fuzz(NAME docker_image_ref SRCS image_ref_fuzz.cpp image_ref.cpp DEPS base)
+drover_fuzz(NAME docker_log DEPS base
+  SRCS
+    log_fuzz.cpp
+    log_parser.cpp
+)
+drover_fuzz(NAME docker_image_ref DEPS base
+  SRCS
+    image_ref.cpp
+    image_ref_fuzz.cpp
+)

@@ -1,3 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_plugin(NAME drover-driver-java ROOM drivers SRCS main.cpp java_command.cpp java_driver.cpp
-  DEPS base cgroup plugin-sdk LIBS drover_drivers_oci)
+drover_plugin(NAME drover-driver-java ROOM drivers DEPS base cgroup plugin-sdk LIBS drover_drivers_oci
+  SRCS
+    java_command.cpp
+    java_driver.cpp
+    main.cpp
+)

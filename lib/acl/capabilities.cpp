@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "acl/words.h"
+#include "acl/capabilities.h"
 
 #include <algorithm>
 #include <array>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "acl/rights.h"
+#include "acl/permissions.h"
 
 #include <algorithm>
 

@@ -11,7 +11,7 @@
 #include <string_view>
 #include <vector>
 
-#include "acl/words.h"
+#include "acl/capabilities.h"
 
 namespace drover::model {
 class PolicyRules;

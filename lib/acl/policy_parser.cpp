@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "acl/policy_text.h"
+#include "acl/policy_parser.h"
 
 #include <algorithm>
 
 #include <google/protobuf/descriptor.h>
 
-#include "acl/words.h"
+#include "acl/capabilities.h"
 #include "base/strings.h"
 #include "hcl/parser.h"
 #include "jobspec/decode.h"

@@ -11,7 +11,7 @@
 #include <sys/syscall.h>
 #include <sys/wait.h>
 
-#include "base/process_end.h"
+#include "base/process_exit.h"
 #include "base/search_path.h"
 #include "base/strings.h"
 #include "base/sys/proc.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "base/process_end.h"
+#include "base/process_exit.h"
 
 #include <fcntl.h>
 #include <signal.h>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Children and strangers are heard of and killed, also where a container's profile refuses pidfds.
-#include "base/process_end.h"
+#include "base/process_exit.h"
 
 #include <gtest/gtest.h>
 #include <poll.h>

@@ -1,5 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME cgroup SRCS cgroup.cpp confine.cpp layout.cpp stats.cpp tree.cpp DEPS base)
+drover_room(NAME cgroup DEPS base
+  SRCS
+    cgroup.cpp
+    confine.cpp
+    layout.cpp
+    stats.cpp
+    tree.cpp
+)
 drover_test(NAME cgroup SRCS cgroup_test.cpp DEPS cgroup base)
 # Apart, since it needs libcgroup: for the agent alone.
 drover_room(NAME cgroup_services ROOM cgroup SRCS services.cpp SUBS cgroup DEPS base LIBS ${DROVER_LIBCGROUP})

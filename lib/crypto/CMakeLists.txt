@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME crypto
+drover_room(NAME crypto DEPS base LIBS PkgConfig::OPENSSL
   SRCS
-    seal.cpp digest.cpp
-  DEPS base
-  LIBS PkgConfig::OPENSSL)
+    aead.cpp
+    digest.cpp
+)
 drover_test(NAME crypto
   SRCS
     digest_test.cpp

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "crypto/seal.h"
+#include "crypto/aead.h"
 
 #include <openssl/crypto.h>
 #include <openssl/evp.h>

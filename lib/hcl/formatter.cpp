@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "hcl/layout.h"
+#include "hcl/formatter.h"
 
 #include <algorithm>
 #include <span>
@@ -7,7 +7,7 @@
 
 #include "hcl/limits.h"
 #include "hcl/parser.h"
-#include "hcl/source_words.h"
+#include "hcl/source_tokens.h"
 
 namespace drover::hcl {
 namespace {

@@ -2,8 +2,8 @@
 // libFuzzer: what is HCL is laid out with the same words, is HCL still, and stays as it is from then on.
 #include <cstdint>
 
-#include "hcl/layout.h"
-#include "hcl/source_words.h"
+#include "hcl/formatter.h"
+#include "hcl/source_tokens.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     const std::string_view text(reinterpret_cast<const char*>(data), size);

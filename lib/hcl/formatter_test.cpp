@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "hcl/layout.h"
+#include "hcl/formatter.h"
 
 #include <gtest/gtest.h>
 

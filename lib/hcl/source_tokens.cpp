@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "hcl/source_words.h"
+#include "hcl/source_tokens.h"
 
 #include <algorithm>
 

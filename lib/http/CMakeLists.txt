@@ -1,14 +1,35 @@
 # SPDX-License-Identifier: Apache-2.0
 # OpenSSL comes with gRPC's libraries: static ones, so that plugins start quickly.
-drover_room(NAME http
-  SRCS async.cpp canceller.cpp client.cpp client_state.cpp connection.cpp dialer.cpp download.cpp exchange_machine.cpp
-       lookup.cpp proxy.cpp response_reader.cpp stream.cpp tls.cpp tls_server.cpp url.cpp wait.cpp
-  DEPS base tls
-  LIBS drover_beast drover_grpc)
+drover_room(NAME http DEPS base tls LIBS drover_beast drover_grpc
+  SRCS
+    async.cpp
+    canceller.cpp
+    client.cpp
+    client_state.cpp
+    connection.cpp
+    dialer.cpp
+    download.cpp
+    exchange_machine.cpp
+    lookup.cpp
+    proxy.cpp
+    response_reader.cpp
+    stream.cpp
+    tls.cpp
+    tls_server.cpp
+    url.cpp
+    wait.cpp
+)
 add_library(drover_http_testing STATIC EXCLUDE_FROM_ALL testing/server.cpp)
 target_link_libraries(drover_http_testing PUBLIC drover_http)
 drover_use_pch(drover_http_testing STD PUBLIC)
-drover_test(NAME http
-  SRCS async_test.cpp client_test.cpp download_test.cpp proxy_test.cpp response_reader_test.cpp tls_test.cpp url_test.cpp
-  DEPS http_testing)
+drover_test(NAME http DEPS http_testing
+  SRCS
+    async_test.cpp
+    client_test.cpp
+    download_test.cpp
+    proxy_test.cpp
+    response_reader_test.cpp
+    tls_test.cpp
+    url_test.cpp
+)
 drover_fuzz(NAME http SRCS http_fuzz.cpp DEPS http SEEDS ${CMAKE_CURRENT_SOURCE_DIR}/fuzz_seeds)

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "base/result.h"
-#include "jobspec/places.h"
+#include "jobspec/config_locations.h"
 
 namespace drover::agentconfig {
 class AgentConfig;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "jobspec/places.h"
+#include "jobspec/config_locations.h"
 
 #include "hcl/parser.h"
 

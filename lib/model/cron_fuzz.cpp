@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 #include "model/next_launch.h"
-#include "model/task_hours.h"
+#include "model/run_schedule.h"
 #include "proto/model/model.pb.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {

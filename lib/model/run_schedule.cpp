@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "model/task_hours.h"
+#include "model/run_schedule.h"
 
 #include <algorithm>
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Goal: a task with a schedule runs from each start to the next end. Europe/Berlin went from 2 to 3 on Sunday
 // 2026-03-29, and from 3 to 2 on Sunday 2026-10-25.
-#include "model/task_hours.h"
+#include "model/run_schedule.h"
 
 #include <gtest/gtest.h>
 

@@ -11,7 +11,7 @@
 #include "model/csi.h"
 #include "model/devices.h"
 #include "model/status.h"
-#include "model/task_hours.h"
+#include "model/run_schedule.h"
 #include "model/validate_parts.h"
 #include "proto/model/model.pb.h"
 #include "template/template.h"

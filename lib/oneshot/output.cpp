@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "oneshot/answers.h"
+#include "oneshot/output.h"
 
 #include <nlohmann/json.hpp>
 

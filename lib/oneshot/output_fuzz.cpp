@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Fuzz target: what plugins print. One input is each kind of answer.
-#include "oneshot/answers.h"
+#include "oneshot/output.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     using namespace drover::oneshot;

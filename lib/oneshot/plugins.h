@@ -5,7 +5,7 @@
 #include <functional>
 
 #include "base/clock.h"
-#include "oneshot/answers.h"
+#include "oneshot/output.h"
 
 namespace drover::oneshot {
 

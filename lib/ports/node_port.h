@@ -15,7 +15,7 @@
 
 #include "base/fd.h"
 #include "base/result.h"
-#include "ports/alloc_reach.h"
+#include "ports/alloc_access.h"
 #include "ports/exec_session.h"
 
 namespace drover::cluster {

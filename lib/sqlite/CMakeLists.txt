@@ -1,2 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME sqlite PCH STD SRCS disk_reserve.cpp sqlite.cpp DEPS base LIBS PkgConfig::SQLITE3)
+drover_room(NAME sqlite PCH STD DEPS base LIBS PkgConfig::SQLITE3
+  SRCS
+    disk_reserve.cpp
+    sqlite.cpp
+)

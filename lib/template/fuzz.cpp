@@ -4,7 +4,7 @@
 // template, the rest is JSON and YAML for it. Seeds: tests/fuzz/seeds/template.
 #include <cstdint>
 
-#include "template/given_sources.h"
+#include "template/fake_sources.h"
 #include "template/template.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {

@@ -5,7 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "base/strings.h"
-#include "template/given_sources.h"
+#include "template/fake_sources.h"
 #include "template/template.h"
 #include "tests/support/golden.h"
 

@@ -4,7 +4,7 @@
 #include <sys/resource.h>
 
 #include "base/clock.h"
-#include "template/given_sources.h"
+#include "template/fake_sources.h"
 #include "template/template.h"
 
 namespace drover::templates {

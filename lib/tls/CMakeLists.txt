@@ -1,4 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 # OpenSSL comes with gRPC's libraries, as in lib/http.
-drover_room(NAME tls SRCS authority.cpp certificate.cpp identity.cpp protocol.cpp DEPS base LIBS drover_grpc)
-drover_test(NAME tls SRCS identity_test.cpp protocol_test.cpp DEPS tls)
+drover_room(NAME tls DEPS base LIBS drover_grpc
+  SRCS
+    authority.cpp
+    certificate.cpp
+    identity.cpp
+    protocol.cpp
+)
+drover_test(NAME tls DEPS tls
+  SRCS
+    identity_test.cpp
+    protocol_test.cpp
+)

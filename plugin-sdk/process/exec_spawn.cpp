@@ -14,7 +14,7 @@
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/launch.h"
-#include "base/process_end.h"
+#include "base/process_exit.h"
 #include "base/strings.h"
 #include "base/sys/proc.h"
 #include "cgroup/cgroup.h"

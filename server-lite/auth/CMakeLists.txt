@@ -1,2 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_server_module(SRCS home.cpp judge.cpp onlooker.cpp callers.cpp node_tokens.cpp login/proof.cpp login/claims.cpp login/oidc.cpp login/providers.cpp)
+drover_server_module(
+  SRCS
+    authoritative_region.cpp
+    authorizer.cpp
+    login/claims.cpp
+    login/jwt_verifier.cpp
+    login/oidc.cpp
+    login/providers.cpp
+    node_tokens.cpp
+    redactor.cpp
+    token_resolver.cpp
+)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/auth/home.h"
+#include "server-lite/auth/authoritative_region.h"
 
 #include "proto/cluster/access.pb.h"
 #include "proto/cluster/home.pb.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/auth/judge.h"
+#include "server-lite/auth/authorizer.h"
 
 #include "proto/cluster/cluster.pb.h"
 #include "proto/cluster/policy.pb.h"

@@ -6,7 +6,7 @@
 #include <google/protobuf/descriptor.h>
 #include <google/protobuf/message.h>
 
-#include "server-lite/auth/callers.h"
+#include "server-lite/auth/token_resolver.h"
 
 namespace drover::server {
 

@@ -2,7 +2,7 @@
 // Sight: what of a list its caller sees: what stands in the namespace that the question names, or with "*" in
 // all those where its policies allow it to look.
 #pragma once
-#include "server-lite/auth/callers.h"
+#include "server-lite/auth/token_resolver.h"
 
 namespace drover::server {
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/auth/onlooker.h"
+#include "server-lite/auth/redactor.h"
 
 namespace drover::server {
 

@@ -4,7 +4,7 @@
 #pragma once
 #include <optional>
 
-#include "server-lite/auth/callers.h"
+#include "server-lite/auth/token_resolver.h"
 
 namespace drover::server {
 

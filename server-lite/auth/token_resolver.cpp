@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/auth/callers.h"
+#include "server-lite/auth/token_resolver.h"
 
 #include <mutex>
 

@@ -9,7 +9,7 @@
 #include <string>
 #include <unordered_map>
 
-#include "acl/rights.h"
+#include "acl/permissions.h"
 #include "base/result.h"
 #include "proto/model/access.pb.h"
 #include "server-lite/runtime/runtime.h"

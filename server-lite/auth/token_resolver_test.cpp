@@ -7,10 +7,10 @@
 #include <cstdlib>
 #include <new>
 
-#include "acl/policy_text.h"
+#include "acl/policy_parser.h"
 #include "ports/cluster_port.h"
 #include "proto/cluster/cluster.pb.h"
-#include "server-lite/auth/judge.h"
+#include "server-lite/auth/authorizer.h"
 
 namespace {
 std::atomic<size_t> g_allocations = 0;

@@ -7,7 +7,7 @@
 #include <string>
 
 #include "base/result.h"
-#include "crypto/seal.h"
+#include "crypto/aead.h"
 #include "server-lite/keyring/transit.h"
 
 namespace drover::server {

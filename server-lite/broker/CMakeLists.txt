@@ -1,2 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_server_module(SRCS client_updates.cpp turns.cpp rejections.cpp batch_queue.cpp plan_check.cpp eval_broker.cpp blocked_evals.cpp)
+drover_server_module(
+  SRCS
+    batch_queue.cpp
+    blocked_evals.cpp
+    client_updates.cpp
+    eval_broker.cpp
+    plan_check.cpp
+    plan_throttle.cpp
+    rejection_tracker.cpp
+)

@@ -6,7 +6,7 @@
 #include "server-lite/broker/eval_broker.h"
 #include "server-lite/scheduler/device_match.h"
 #include "server-lite/scheduler/preempt.h"
-#include "server-lite/scheduler/quota_room.h"
+#include "server-lite/scheduler/quota_headroom.h"
 
 namespace drover::server {
 namespace {

@@ -3,7 +3,7 @@
 
 #include "model/status.h"
 #include "server-lite/broker/eval_broker.h"
-#include "server-lite/scheduler/quota_room.h"
+#include "server-lite/scheduler/quota_headroom.h"
 
 namespace drover::server {
 

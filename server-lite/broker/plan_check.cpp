@@ -5,7 +5,7 @@
 #include "model/volumes.h"
 #include "server-lite/scheduler/disconnect.h"
 #include "server-lite/scheduler/fit.h"
-#include "server-lite/scheduler/quota_room.h"
+#include "server-lite/scheduler/quota_headroom.h"
 
 namespace drover::server {
 namespace {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/broker/turns.h"
+#include "server-lite/broker/plan_throttle.h"
 
 namespace drover::server {
 

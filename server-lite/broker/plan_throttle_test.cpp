@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Goal: large jobs take turns only after a large collision, and then one at a time, in order.
 // Method: workers on simulated time.
-#include "server-lite/broker/turns.h"
+#include "server-lite/broker/plan_throttle.h"
 
 #include <gtest/gtest.h>
 

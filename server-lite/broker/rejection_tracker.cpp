@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/broker/rejections.h"
+#include "server-lite/broker/rejection_tracker.h"
 
 #include "base/clock.h"
 #include "model/status.h"

@@ -1,2 +1,43 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_server_module(SRCS endpoints.cpp node/node_claim.cpp node/node_identity_endpoint.cpp node/client_allocs.cpp node/node_admission.cpp node/node_endpoint.cpp node/pool_endpoint.cpp node/node_eval_endpoint.cpp operator/keyring_endpoint.cpp operator/namespace_endpoint.cpp operator/operator_endpoint.cpp operator/search_endpoint.cpp operator/cluster_endpoint.cpp operator/namespace_admission.cpp operator/event_endpoint.cpp operator/snapshot_endpoint.cpp operator/replication_endpoint.cpp job/job_endpoint.cpp job/deployment_endpoint.cpp job/job_version_endpoint.cpp job/eval_endpoint.cpp job/dispatch_endpoint.cpp job/driver_configs.cpp job/job_plan_endpoint.cpp job/service_endpoint.cpp job/alloc_endpoint.cpp job/job_status_endpoint.cpp job/job_admission.cpp job/scaling_endpoint.cpp acl/access_endpoint.cpp acl/identity_endpoint.cpp acl/login_endpoint.cpp variable/variable_admission.cpp variable/variable_endpoint.cpp volume/volume_endpoint.cpp volume/csi_controller_endpoint.cpp volume/csi_endpoint.cpp volume/csi_node_endpoint.cpp volume/csi_ownership.cpp)
+drover_server_module(
+  SRCS
+    acl/acl_endpoint.cpp
+    acl/identity_endpoint.cpp
+    acl/login_endpoint.cpp
+    endpoints.cpp
+    job/alloc_endpoint.cpp
+    job/deployment_endpoint.cpp
+    job/dispatch_endpoint.cpp
+    job/driver_configs.cpp
+    job/eval_endpoint.cpp
+    job/job_admission.cpp
+    job/job_endpoint.cpp
+    job/job_plan_endpoint.cpp
+    job/job_status_endpoint.cpp
+    job/job_version_endpoint.cpp
+    job/scaling_endpoint.cpp
+    job/service_endpoint.cpp
+    node/client_allocs.cpp
+    node/node_admission.cpp
+    node/node_claim.cpp
+    node/node_endpoint.cpp
+    node/node_eval_endpoint.cpp
+    node/node_identity_endpoint.cpp
+    node/pool_endpoint.cpp
+    operator/cluster_endpoint.cpp
+    operator/event_endpoint.cpp
+    operator/keyring_endpoint.cpp
+    operator/namespace_admission.cpp
+    operator/namespace_endpoint.cpp
+    operator/operator_endpoint.cpp
+    operator/replication_endpoint.cpp
+    operator/search_endpoint.cpp
+    operator/snapshot_endpoint.cpp
+    variable/variable_admission.cpp
+    variable/variable_endpoint.cpp
+    volume/csi_controller_endpoint.cpp
+    volume/csi_endpoint.cpp
+    volume/csi_node_endpoint.cpp
+    volume/csi_ownership.cpp
+    volume/volume_endpoint.cpp
+)

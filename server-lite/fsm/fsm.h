@@ -9,7 +9,7 @@
 #include <functional>
 #include <optional>
 
-#include "server-lite/fsm/proposals.h"
+#include "server-lite/fsm/proposal_cache.h"
 #include "server-lite/fsm/snapshot.h"
 #include "server-lite/log/consensus.h"
 #include "server-lite/state/state_store.h"

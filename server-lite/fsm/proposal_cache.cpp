@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/fsm/proposals.h"
+#include "server-lite/fsm/proposal_cache.h"
 
 namespace drover::server {
 

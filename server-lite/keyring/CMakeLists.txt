@@ -1,2 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_server_module(SRCS token_renewer.cpp keyring.cpp transit.cpp keystore_cipher.cpp key_exchange.cpp keyring_config.cpp)
+drover_server_module(
+  SRCS
+    key_exchange.cpp
+    keyring.cpp
+    keyring_config.cpp
+    keystore_cipher.cpp
+    token_renewer.cpp
+    transit.cpp
+)

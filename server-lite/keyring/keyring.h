@@ -19,7 +19,7 @@
 #include <string_view>
 
 #include "base/result.h"
-#include "crypto/seal.h"
+#include "crypto/aead.h"
 
 namespace drover::cluster {
 class RootKeyBytes;

@@ -7,7 +7,7 @@
 #include <memory>
 
 #include "server-lite/keyring/keyring_config.h"
-#include "crypto/seal.h"
+#include "crypto/aead.h"
 
 namespace drover::cmd {
 class KeyFile;

@@ -1,2 +1,28 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_server_module(SRCS drainer.cpp launcher.cpp restart_turns.cpp effects.cpp workers.cpp key_keeper.cpp variable_locks.cpp janitor.cpp region_copy.cpp region_rollouts.cpp term.cpp voters.cpp upgrade_watcher.cpp founder.cpp deployment_watcher.cpp plan_applier.cpp health.cpp core.cpp csi_attacher.cpp signer.cpp csi_calls.cpp evaluations.cpp heartbeats.cpp journeys.cpp)
+drover_server_module(
+  SRCS
+    alloc_tracer.cpp
+    bootstrapper.cpp
+    core.cpp
+    csi_attacher.cpp
+    csi_calls.cpp
+    deployment_watcher.cpp
+    drainer.cpp
+    effects.cpp
+    evaluations.cpp
+    health_monitor.cpp
+    heartbeats.cpp
+    janitor.cpp
+    key_rotator.cpp
+    multiregion_watcher.cpp
+    peer_manager.cpp
+    periodic_dispatcher.cpp
+    plan_applier.cpp
+    region_replicator.cpp
+    rolling_restart.cpp
+    signer.cpp
+    term.cpp
+    upgrade_watcher.cpp
+    variable_locks.cpp
+    workers.cpp
+)

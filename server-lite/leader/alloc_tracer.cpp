@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/leader/journeys.h"
+#include "server-lite/leader/alloc_tracer.h"
 
 #include "model/status.h"
 #include "server-lite/leader/term.h"

@@ -6,7 +6,7 @@
 #include <unordered_map>
 
 #include "server-lite/leader/duty.h"
-#include "server-lite/telemetry/journey.h"
+#include "server-lite/telemetry/alloc_trace.h"
 
 namespace drover::server {
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/leader/founder.h"
+#include "server-lite/leader/bootstrapper.h"
 
 #include "model/status.h"
 #include "proto/agent/config.pb.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/leader/health.h"
+#include "server-lite/leader/health_monitor.h"
 
 #include "base/clock.h"
 #include "rpc/server_channel.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/leader/key_keeper.h"
+#include "server-lite/leader/key_rotator.h"
 
 #include "base/clock.h"
 #include "base/log.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/leader/region_rollouts.h"
+#include "server-lite/leader/multiregion_watcher.h"
 
 #include "base/clock.h"
 #include "model/status.h"

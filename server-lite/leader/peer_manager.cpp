@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/leader/voters.h"
+#include "server-lite/leader/peer_manager.h"
 
 #include <algorithm>
 #include <future>

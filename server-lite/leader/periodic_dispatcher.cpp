@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/leader/launcher.h"
+#include "server-lite/leader/periodic_dispatcher.h"
 
 #include "base/clock.h"
 #include "base/log.h"

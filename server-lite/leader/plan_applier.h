@@ -10,7 +10,7 @@
 
 #include "proto/raft/command.pb.h"
 #include "server-lite/broker/plan_queue.h"
-#include "server-lite/broker/rejections.h"
+#include "server-lite/broker/rejection_tracker.h"
 #include "server-lite/leader/duty.h"
 
 namespace drover::server {

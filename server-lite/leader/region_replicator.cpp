@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/leader/region_copy.h"
+#include "server-lite/leader/region_replicator.h"
 
 #include <google/protobuf/util/message_differencer.h>
 

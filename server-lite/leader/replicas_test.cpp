@@ -8,7 +8,7 @@
 #include "server-lite/testing/core_fixture.h"
 #include "server-lite/keyring/keyring.h"
 #include "server-lite/log/raft_io/raft_log.h"
-#include "server-lite/rpc/door.h"
+#include "server-lite/rpc/rpc_router.h"
 
 namespace drover::server {
 namespace {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/leader/restart_turns.h"
+#include "server-lite/leader/rolling_restart.h"
 
 #include "base/clock.h"
 #include "model/status.h"

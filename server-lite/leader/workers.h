@@ -3,7 +3,7 @@
 // plan applier, and begins again when not all of it could be done.
 #pragma once
 #include "server-lite/broker/eval_broker.h"
-#include "server-lite/broker/turns.h"
+#include "server-lite/broker/plan_throttle.h"
 #include "server-lite/leader/duty.h"
 
 namespace drover::server {

@@ -1,2 +1,31 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_server_module(LIBS drover_proto_etcd drover_proto_peer ZLIB::ZLIB SRCS peers_file.cpp log_thread.cpp open_log.cpp etcd/open.cpp etcd/etcd_log.cpp etcd/follow.cpp etcd/lease.cpp etcd/lead.cpp etcd/applied_index.cpp etcd/snapshot.cpp etcd/client.cpp raft/follow.cpp raft/log.cpp raft/lead.cpp raft/recover.cpp raft/core.cpp raft_io/wire.cpp raft_io/network.cpp raft_io/store_watermark.cpp raft_io/watermark.cpp raft_io/raft_store.cpp raft_io/raft_log.cpp raft_io/replace_members.cpp raft_io/raft_calls.cpp raft_io/raft_addresses.cpp raft_io/snapshot_file.cpp raft_io/raft_snapshots.cpp)
+drover_server_module(LIBS drover_proto_etcd drover_proto_peer ZLIB::ZLIB
+  SRCS
+    etcd/applied_index.cpp
+    etcd/client.cpp
+    etcd/etcd_log.cpp
+    etcd/follow.cpp
+    etcd/lead.cpp
+    etcd/lease.cpp
+    etcd/open.cpp
+    etcd/snapshot.cpp
+    log_thread.cpp
+    open_log.cpp
+    peers_file.cpp
+    raft/core.cpp
+    raft/follow.cpp
+    raft/lead.cpp
+    raft/log.cpp
+    raft/recover.cpp
+    raft_io/network.cpp
+    raft_io/raft_addresses.cpp
+    raft_io/raft_calls.cpp
+    raft_io/raft_log.cpp
+    raft_io/raft_snapshots.cpp
+    raft_io/raft_store.cpp
+    raft_io/replace_members.cpp
+    raft_io/snapshot_file.cpp
+    raft_io/store_watermark.cpp
+    raft_io/watermark.cpp
+    raft_io/wire.cpp
+)

@@ -1,2 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_server_module(SRCS page.cpp connection_counts.cpp grpc_listener.cpp servers.cpp tcp_listener.cpp door.cpp)
+drover_server_module(
+  SRCS
+    connection_limiter.cpp
+    grpc_listener.cpp
+    page.cpp
+    rpc_router.cpp
+    servers.cpp
+    tcp_listener.cpp
+)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/rpc/connection_counts.h"
+#include "server-lite/rpc/connection_limiter.h"
 
 #include <arpa/inet.h>
 #include <gtest/gtest.h>

@@ -15,8 +15,8 @@
 #include "rpc/server_channel.h"
 #include "proto/cluster/cluster.pb.h"
 #include "proto/cluster/policy.pb.h"
-#include "server-lite/rpc/connection_counts.h"
-#include "server-lite/rpc/door.h"
+#include "server-lite/rpc/connection_limiter.h"
+#include "server-lite/rpc/rpc_router.h"
 #include "server-lite/rpc/tcp_listener.h"
 
 namespace drover::server {

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/rpc/door.h"
+#include "server-lite/rpc/rpc_router.h"
 
 #include "base/clock.h"
 #include "rpc/server_channel.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/home.pb.h"
 #include "proto/cluster/policy.pb.h"
-#include "server-lite/auth/home.h"
+#include "server-lite/auth/authoritative_region.h"
 #include "server-lite/leader/core.h"
 #include "server-lite/endpoints/endpoints.h"
 #include "server-lite/rpc/servers.h"

@@ -21,7 +21,7 @@
 #include <vector>
 
 #include "ports/cluster_port.h"
-#include "server-lite/auth/judge.h"
+#include "server-lite/auth/authorizer.h"
 
 namespace drover::cluster {
 class Policy;

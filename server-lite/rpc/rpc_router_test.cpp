@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Goal: whichever server is asked, the right one answers, once. Method: a server that leads and listens,
 // and beside it the door of one whose log says that another leads.
-#include "server-lite/rpc/door.h"
+#include "server-lite/rpc/rpc_router.h"
 
 #include <regex>
 

@@ -1,2 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_server_module(SRCS system_runtime.cpp awake.cpp parallel.cpp)
+drover_server_module(
+  SRCS
+    parallel.cpp
+    suspend_detector.cpp
+    system_runtime.cpp
+)

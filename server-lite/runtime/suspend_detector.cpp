@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/runtime/awake.h"
+#include "server-lite/runtime/suspend_detector.h"
 
 #include "base/clock.h"
 #include "base/log.h"

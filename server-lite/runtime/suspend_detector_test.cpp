@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A server that was stopped for a while gives everybody their time anew.
-#include "server-lite/runtime/awake.h"
+#include "server-lite/runtime/suspend_detector.h"
 
 #include "server-lite/testing/core_fixture.h"
 

@@ -1,2 +1,37 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_server_module(LIBS re2 SRCS place_select.cpp rollout.cpp shortage.cpp fit.cpp gang_ranks.cpp place_rank.cpp system.cpp reconcile.cpp standings.cpp alloc_names.cpp place_explain.cpp roster.cpp device_match.cpp place_plan.cpp multiregion.cpp locality.cpp volume_match.cpp quota_room.cpp feasible.cpp reschedule.cpp place.cpp generic.cpp handover.cpp scheduler.cpp assign.cpp version.cpp spread.cpp schedulers.cpp disconnect.cpp hardware.cpp hardware_offer.cpp preempt.cpp unmet.cpp)
+drover_server_module(LIBS re2
+  SRCS
+    alloc_names.cpp
+    assign.cpp
+    device_match.cpp
+    disconnect.cpp
+    feasible.cpp
+    fit.cpp
+    gang_ranks.cpp
+    generic.cpp
+    handover.cpp
+    hardware.cpp
+    hardware_offer.cpp
+    locality.cpp
+    multiregion.cpp
+    node_cache.cpp
+    node_ranking.cpp
+    place.cpp
+    place_explain.cpp
+    place_plan.cpp
+    place_rank.cpp
+    place_select.cpp
+    preempt.cpp
+    quota_headroom.cpp
+    reconcile.cpp
+    reschedule.cpp
+    rollout.cpp
+    scheduler.cpp
+    schedulers.cpp
+    shortage.cpp
+    spread.cpp
+    system.cpp
+    unmet.cpp
+    version.cpp
+    volume_match.cpp
+)

@@ -8,7 +8,7 @@
 #include "model/csi.h"
 #include "model/status.h"
 #include "server-lite/broker/plan_check.h"
-#include "server-lite/broker/rejections.h"
+#include "server-lite/broker/rejection_tracker.h"
 #include "server-lite/fsm/apply.h"
 #include "server-lite/leader/janitor.h"
 #include "server-lite/testing/golden_input.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/scheduler/roster.h"
+#include "server-lite/scheduler/node_cache.h"
 
 #include <unordered_map>
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Goal: a roster that is made from the last one is that of the state. Method: random changes of nodes;
 // another thread, which remembers none, makes its own.
-#include "server-lite/scheduler/roster.h"
+#include "server-lite/scheduler/node_cache.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/scheduler/standings.h"
+#include "server-lite/scheduler/node_ranking.h"
 
 #include <gtest/gtest.h>
 

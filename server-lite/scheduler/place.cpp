@@ -11,7 +11,7 @@
 #include "server-lite/scheduler/fit.h"
 #include "server-lite/scheduler/place_inside.h"
 #include "server-lite/scheduler/preempt.h"
-#include "server-lite/scheduler/roster.h"
+#include "server-lite/scheduler/node_cache.h"
 
 namespace drover::server {
 

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "server-lite/scheduler/feasible.h"
-#include "server-lite/scheduler/quota_room.h"
+#include "server-lite/scheduler/quota_headroom.h"
 #include "server-lite/scheduler/volume_match.h"
 #include "server-lite/state/state.h"
 

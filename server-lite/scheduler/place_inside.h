@@ -3,7 +3,7 @@
 #pragma once
 #include "server-lite/scheduler/place.h"
 #include "server-lite/scheduler/spread.h"
-#include "server-lite/scheduler/standings.h"
+#include "server-lite/scheduler/node_ranking.h"
 
 namespace drover::server {
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/scheduler/quota_room.h"
+#include "server-lite/scheduler/quota_headroom.h"
 
 #include "model/status.h"
 #include "server-lite/scheduler/device_match.h"

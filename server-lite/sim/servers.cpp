@@ -4,7 +4,7 @@
 #include "base/files.h"
 #include "server-lite/leader/core.h"
 #include "server-lite/log/raft_io/raft_log.h"
-#include "server-lite/rpc/door.h"
+#include "server-lite/rpc/rpc_router.h"
 
 namespace drover::server::sim {
 namespace {

@@ -1,2 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_server_module(SRCS job_health.cpp scores.cpp canaries.cpp namespaces.cpp history.cpp state_store.cpp alloc_record.cpp state.cpp csi_plugins.cpp)
+drover_server_module(
+  SRCS
+    alloc_record.cpp
+    canaries.cpp
+    csi_plugins.cpp
+    history.cpp
+    job_health.cpp
+    namespaces.cpp
+    scores.cpp
+    state.cpp
+    state_store.cpp
+)

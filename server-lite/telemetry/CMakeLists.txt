@@ -1,2 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_server_module(SRCS measures.cpp trace_sender.cpp journey.cpp)
+drover_server_module(
+  SRCS
+    alloc_trace.cpp
+    server_metrics.cpp
+    trace_sender.cpp
+)

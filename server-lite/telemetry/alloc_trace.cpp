@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/telemetry/journey.h"
+#include "server-lite/telemetry/alloc_trace.h"
 
 #include <algorithm>
 

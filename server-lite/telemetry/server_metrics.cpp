@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/telemetry/measures.h"
+#include "server-lite/telemetry/server_metrics.h"
 
 #include <algorithm>
 #include <cmath>

@@ -4,7 +4,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/telemetry/measures.h"
+#include "server-lite/telemetry/server_metrics.h"
 
 namespace drover::server {
 namespace {

@@ -8,7 +8,7 @@
 
 #include "http/client.h"
 #include "server-lite/runtime/runtime.h"
-#include "server-lite/telemetry/journey.h"
+#include "server-lite/telemetry/alloc_trace.h"
 
 namespace drover::agentconfig {
 class AgentConfig;

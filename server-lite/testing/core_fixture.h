@@ -10,7 +10,7 @@
 #include "model/status.h"
 #include "server-lite/leader/term.h"
 #include "server-lite/log/open_log.h"
-#include "server-lite/testing/shaky_log.h"
+#include "server-lite/testing/faulty_log.h"
 #include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {

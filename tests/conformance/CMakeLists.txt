@@ -1,7 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
 # One suite against every driver's binary, as a host sees it.
-drover_test(NAME driver_conformance LABEL e2e SRCS cores_test.cpp device_test.cpp driver_test.cpp exec_test.cpp limits_test.cpp mock_test.cpp process_test.cpp shim_crash_test.cpp
-  docker_test.cpp docker_limits_test.cpp dockerd.cpp DEPS sdk_testing LIBS drover_drivers_docker TIMEOUT 1200 PROCESSORS 2)
+drover_test(NAME driver_conformance LABEL e2e DEPS sdk_testing LIBS drover_drivers_docker TIMEOUT 1200 PROCESSORS 2
+  SRCS
+    cores_test.cpp
+    device_test.cpp
+    docker_limits_test.cpp
+    docker_test.cpp
+    dockerd.cpp
+    driver_test.cpp
+    exec_test.cpp
+    limits_test.cpp
+    mock_test.cpp
+    process_test.cpp
+    shim_crash_test.cpp
+)
 add_dependencies(driver_conformance_test drover-driver-mock drover-driver-raw_exec drover-driver-exec drover-device-mock
   drover-driver-docker drover-driver-java drover-driver-qemu)
 
@@ -15,7 +27,15 @@ drover_use_pch(example_plugins_test STD PRIVATE)
 drover_test(NAME plugin_suite LABEL e2e SRCS suite_test.cpp DEPS sdk_testing TIMEOUT 1200)
 add_dependencies(plugin_suite_test drover-driver-mock drover-driver-raw_exec drover-driver-exec drover-device-mock)
 # Real JVMs and virtual machines.
-drover_test(NAME java_conformance LABEL e2e SRCS java_test.cpp dockerd.cpp DEPS sdk_testing LIBS drover_drivers_docker TIMEOUT 600)
-drover_test(NAME qemu_conformance LABEL e2e SRCS qemu_test.cpp dockerd.cpp DEPS sdk_testing LIBS drover_drivers_docker TIMEOUT 1200)
+drover_test(NAME java_conformance LABEL e2e DEPS sdk_testing LIBS drover_drivers_docker TIMEOUT 600
+  SRCS
+    dockerd.cpp
+    java_test.cpp
+)
+drover_test(NAME qemu_conformance LABEL e2e DEPS sdk_testing LIBS drover_drivers_docker TIMEOUT 1200
+  SRCS
+    dockerd.cpp
+    qemu_test.cpp
+)
 add_dependencies(java_conformance_test drover-driver-java)
 add_dependencies(qemu_conformance_test drover-driver-qemu)

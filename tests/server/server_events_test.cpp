@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What followers of the event stream are told, and when they are cut off.
 #include "server-lite/leader/core.h"
-#include "server-lite/rpc/door.h"
+#include "server-lite/rpc/rpc_router.h"
 #include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {

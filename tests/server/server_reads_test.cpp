@@ -4,7 +4,7 @@
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/search.pb.h"
 #include "server-lite/leader/core.h"
-#include "server-lite/rpc/door.h"
+#include "server-lite/rpc/rpc_router.h"
 #include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {

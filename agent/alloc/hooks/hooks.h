@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What is done around an allocation, as one table in order (hooks.cpp). Each row makes a LifeHook
-// (agent/common/life_hook.h), which hears of the allocation's life as follows:
+// (agent/common/lifecycle_hook.h), which hears of the allocation's life as follows:
 //
 //   prestart     before any task starts; again by a new agent, whatever runs; again when check() has failed
 //                and no task runs any more. Finds what is there, or makes it.
@@ -18,7 +18,7 @@
 #include <string>
 #include <string_view>
 
-#include "agent/common/life_hook.h"
+#include "agent/common/lifecycle_hook.h"
 #include "agent/common/strand.h"
 
 namespace drover::model {

@@ -7,7 +7,7 @@
 #include <memory>
 #include <string>
 
-#include "agent/common/life_hook.h"
+#include "agent/common/lifecycle_hook.h"
 
 namespace drover::agent {
 

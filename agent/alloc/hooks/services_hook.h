@@ -4,7 +4,7 @@
 #pragma once
 #include <memory>
 
-#include "agent/common/life_hook.h"
+#include "agent/common/lifecycle_hook.h"
 
 namespace drover::agent {
 

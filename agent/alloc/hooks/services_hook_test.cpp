@@ -6,8 +6,8 @@
 #include <atomic>
 
 #include "agent/testing/test_agent.h"
-#include "agent/services/offer.h"
-#include "agent/services/services.h"
+#include "agent/services/resolved_service.h"
+#include "agent/services/node_services.h"
 
 namespace drover::agent {
 namespace {

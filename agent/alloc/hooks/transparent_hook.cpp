@@ -5,7 +5,7 @@
 #include "agent/integrations/consul/attributes.h"
 #include "agent/network/alloc_network.h"
 #include "agent/network/redirect.h"
-#include "agent/services/mesh_offer.h"
+#include "agent/services/mesh_service.h"
 #include "agent/task/runner_context.h"
 #include "base/strings.h"
 #include "model/connect.h"

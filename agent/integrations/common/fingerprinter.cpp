@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/integrations/common/watch.h"
+#include "agent/integrations/common/fingerprinter.h"
 
 #include "base/clock.h"
 #include "base/log.h"

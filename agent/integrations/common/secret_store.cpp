@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/integrations/common/secret_keep.h"
+#include "agent/integrations/common/secret_store.h"
 
 #include <unistd.h>
 

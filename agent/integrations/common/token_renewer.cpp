@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/integrations/common/token_life.h"
+#include "agent/integrations/common/token_renewer.h"
 
 #include "agent/integrations/common/lease.h"
 #include "base/clock.h"

@@ -1,4 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME agent_consul ROOM agent PCH FULL SRCS attributes.cpp client.cpp mesh_access.cpp relay.cpp DEPS base http model
-  SUBS agent_integrations LIBS drover_proto_consul)
+drover_room(NAME agent_consul ROOM agent PCH FULL DEPS base http model SUBS agent_integrations LIBS drover_proto_consul
+  SRCS
+    attributes.cpp
+    client.cpp
+    mesh_access.cpp
+    relay.cpp
+)
 drover_test(NAME agent_consul PCH FULL SRCS client_test.cpp DEPS agent_consul http_testing)

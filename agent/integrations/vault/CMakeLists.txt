@@ -1,3 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME agent_vault ROOM agent PCH FULL SRCS client.cpp lifetime.cpp DEPS base http model SUBS agent_integrations
-  LIBS drover_proto_vault drover_proto_client)
+drover_room(NAME agent_vault ROOM agent PCH FULL DEPS base http model SUBS agent_integrations LIBS drover_proto_vault
+  drover_proto_client
+  SRCS
+    client.cpp
+    lifetime.cpp
+)

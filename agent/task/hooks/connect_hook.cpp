@@ -10,7 +10,7 @@
 #include "agent/integrations/consul/attributes.h"
 #include "agent/integrations/consul/mesh_access.h"
 #include "agent/integrations/consul/relay.h"
-#include "agent/services/mesh_offer.h"
+#include "agent/services/mesh_service.h"
 #include "agent/task/events.h"
 #include "agent/task/hooks/hook.h"
 #include "agent/task/hooks/notify.h"

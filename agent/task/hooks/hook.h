@@ -11,7 +11,7 @@
 #include <string>
 
 #include "agent/allocdir/alloc_dir.h"
-#include "agent/common/life_hook.h"
+#include "agent/common/lifecycle_hook.h"
 #include "agent/common/strand.h"
 #include "agent/task/env.h"
 #include "base/result.h"

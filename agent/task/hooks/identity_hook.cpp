@@ -11,7 +11,7 @@
 #include "agent/task/events.h"
 #include "agent/task/hooks/hook.h"
 #include "agent/task/hooks/notify.h"
-#include "agent/task/prove.h"
+#include "agent/task/sign_identity.h"
 #include "agent/task/runner_context.h"
 #include "base/clock.h"
 #include "base/strings.h"

@@ -10,7 +10,7 @@
 #include "agent/task/hooks/notify.h"
 #include "agent/task/hooks/task_sources.h"
 #include "agent/task/runner_context.h"
-#include "agent/templates/follower.h"
+#include "agent/templates/dependency_watcher.h"
 #include "base/clock.h"
 #include "base/strings.h"
 #include "model/json/json.h"

@@ -3,7 +3,7 @@
 #pragma once
 #include <memory>
 
-#include "agent/templates/follower.h"
+#include "agent/templates/dependency_watcher.h"
 
 namespace drover::agent {
 

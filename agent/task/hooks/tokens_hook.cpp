@@ -6,11 +6,11 @@
 
 #include "agent/allocdir/task_files.h"
 #include "agent/integrations/consul/client.h"
-#include "agent/integrations/common/token_life.h"
+#include "agent/integrations/common/token_renewer.h"
 #include "agent/task/events.h"
 #include "agent/task/hooks/hook.h"
 #include "agent/task/hooks/notify.h"
-#include "agent/task/prove.h"
+#include "agent/task/sign_identity.h"
 #include "agent/task/runner_context.h"
 #include "base/clock.h"
 

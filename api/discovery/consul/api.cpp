@@ -9,7 +9,7 @@
 #include "base/strings.h"
 #include "base/version.h"
 #include "api/discovery/consul/view.h"
-#include "api/discovery/follower.h"
+#include "api/discovery/catalog_cache.h"
 #include "api/discovery/limits.h"
 #include "model/filter.h"
 #include "model/json/json.h"

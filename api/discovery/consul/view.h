@@ -3,7 +3,7 @@
 #pragma once
 #include <vector>
 
-#include "api/discovery/catalogue.h"
+#include "api/discovery/catalog.h"
 #include "proto/consul/catalogue.pb.h"
 
 namespace drover::discovery::consul_api {

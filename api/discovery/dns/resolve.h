@@ -11,7 +11,7 @@
 #pragma once
 #include <random>
 
-#include "api/discovery/catalogue.h"
+#include "api/discovery/catalog.h"
 #include "api/discovery/dns/message.h"
 
 namespace drover::discovery::dns {

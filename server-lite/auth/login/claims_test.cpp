@@ -7,7 +7,7 @@
 
 #include "proto/cluster/replication.pb.h"
 #include "server-lite/fsm/apply.h"
-#include "server-lite/leader/region_copy.h"
+#include "server-lite/leader/region_replicator.h"
 
 namespace drover::server {
 namespace {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "server-lite/auth/login/proof.h"
+#include "server-lite/auth/login/jwt_verifier.h"
 
 #include "base/clock.h"
 #include "base/strings.h"

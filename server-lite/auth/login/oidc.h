@@ -4,7 +4,7 @@
 // a login goes on when its leader is lost, and nobody can fill the memory with logins that never end.
 #pragma once
 #include "server-lite/leader/core.h"
-#include "server-lite/auth/login/proof.h"
+#include "server-lite/auth/login/jwt_verifier.h"
 
 namespace drover::cluster {
 class OidcCompleteRequest;

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Access service: policies, tokens and roles. What a caller may not see is not there for it.
-#include "server-lite/auth/judge.h"
+#include "server-lite/auth/authorizer.h"
 
-#include "acl/policy_text.h"
+#include "acl/policy_parser.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/strings.h"

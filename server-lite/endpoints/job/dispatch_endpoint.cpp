@@ -5,7 +5,7 @@
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/dispatch.pb.h"
-#include "server-lite/leader/launcher.h"
+#include "server-lite/leader/periodic_dispatcher.h"
 #include "server-lite/endpoints/endpoints.h"
 
 namespace drover::server {

@@ -3,7 +3,7 @@
 
 #include <openssl/evp.h>
 
-#include "acl/rights.h"
+#include "acl/permissions.h"
 #include "base/glob.h"
 #include "base/strings.h"
 #include "model/status.h"

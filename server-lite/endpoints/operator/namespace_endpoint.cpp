@@ -7,7 +7,7 @@
 #include "server-lite/membership/members.h"
 #include "server-lite/endpoints/acl/access_parts.h"
 #include "server-lite/endpoints/operator/namespace_admission.h"
-#include "server-lite/scheduler/quota_room.h"
+#include "server-lite/scheduler/quota_headroom.h"
 
 namespace drover::server {
 namespace {

@@ -25,7 +25,7 @@
 #include "server-lite/testing/etcd_fixture.h"
 #include "server-lite/testing/log_fixture.h"
 #include "server-lite/log/raft_io/raft_log.h"
-#include "server-lite/testing/shaky_log.h"
+#include "server-lite/testing/faulty_log.h"
 
 namespace drover::server::raft {
 namespace {

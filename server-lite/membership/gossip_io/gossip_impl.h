@@ -13,7 +13,7 @@
 
 #include "base/files.h"
 #include "server-lite/membership/gossip/pool.h"
-#include "server-lite/membership/gossip_io/complaints.h"
+#include "server-lite/membership/gossip_io/throttled_log.h"
 #include "server-lite/membership/gossip_io/frame.h"
 #include "server-lite/membership/gossip_io/gossip.h"
 #include "server-lite/membership/gossip_io/stream.h"

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "base/result.h"
-#include "crypto/seal.h"
+#include "crypto/aead.h"
 
 namespace drover::server::gossip {
 

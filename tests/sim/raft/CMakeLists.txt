@@ -10,7 +10,10 @@ target_compile_options(drover_raft_sim PRIVATE -O2)
 target_precompile_headers(drover_raft_sim PRIVATE ${PROJECT_SOURCE_DIR}/cmake/pch_std.h)
 drover_test(NAME raft_sim LABEL sim DEPS base raft_sim SRCS simulation_test.cpp)
 drover_test(NAME raft_stories LABEL golden DEPS base raft_sim
-  SRCS scenario_test.cpp ${PROJECT_SOURCE_DIR}/tests/support/golden.cpp)
+  SRCS
+    ${PROJECT_SOURCE_DIR}/tests/support/golden.cpp
+    scenario_test.cpp
+)
 drover_python_test(NAME raft_etcd LABEL e2e SCRIPT etcd_test.py TIMEOUT 300)
 drover_python_test(NAME raft_faults LABEL style SCRIPT faults.py TIMEOUT 60)
 drover_python_test(NAME raft_mutants LABEL compiling SCRIPT faults.py PROCESSORS 2 TIMEOUT 600
