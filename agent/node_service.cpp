@@ -6,6 +6,7 @@
 #include <future>
 #include <thread>
 
+#include "agent/common/strand.h"
 #include "agent/devices/device_manager.h"
 #include "agent/link/node_credentials.h"
 #include "agent/logs/follow.h"
@@ -14,7 +15,6 @@
 #include "agent/remote/port_relay.h"
 #include "agent/remote/upload.h"
 #include "agent/services/check_results.h"
-#include "agent/common/strand.h"
 #include "agent/storage/volumes/disk.h"
 #include "base/clock.h"
 #include "base/files.h"

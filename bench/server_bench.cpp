@@ -198,10 +198,10 @@ void sleep_until(const Check& check) {
     const auto timers = runtime.timers();
     std::atomic<size_t> started = 0;
     const sim::Environment site{.runtime = runtime,
-                         .timers = *timers,
-                         .cluster = (*server)->port(),
-                         .start_time = 0,
-                         .started = [&started](const std::string&) { ++started; }};
+                                .timers = *timers,
+                                .cluster = (*server)->port(),
+                                .start_time = 0,
+                                .started = [&started](const std::string&) { ++started; }};
     std::deque<sim::Machine> machines;
     for (size_t i = 0; i < nodes; ++i) {
         auto node = sim::simulated_node(runtime, fmt::format("node-{}", i), 2, 2500, 4096);

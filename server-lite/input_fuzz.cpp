@@ -3,10 +3,10 @@
 #include <google/protobuf/stubs/logging.h>
 
 #include "proto/raft/peer.pb.h"
-#include "server-lite/membership/gossip_io/frame.h"
 #include "server-lite/auth/login/claims.h"
 #include "server-lite/log/peers_file.h"
 #include "server-lite/log/raft_io/wire.h"
+#include "server-lite/membership/gossip_io/frame.h"
 #include "server-lite/rpc/page.h"
 #include "server-lite/scheduler/version.h"
 

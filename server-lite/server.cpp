@@ -3,19 +3,19 @@
 
 #include "base/host_port.h"
 #include "base/log.h"
-#include "rpc/cluster_tls.h"
 #include "proto/agent/config.pb.h"
+#include "rpc/cluster_tls.h"
 #include "server-lite/backup/schedule.h"
 #include "server-lite/leader/core.h"
+#include "server-lite/leader/peer_manager.h"
+#include "server-lite/log/open_log.h"
 #include "server-lite/membership/gossip_io/gossip.h"
 #include "server-lite/membership/members.h"
-#include "server-lite/log/open_log.h"
-#include "server-lite/rpc/rpc_router.h"
 #include "server-lite/rpc/grpc_listener.h"
+#include "server-lite/rpc/rpc_router.h"
 #include "server-lite/rpc/servers.h"
 #include "server-lite/rpc/tcp_listener.h"
 #include "server-lite/unused_cluster.h"
-#include "server-lite/leader/peer_manager.h"
 
 namespace drover::server {
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Server: one server of the cluster in this process: log, state, evaluation broker, scheduler workers, plan
-// applier, heartbeats and the cluster RPC. Made by daemon/agent_main.cpp; everything else asks through port().
-// Never includes the agent: they meet at the cluster RPC.
+// applier, heartbeats and the cluster RPC. Made by daemon/agent_main.cpp; everything else asks through
+// port(). Never includes the agent: they meet at the cluster RPC.
 #pragma once
 #include <cstdint>
 #include <functional>

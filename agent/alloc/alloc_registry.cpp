@@ -5,11 +5,11 @@
 #include <thread>
 
 #include "agent/alloc/diff.h"
-#include "agent/logs/logd_client.h"
-#include "agent/services/node_services.h"
-#include "agent/metrics/host_stats.h"
-#include "agent/common/strand.h"
 #include "agent/allocdir/user_pool.h"
+#include "agent/common/strand.h"
+#include "agent/logs/logd_client.h"
+#include "agent/metrics/host_stats.h"
+#include "agent/services/node_services.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"

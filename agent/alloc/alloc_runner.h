@@ -15,8 +15,8 @@
 #include "agent/alloc/alloc_machine.h"
 #include "agent/alloc/hooks/hooks.h"
 #include "agent/common/hook_runner.h"
-#include "agent/store/store.h"
 #include "agent/common/strand.h"
+#include "agent/store/store.h"
 #include "agent/task/task_runner.h"
 
 namespace drover::agent {

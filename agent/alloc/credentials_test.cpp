@@ -2,10 +2,10 @@
 // The credentials of running tasks across agent restarts. One HTTP server fakes both Vault and Consul.
 #include <atomic>
 
-#include "agent/testing/test_agent.h"
 #include "agent/integrations/common/task_store.h"
-#include "agent/services/node_services.h"
 #include "agent/integrations/vault/client.h"
+#include "agent/services/node_services.h"
+#include "agent/testing/test_agent.h"
 #include "http/testing/server.h"
 #include "ports/cluster_port.h"
 #include "tests/support/eventually.h"

@@ -9,8 +9,8 @@
 #include <filesystem>
 #include <future>
 
-#include "agent/artifacts/place.h"
 #include "agent/allocdir/user_pool.h"
+#include "agent/artifacts/place.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/strings.h"

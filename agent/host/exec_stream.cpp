@@ -2,8 +2,8 @@
 // PluginRpc::exec_streaming: ports::ExecSession over the protocol's ExecTaskStreaming. Nothing is read ahead
 // and one message at a time is under way outwards, so a slow end holds up the other one and nothing grows
 // here.
-#include "agent/host/plugin_rpc_impl.h"
 #include "agent/common/strand.h"
+#include "agent/host/plugin_rpc_impl.h"
 
 namespace drover::agent {
 namespace {

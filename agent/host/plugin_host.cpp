@@ -14,13 +14,13 @@
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/strand.hpp>
 
+#include "agent/common/strand.h"
 #include "agent/host/discover.h"
 #include "agent/host/plugin_claims.h"
 #include "agent/host/plugin_setup.h"
 #include "agent/host/plugin_status.h"
 #include "agent/host/plugin_supervisor.h"
 #include "agent/host/subscribers.h"
-#include "agent/common/strand.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"

@@ -14,8 +14,8 @@
 #include <boost/asio/posix/stream_descriptor.hpp>
 #include <boost/asio/strand.hpp>
 
-#include "agent/host/plugin_log.h"
 #include "agent/common/strand.h"
+#include "agent/host/plugin_log.h"
 #include "base/fd.h"
 
 namespace drover::agent {

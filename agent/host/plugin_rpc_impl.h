@@ -11,8 +11,8 @@
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/strand.hpp>
 
-#include "agent/host/plugin_rpc.h"
 #include "agent/common/strand.h"
+#include "agent/host/plugin_rpc.h"
 #include "base/clock.h"
 #include "base/fd.h"
 #include "plugin-sdk/wire/device_wire.h"

@@ -17,6 +17,7 @@
 
 #include <boost/asio/steady_timer.hpp>
 
+#include "agent/common/strand.h"
 #include "agent/host/backoff.h"
 #include "agent/host/device_client.h"
 #include "agent/host/discover.h"
@@ -26,7 +27,6 @@
 #include "agent/host/plugin_rpc.h"
 #include "agent/host/record.h"
 #include "agent/host/spawn.h"
-#include "agent/common/strand.h"
 
 namespace drover::agent {
 

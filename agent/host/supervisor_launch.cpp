@@ -4,8 +4,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "agent/host/plugin_supervisor.h"
 #include "agent/common/strand.h"
+#include "agent/host/plugin_supervisor.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"

@@ -4,8 +4,8 @@
 #include "agent/agent.h"
 #include "agent/integrations/consul/attributes.h"
 #include "agent/integrations/consul/client.h"
-#include "agent/task/sign_identity.h"
 #include "agent/integrations/vault/client.h"
+#include "agent/task/sign_identity.h"
 #include "base/log_filter.h"
 #include "proto/model/model.pb.h"
 
@@ -22,7 +22,7 @@ Tokens::Issuers issuers_of(const ClientOptions& options) {
 }  // namespace
 
 Integrations::Integrations(boost::asio::io_context& io, const ClientOptions& options,
-                       const std::string& state_dir)
+                           const std::string& state_dir)
     : io_(io), tokens_(std::make_shared<Tokens>(io, state_dir, issuers_of(options))) {
     log::set_filter(std::bind_front(&Redactor::redact_log_line, tokens_->secrets().redactor()));
     for (const auto& [name, consul] : options.consuls)
@@ -59,7 +59,8 @@ ServiceLogins Integrations::service_logins(ports::ClusterPort& cluster, const Id
 
 void Integrations::watch(const std::function<void()>& changed) {
     const std::lock_guard lock(mutex_);
-    for (const auto& question : questions_) watches_.push_back(IntegrationFingerprinter::start(io_, question, changed));
+    for (const auto& question : questions_)
+        watches_.push_back(IntegrationFingerprinter::start(io_, question, changed));
 }
 
 void Integrations::apply(model::Node& node) const {

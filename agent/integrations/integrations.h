@@ -7,8 +7,8 @@
 #include <mutex>
 #include <vector>
 
-#include "agent/integrations/common/tokens.h"
 #include "agent/integrations/common/fingerprinter.h"
+#include "agent/integrations/common/tokens.h"
 #include "agent/services/consul_logins.h"
 
 namespace drover::model {

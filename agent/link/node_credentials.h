@@ -8,8 +8,8 @@
 #include <mutex>
 #include <string>
 
-#include "agent/identity.h"
 #include "agent/common/strand.h"
+#include "agent/identity.h"
 #include "ports/cluster_port.h"
 #include "proto/cluster/cluster.pb.h"
 

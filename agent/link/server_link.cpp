@@ -6,9 +6,9 @@
 #include <optional>
 #include <set>
 
+#include "agent/common/strand.h"
 #include "agent/link/backoff.h"
 #include "agent/link/node_credentials.h"
-#include "agent/common/strand.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "model/node_instance.h"

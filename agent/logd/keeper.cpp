@@ -11,8 +11,8 @@
 #include <sys/stat.h>
 #include <sys/wait.h>
 
-#include "base/sys/unix_socket.h"
 #include "agent/logd/common.h"
+#include "base/sys/unix_socket.h"
 
 namespace drover::logd {
 namespace {

@@ -8,8 +8,8 @@
 #include <poll.h>
 #include <sys/stat.h>
 
-#include "base/sys/standard_fds.h"
 #include "agent/logd/common.h"
+#include "base/sys/standard_fds.h"
 
 namespace {
 

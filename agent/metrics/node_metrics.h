@@ -10,8 +10,8 @@
 #include <string>
 #include <vector>
 
-#include "agent/metrics/task_counts.h"
 #include "agent/metrics/host_stats.h"
+#include "agent/metrics/task_counts.h"
 
 namespace drover::agentconfig {
 class Telemetry;

@@ -9,10 +9,10 @@
 #include <thread>
 
 #include "agent/common/failpoint.h"
+#include "agent/common/strand.h"
 #include "agent/network/host_ports.h"
 #include "agent/network/leases.h"
 #include "agent/network/netns.h"
-#include "agent/common/strand.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"

@@ -7,8 +7,8 @@
 #include <memory>
 #include <vector>
 
-#include "agent/services/check.h"
 #include "agent/common/strand.h"
+#include "agent/services/check.h"
 #include "base/result.h"
 
 namespace drover::agent {

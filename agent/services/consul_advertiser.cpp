@@ -84,8 +84,8 @@ class ConsulAdvertiser::Impl {
     Impl(const agentconfig::AgentConfig& config, const agentconfig::Consul& block,
          std::shared_ptr<const ConsulClient> consul)
         // A client on this node has services of its own there, by another owner.
-        : catalogue_(std::make_shared<ConsulCatalog>(io_, std::move(consul),
-                                                       "agent " + config.advertise().http())) {
+        : catalogue_(
+              std::make_shared<ConsulCatalog>(io_, std::move(consul), "agent " + config.advertise().http())) {
         const auto hold = catalogue_->hold();
         for (const auto& what : advertised(config, block)) {
             auto offer = offer_of(what, block);
@@ -111,7 +111,7 @@ class ConsulAdvertiser::Impl {
 };
 
 std::unique_ptr<ConsulAdvertiser> ConsulAdvertiser::start(const agentconfig::AgentConfig& config,
-                                                  std::shared_ptr<const ConsulClient> consul) {
+                                                          std::shared_ptr<const ConsulClient> consul) {
     if (!consul || (consul->block().has_auto_advertise() && !consul->block().auto_advertise()))
         return nullptr;
     const auto& block = consul->block();

@@ -19,7 +19,7 @@ class ConsulAdvertiser {
  public:
     // `config` is complete. Null: no Consul is configured, or it has auto_advertise = false.
     static std::unique_ptr<ConsulAdvertiser> start(const agentconfig::AgentConfig& config,
-                                               std::shared_ptr<const ConsulClient> consul);
+                                                   std::shared_ptr<const ConsulClient> consul);
     ~ConsulAdvertiser();  // takes it back, if Consul answers soon
 
  private:

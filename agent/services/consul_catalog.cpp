@@ -26,7 +26,7 @@ bool deregisters_service(const ConsulCall& call) {
 }  // namespace
 
 ConsulCatalog::ConsulCatalog(boost::asio::io_context& io, std::shared_ptr<const ConsulClient> consul,
-                                 std::string owner, ServiceLogins logins)
+                             std::string owner, ServiceLogins logins)
     : strand_(boost::asio::make_strand(io)),
       consul_(std::move(consul)),
       timer_(strand_),

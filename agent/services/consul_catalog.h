@@ -8,19 +8,19 @@
 
 #include <boost/asio/steady_timer.hpp>
 
+#include "agent/common/strand.h"
 #include "agent/integrations/consul/client.h"
 #include "agent/services/catalog.h"
 #include "agent/services/consul_logins.h"
 #include "agent/services/consul_plan.h"
-#include "agent/common/strand.h"
 
 namespace drover::agent {
 
 class ConsulCatalog final : public Catalog, public std::enable_shared_from_this<ConsulCatalog> {
  public:
     // `owner`: the node's id. What another one has registered is never touched.
-    ConsulCatalog(boost::asio::io_context& io, std::shared_ptr<const ConsulClient> consul,
-                    std::string owner, ServiceLogins logins = {});
+    ConsulCatalog(boost::asio::io_context& io, std::shared_ptr<const ConsulClient> consul, std::string owner,
+                  ServiceLogins logins = {});
 
     void put(std::shared_ptr<const ResolvedService> service, Found found) override;
     void confirm(const std::string& id, std::function<void()> done) override;

@@ -32,24 +32,26 @@ void ConsulLogins::begin(const ResolvedService& offer) {
     auto& login = all_[id];
     if (login.life) return;
     login.owner = owner_of(offer);
-    TokenRenewer::Options plan{.tokens = logins_.tokens,
-                         .owner = login.owner,
-                         .use = kUse,
-                         .issuer = issuer_,
-                         .login = {.role = method_, .purpose = id},
-                         .prove = [prove = logins_.prove, alloc = offer.row.alloc_id(), service = offer.spec](
-                                      TokenRenewer::Identity done) { prove(alloc, service, std::move(done)); },
-                         .retry_rejected = true};
+    TokenRenewer::Options plan{
+        .tokens = logins_.tokens,
+        .owner = login.owner,
+        .use = kUse,
+        .issuer = issuer_,
+        .login = {.role = method_, .purpose = id},
+        .prove = [prove = logins_.prove, alloc = offer.row.alloc_id(), service = offer.spec](
+                     TokenRenewer::Identity done) { prove(alloc, service, std::move(done)); },
+        .retry_rejected = true};
     TokenRenewer::Callbacks told{.given =
-                             [this, id](const client::Token& token) {
-                                 const auto found = all_.find(id);
-                                 if (found == all_.end()) return;
-                                 const auto before = std::exchange(found->second.last, token.secret());
-                                 if (before != token.secret())
-                                     changed_(id, before.empty() ? Token::First : Token::Again);
-                             },
-                         .waits = [](const std::string&) {},
-                         .refused = [](const Error&) {}};
+                                     [this, id](const client::Token& token) {
+                                         const auto found = all_.find(id);
+                                         if (found == all_.end()) return;
+                                         const auto before =
+                                             std::exchange(found->second.last, token.secret());
+                                         if (before != token.secret())
+                                             changed_(id, before.empty() ? Token::First : Token::Again);
+                                     },
+                                 .waits = [](const std::string&) {},
+                                 .refused = [](const Error&) {}};
     login.last = token(id);
     login.life = std::make_shared<TokenRenewer>(strand_, std::move(plan), std::move(told));
     login.life->begin();

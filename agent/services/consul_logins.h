@@ -21,8 +21,8 @@ struct ResolvedService;
 struct ServiceLogins {
     std::shared_ptr<Tokens> tokens = {};  // null: nobody logs in (tests)
     // What proves to Consul which service of which allocation it is; answered on any thread.
-    std::function<void(const std::string& alloc, const model::Service& service, TokenRenewer::Identity)> prove =
-        {};
+    std::function<void(const std::string& alloc, const model::Service& service, TokenRenewer::Identity)>
+        prove = {};
 };
 
 class ConsulLogins {

@@ -10,8 +10,8 @@
 #include <future>
 
 #include "base/host_port.h"
-#include "rpc/grpc_channel.h"
 #include "proto/plugin/health.grpc.pb.h"
+#include "rpc/grpc_channel.h"
 
 namespace drover::agent {
 namespace {

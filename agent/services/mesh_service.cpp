@@ -46,7 +46,8 @@ consul::Upstream consul_upstream(const model::ConsulUpstream& upstream) {
     return out;
 }
 
-Result<consul::Proxy> sidecar_proxy(const ResolvedService& behind, const std::string& label, const Workload& of) {
+Result<consul::Proxy> sidecar_proxy(const ResolvedService& behind, const std::string& label,
+                                    const Workload& of) {
     const auto& wanted = behind.spec.connect().sidecar_service().proxy();
     consul::Proxy proxy;
     proxy.set_destination_service_name(behind.row.service_name());

@@ -11,9 +11,8 @@ namespace drover::agent {
 
 // Without a Consul agent to register with, the servers' table is the catalogue of "consul" too.
 NodeServices::NodeServices(boost::asio::io_context& io, Registry::Send send, const ConsulClient::All& clients,
-                   const std::string& node_id, const ServiceLogins& logins)
-    : table(std::make_shared<Registry>(io, std::move(send))),
-      catalogs{{"nomad", table}, {"consul", table}} {
+                           const std::string& node_id, const ServiceLogins& logins)
+    : table(std::make_shared<Registry>(io, std::move(send))), catalogs{{"nomad", table}, {"consul", table}} {
     for (const auto& [cluster, client] : clients) {
         const std::string suffix = cluster == "default" ? "" : "/" + cluster;
         consuls[cluster] = std::make_shared<ConsulCatalog>(io, client, node_id + suffix, logins);

@@ -15,10 +15,10 @@ namespace drover::agent {
 struct NodeServices {
     NodeServices() = default;  // tests have catalogues of their own
     NodeServices(boost::asio::io_context& io, Registry::Send send, const ConsulClient::All& clients,
-             const std::string& node_id, const ServiceLogins& logins);
+                 const std::string& node_id, const ServiceLogins& logins);
 
     std::shared_ptr<Registry> table;                                  // the servers'
-    std::map<std::string, std::shared_ptr<ConsulCatalog>> consuls;  // by cluster; those that are configured
+    std::map<std::string, std::shared_ptr<ConsulCatalog>> consuls;    // by cluster; those that are configured
     // By provider, and "consul/CLUSTER" for other Consuls than the default: all that jobs may name.
     std::map<std::string, std::shared_ptr<Catalog>> catalogs;
     CheckResults results;

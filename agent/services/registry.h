@@ -9,8 +9,8 @@
 
 #include <boost/asio/steady_timer.hpp>
 
-#include "agent/services/catalog.h"
 #include "agent/common/strand.h"
+#include "agent/services/catalog.h"
 #include "base/result.h"
 
 namespace drover::cluster {

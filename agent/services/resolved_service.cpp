@@ -165,7 +165,7 @@ Check to_check(const model::ServiceCheck& spec) {
 // A check asks the host's address unless it says otherwise: that one the agent reaches in any network. A
 // service whose port is a number inside of another network is asked there.
 Result<ResolvedCheck> offer_check(const model::Service& service, const model::ServiceCheck& spec,
-                                 const Workload& of) {
+                                  const Workload& of) {
     ResolvedCheck out{.run = to_check(spec), .spec = spec, .service = service.name()};
     if (spec.task_name().empty())
         out.spec.set_task_name(of.task != nullptr ? of.task->name() : service.task_name());
@@ -229,9 +229,9 @@ Result<ResolvedService> resolve_service(const model::Service& written, const Wor
     return out;
 }
 
-std::vector<ResolvedService> resolve_services(const google::protobuf::RepeatedPtrField<model::Service>& services,
-                               const Workload& workload,
-                               const std::function<void(const std::string&)>& refused) {
+std::vector<ResolvedService> resolve_services(
+    const google::protobuf::RepeatedPtrField<model::Service>& services, const Workload& workload,
+    const std::function<void(const std::string&)>& refused) {
     std::vector<ResolvedService> out;
     for (const auto& service : services) {
         if (service.connect().native() || service.connect().has_gateway()) continue;

@@ -53,8 +53,8 @@ Result<uint16_t> port_in_alloc(const Workload& workload, const std::string& labe
 Result<ResolvedService> resolve_service(const model::Service& service, const Workload& workload);
 // Those that can be offered; `refused` hears of the others. Gateways and native services of the mesh are left
 // out: their tasks offer them before they start.
-std::vector<ResolvedService> resolve_services(const google::protobuf::RepeatedPtrField<model::Service>& services,
-                               const Workload& workload,
-                               const std::function<void(const std::string&)>& refused);
+std::vector<ResolvedService> resolve_services(
+    const google::protobuf::RepeatedPtrField<model::Service>& services, const Workload& workload,
+    const std::function<void(const std::string&)>& refused);
 
 }  // namespace drover::agent

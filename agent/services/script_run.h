@@ -4,8 +4,8 @@
 #include <functional>
 #include <memory>
 
-#include "agent/services/check_runner.h"
 #include "agent/common/strand.h"
+#include "agent/services/check_runner.h"
 
 namespace drover::ports {
 class ExecSession;

@@ -162,8 +162,8 @@ void ServiceSet::tell(Entry& entry) {
         if (status != CheckStatus::Passing) state.set_output(check.result.output);
     }
     catalog.put(std::move(offer),
-                  callback_on(strand_, weak_from_this(),
-                              [](ServiceSet& self, const CheckResult& result) { self.ran(result, false); }));
+                callback_on(strand_, weak_from_this(),
+                            [](ServiceSet& self, const CheckResult& result) { self.ran(result, false); }));
     entry.hold.reset();
 }
 

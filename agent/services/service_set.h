@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "agent/services/check_runner.h"
+#include "agent/services/node_services.h"
 #include "agent/services/resolved_service.h"
 #include "agent/services/restart_watch.h"
-#include "agent/services/node_services.h"
 
 namespace drover::ports {
 class ExecSession;

@@ -8,12 +8,12 @@
 #include <ctime>
 #include <thread>
 
-#include "sqlite/sqlite.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "proto/client/state.pb.h"
+#include "sqlite/sqlite.h"
 
 namespace drover::agent {
 namespace {

@@ -61,13 +61,13 @@ struct RunnerContext {
     ports::ClusterPort* cluster = nullptr;    // for what templates ask; null: nobody answers (tests)
     ports::TaskSockets* sockets = nullptr;    // of tasks, for the API; null: they have none (tests)
     std::shared_ptr<SharedCores> cores = {};  // null: no task is kept from reserved cores (tests)
-    NodeServices* services = nullptr;             // null: none are registered or checked (tests)
+    NodeServices* services = nullptr;         // null: none are registered or checked (tests)
     Csi* csi = nullptr;                       // null: no storage plugins (tests)
     std::map<std::string, std::shared_ptr<const ConsulClient>> consuls = {};  // by name
     std::map<std::string, std::shared_ptr<const VaultClient>> vaults = {};    // by name
     std::shared_ptr<Tokens> tokens = {};             // null: no task gets any (tests)
     std::shared_ptr<const http::Client> peers = {};  // asks the agents of other nodes; null: nobody (tests)
-    std::shared_ptr<StartLimiter> turns = {};          // null: every task is prepared at once (tests)
+    std::shared_ptr<StartLimiter> turns = {};        // null: every task is prepared at once (tests)
     std::function<Result<std::shared_ptr<Driver>>(const std::string& name)> driver;
     std::function<std::shared_ptr<const model::Node>()> node;  // as it is now
     // What a task needs to use the devices it was given; blocks. Null: no devices (tests).

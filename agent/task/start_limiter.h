@@ -17,7 +17,7 @@ class StartLimiter : public std::enable_shared_from_this<StartLimiter> {
  public:
     using Turn = std::shared_ptr<void>;  // over when it is let go
     explicit StartLimiter(boost::asio::io_context& io, size_t at_once = 64,
-                        std::chrono::milliseconds counts_for = std::chrono::milliseconds(500))
+                          std::chrono::milliseconds counts_for = std::chrono::milliseconds(500))
         : at_once_(at_once), counts_for_(counts_for), timer_(io) {}
 
     void take(std::function<void(Turn)> go);  // in order; `go` may be called inside

@@ -10,7 +10,8 @@ TEST(StartLimiter, TheNextBeginsWhenOneHasStarted) {
     boost::asio::io_context io;
     const auto turns = std::make_shared<StartLimiter>(io, 2, std::chrono::hours(1));
     std::deque<StartLimiter::Turn> held;
-    for (int i = 0; i < 4; ++i) turns->take([&](StartLimiter::Turn turn) { held.push_back(std::move(turn)); });
+    for (int i = 0; i < 4; ++i)
+        turns->take([&](StartLimiter::Turn turn) { held.push_back(std::move(turn)); });
     EXPECT_EQ(held.size(), 2u);
     held[1].reset();
     EXPECT_EQ(held.size(), 3u);
@@ -22,7 +23,8 @@ TEST(StartLimiter, StartsThatHangHoldNobodyUp) {
     boost::asio::io_context io;
     const auto turns = std::make_shared<StartLimiter>(io, 2, std::chrono::milliseconds(1));
     std::deque<StartLimiter::Turn> held;
-    for (int i = 0; i < 7; ++i) turns->take([&](StartLimiter::Turn turn) { held.push_back(std::move(turn)); });
+    for (int i = 0; i < 7; ++i)
+        turns->take([&](StartLimiter::Turn turn) { held.push_back(std::move(turn)); });
     io.run();
     EXPECT_EQ(held.size(), 7u);
 }

@@ -6,8 +6,8 @@
 
 #include "agent/allocdir/mounts.h"
 #include "agent/common/failpoint.h"
-#include "agent/logs/logd_client.h"
 #include "agent/common/strand.h"
+#include "agent/logs/logd_client.h"
 #include "agent/task/events.h"
 #include "agent/task/task_runner.h"
 #include "base/clock.h"

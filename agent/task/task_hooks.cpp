@@ -8,7 +8,7 @@
 namespace drover::agent {
 
 std::shared_ptr<HookRunner> make_task_hooks(TaskControl& control, boost::asio::thread_pool& pool,
-                                           std::span<const Hook> table) {
+                                            std::span<const Hook> table) {
     std::vector<HookRunner::Row> rows;
     for (const Hook& hook : table) {
         auto& row = rows.emplace_back(HookRunner::Row{hook.name, nullptr});

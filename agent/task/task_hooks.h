@@ -15,6 +15,6 @@ namespace drover::agent {
 
 // `control` and `pool` outlive them or drop them first.
 std::shared_ptr<HookRunner> make_task_hooks(TaskControl& control, boost::asio::thread_pool& pool,
-                                           std::span<const Hook> table = task_hooks());
+                                            std::span<const Hook> table = task_hooks());
 
 }  // namespace drover::agent

@@ -7,10 +7,10 @@
 #include <random>
 
 #include "agent/common/failpoint.h"
-#include "agent/logs/logd_client.h"
-#include "agent/integrations/common/tokens.h"
-#include "agent/store/store.h"
 #include "agent/common/strand.h"
+#include "agent/integrations/common/tokens.h"
+#include "agent/logs/logd_client.h"
+#include "agent/store/store.h"
 #include "agent/task/events.h"
 #include "agent/task/reserved_devices.h"
 #include "agent/task/shared_cores.h"

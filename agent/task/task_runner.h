@@ -12,13 +12,13 @@
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/strand.hpp>
 
-#include "agent/host/driver.h"
+#include "agent/allocdir/user_pool.h"
 #include "agent/common/strand.h"
+#include "agent/host/driver.h"
 #include "agent/task/hooks/hook.h"
 #include "agent/task/runner_context.h"
 #include "agent/task/task_hooks.h"
 #include "agent/task/task_machine.h"
-#include "agent/allocdir/user_pool.h"
 
 namespace drover::agent {
 
@@ -160,7 +160,7 @@ class TaskRunner final : public TaskControl, public std::enable_shared_from_this
     int64_t logged_until_ns_ = 0;  // events up to here are in the agent's log
     bool detached_ = false;
     std::optional<UserPool::Lease> user_;
-    std::shared_ptr<HookRunner> hooks_;           // from the first start on
+    std::shared_ptr<HookRunner> hooks_;          // from the first start on
     std::shared_ptr<TaskContext> hook_context_;  // of the start under way; later only if a hook goes on
     bool hooks_left_ = false;  // they have begun something, here or in an agent before, and not ended it
     std::vector<LifecycleHook::Done> stop_waiting_;

@@ -13,8 +13,8 @@
 namespace drover::agent {
 namespace {
 
-using templates::DependencyData;
 using templates::Dependency;
+using templates::DependencyData;
 
 constexpr int kAbsent = 404;
 constexpr int64_t kWaitNs = 5 * kMinute;

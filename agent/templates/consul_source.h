@@ -28,8 +28,8 @@ struct ConsulAsker {
     std::string token = {};    // of who asks; empty: the agent
     int64_t max_stale_ns = 0;  // 0: only the leader may respond
 };
-void ask_consul(ConsulAsker asker, const Strand& strand, const templates::Dependency& question, uint64_t index,
-                const std::shared_ptr<ports::CancelToken>& cancel,
+void ask_consul(ConsulAsker asker, const Strand& strand, const templates::Dependency& question,
+                uint64_t index, const std::shared_ptr<ports::CancelToken>& cancel,
                 std::function<void(uint64_t index, Result<templates::DependencyData>)> done);
 
 }  // namespace drover::agent

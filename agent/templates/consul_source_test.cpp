@@ -14,8 +14,8 @@ namespace {
 
 using http::testing::Peer;
 using http::testing::Server;
-using templates::DependencyData;
 using templates::Dependency;
+using templates::DependencyData;
 using Kind = Dependency::Kind;
 
 TEST(ConsulSource, KnowsWhereEachQuestionIsAnswered) {

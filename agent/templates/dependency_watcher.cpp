@@ -16,8 +16,8 @@
 namespace drover::agent {
 namespace {
 
-using templates::DependencyData;
 using templates::Dependency;
+using templates::DependencyData;
 
 constexpr auto kLookEvery = std::chrono::seconds(2);
 
@@ -75,7 +75,8 @@ cluster::QueryOptions query_of(const Dependency& question, uint64_t index, const
     cluster::QueryOptions query;
     query.set_min_index(index);
     query.set_region(question.region);
-    const bool own = question.kind == Dependency::Kind::Service || question.kind == Dependency::Kind::Services;
+    const bool own =
+        question.kind == Dependency::Kind::Service || question.kind == Dependency::Kind::Services;
     query.set_namespace_(own ? job_namespace : question.place);
     return query;
 }
@@ -83,7 +84,7 @@ cluster::QueryOptions query_of(const Dependency& question, uint64_t index, const
 // Applies the selector again, since older servers ignore it and return the task's own variables. `own`: the
 // question names one of those.
 Result<DependencyData> pick_variable(const Dependency& question, bool own,
-                             const cluster::TaskVariablesResponse& response) {
+                                     const cluster::TaskVariablesResponse& response) {
     if (question.kind == Dependency::Kind::Variables) {
         cluster::TaskVariablesResponse listed;
         for (const auto& variable : response.variables()) {
@@ -112,8 +113,8 @@ Result<DependencyData> pick_variable(const Dependency& question, bool own,
 
 }  // namespace
 
-DependencyWatcher::DependencyWatcher(Strand strand, boost::asio::thread_pool& pool, Sources sources, TaskIdentity task,
-                   FileVersion file_version, OnResult told)
+DependencyWatcher::DependencyWatcher(Strand strand, boost::asio::thread_pool& pool, Sources sources,
+                                     TaskIdentity task, FileVersion file_version, OnResult told)
     : strand_(strand),
       way_back_(std::make_shared<WayBack>(strand)),
       pool_(pool),
@@ -147,7 +148,7 @@ void DependencyWatcher::forget(const Dependency& question) {
 
 template <class Response, class Request, class Convert>
 void DependencyWatcher::call(const Dependency& question, const char* method, Request request, uint64_t index,
-                    Convert convert) {
+                             Convert convert) {
     auto& followed = followed_[question];
     followed.cancel = std::make_shared<ports::CancelToken>();
     *request.mutable_query() = query_of(question, index, task_.job_namespace);
@@ -197,11 +198,12 @@ void DependencyWatcher::ask_vault(const Dependency& question, uint64_t index) {
     auto& followed = followed_[question];
     followed.cancel = std::make_shared<ports::CancelToken>();
     followed.cancel->on_cancel([vault = sources_.vault, question] { vault->forget(question); });
-    sources_.vault->ask(
-        question, index,
-        [weak = weak_from_this(), question, serial = followed.serial](uint64_t seen, Result<DependencyData> answer) {
-            if (const auto self = weak.lock()) self->answered(question, serial, seen, std::move(answer));
-        });
+    sources_.vault->ask(question, index,
+                        [weak = weak_from_this(), question, serial = followed.serial](
+                            uint64_t seen, Result<DependencyData> answer) {
+                            if (const auto self = weak.lock())
+                                self->answered(question, serial, seen, std::move(answer));
+                        });
 }
 
 void DependencyWatcher::ask(const Dependency& question, uint64_t index) {
@@ -258,7 +260,8 @@ void DependencyWatcher::ask(const Dependency& question, uint64_t index) {
     }
 }
 
-void DependencyWatcher::answered(const Dependency& question, uint64_t serial, uint64_t index, Result<DependencyData> answer) {
+void DependencyWatcher::answered(const Dependency& question, uint64_t serial, uint64_t index,
+                                 Result<DependencyData> answer) {
     const auto found = followed_.find(question);
     if (found == followed_.end() || found->second.serial != serial) return;
     if (!answer) {

@@ -56,7 +56,7 @@ class DependencyWatcher : public std::enable_shared_from_this<DependencyWatcher>
         int64_t consul_max_stale_ns = 0;
     };
     DependencyWatcher(Strand strand, boost::asio::thread_pool& pool, Sources sources, TaskIdentity task,
-             FileVersion file_version, OnResult told);
+                      FileVersion file_version, OnResult told);
     ~DependencyWatcher();
 
     void follow(const templates::Dependency& question);

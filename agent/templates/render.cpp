@@ -88,8 +88,10 @@ class TaskSources : public templates::Sources {
     Result<templates::DependencyData> file(const std::string& name) const {
         DROVER_TRY(const auto inside, file_place(name, task_));
         auto text = inside.root.read(inside.path, kFileBytesMax, Links::Inside);
-        if (text) return templates::DependencyData{templates::DependencyData::State::Present, std::move(*text)};
-        if (text.error().code() == Code::NotFound) return templates::DependencyData{templates::DependencyData::State::Absent};
+        if (text)
+            return templates::DependencyData{templates::DependencyData::State::Present, std::move(*text)};
+        if (text.error().code() == Code::NotFound)
+            return templates::DependencyData{templates::DependencyData::State::Absent};
         return std::move(text).error();
     }
 

@@ -25,7 +25,8 @@ void collect_scalars(const model::Value& value, std::vector<std::string>& out) {
 
 }  // namespace
 
-std::vector<std::string> secret_values(const templates::Dependency& question, const templates::DependencyData& answer) {
+std::vector<std::string> secret_values(const templates::Dependency& question,
+                                       const templates::DependencyData& answer) {
     using Kind = templates::Dependency::Kind;
     const bool vault = question.kind == Kind::VaultSecret || question.kind == Kind::VaultCertificate;
     const bool secret = vault || question.kind == Kind::Variable || question.kind == Kind::ConsulCaLeaf;

@@ -9,7 +9,8 @@
 namespace drover::agent {
 
 // Returns the values in sorted order; none if the source holds no secrets.
-std::vector<std::string> secret_values(const templates::Dependency& question, const templates::DependencyData& answer);
+std::vector<std::string> secret_values(const templates::Dependency& question,
+                                       const templates::DependencyData& answer);
 // Returns a key that all versions of one secret share.
 std::string secret_source(const templates::Dependency& question);
 

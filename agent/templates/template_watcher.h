@@ -51,7 +51,7 @@ struct SourceRetries {
 
 namespace watch_event {
 struct Begin {                      // a start is prepared, or a task that runs was found again
-    bool force = false;              // the files are rendered again, also where their data is the same
+    bool force = false;             // the files are rendered again, also where their data is the same
     std::set<size_t> written = {};  // by an earlier agent
     bool new_environment = false;   // render again, but keep the files if their data is unavailable
 };
@@ -116,8 +116,8 @@ struct ArmTimer {
 
 using WatchAction =
     std::variant<watch_action::Render, watch_action::Follow, watch_action::Forget, watch_action::Ready,
-                 watch_action::EmitEvent, watch_action::Restart, watch_action::Signal, watch_action::RunScript,
-                 watch_action::Fail, watch_action::ArmTimer>;
+                 watch_action::EmitEvent, watch_action::Restart, watch_action::Signal,
+                 watch_action::RunScript, watch_action::Fail, watch_action::ArmTimer>;
 
 class TemplateWatcher {
  public:

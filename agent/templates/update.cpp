@@ -13,8 +13,8 @@
 namespace drover::agent {
 namespace {
 
-using templates::DependencyData;
 using templates::Dependency;
+using templates::DependencyData;
 
 void erase_everywhere(model::Value& value, const std::vector<std::string>& names) {
     if (value.has_list_value())
@@ -88,8 +88,9 @@ class FileUpdater {
 
     // An existing file outlasts errors that only an outage or an agent restart has exposed.
     void fail(const std::string& error) {
-        const bool incomplete = std::ranges::any_of(
-            output_.read, [](const auto& entry) { return entry.second.state == DependencyData::State::Unknown; });
+        const bool incomplete = std::ranges::any_of(output_.read, [](const auto& entry) {
+            return entry.second.state == DependencyData::State::Unknown;
+        });
         if (!update_.inherited && !(incomplete && has_digests())) {
             result_.event.error = error;
             return;

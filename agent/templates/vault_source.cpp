@@ -12,8 +12,8 @@
 namespace drover::agent {
 namespace {
 
-using templates::DependencyData;
 using templates::Dependency;
+using templates::DependencyData;
 
 constexpr int kNone = 404;
 constexpr int64_t kLookForMissingNs = 5 * kSecond;
@@ -81,7 +81,8 @@ void VaultSource::ask(const Dependency& question, uint64_t index, Done done) {
         const auto self = weak.lock();
         const auto found = self ? self->asked_.find(question) : decltype(self->asked_.end()){};
         if (self && found != self->asked_.end() && found->second.serial == serial)
-            self->end(found->second, DependencyData{DependencyData::State::Present, found->second.held.text()});
+            self->end(found->second,
+                      DependencyData{DependencyData::State::Present, found->second.held.text()});
     });
 }
 
@@ -161,7 +162,8 @@ void VaultSource::read(const Dependency& question, Asked& asked) {
          &VaultSource::found_mount);
 }
 
-void VaultSource::found_mount(const Dependency& question, Asked& asked, const Result<http::Response>& answer) {
+void VaultSource::found_mount(const Dependency& question, Asked& asked,
+                              const Result<http::Response>& answer) {
     if (!answer) return read_failed(question, asked, answer.error());
     vault::Mount mount;
     if (!model::json::decode(answer->body, mount)) mount.Clear();

@@ -13,9 +13,9 @@
 
 #include <boost/asio/steady_timer.hpp>
 
+#include "agent/common/strand.h"
 #include "agent/integrations/common/task_store.h"
 #include "agent/integrations/common/tokens.h"
-#include "agent/common/strand.h"
 #include "agent/integrations/vault/client.h"
 #include "template/sources.h"
 
@@ -85,6 +85,7 @@ class VaultSource : public std::enable_shared_from_this<VaultSource> {
 void renew_unwatched(const TaskStore& store, const std::set<templates::Dependency>& questions);
 
 // The call that asks it, where the secrets engine at `mount` has its parts divided or not. Pure.
-IntegrationClient::Request vault_request(const templates::Dependency& question, const std::string& mount, bool divided);
+IntegrationClient::Request vault_request(const templates::Dependency& question, const std::string& mount,
+                                         bool divided);
 
 }  // namespace drover::agent

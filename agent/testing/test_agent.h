@@ -9,12 +9,12 @@
 #include <thread>
 
 #include "agent/alloc/alloc_registry.h"
-#include "agent/testing/fake_driver.h"
 #include "agent/allocdir/mounts.h"
-#include "agent/logs/logd_client.h"
-#include "agent/integrations/common/tokens.h"
-#include "agent/network/alloc_network.h"
 #include "agent/allocdir/user_pool.h"
+#include "agent/integrations/common/tokens.h"
+#include "agent/logs/logd_client.h"
+#include "agent/network/alloc_network.h"
+#include "agent/testing/fake_driver.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"

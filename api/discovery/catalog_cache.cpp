@@ -6,8 +6,8 @@
 #include <map>
 #include <mutex>
 
-#include "base/log.h"
 #include "api/discovery/limits.h"
+#include "base/log.h"
 #include "ports/cluster_port.h"
 #include "proto/cluster/cluster.pb.h"
 

@@ -32,7 +32,7 @@ class Follower {
 
     struct Wait {
         uint64_t min_index = 0;                              // 0: what is known will do
-        std::function<uint64_t(const Catalog&)> index_of;  // of what is waited for
+        std::function<uint64_t(const Catalog&)> index_of;    // of what is waited for
         int64_t wait_ns = 0;
         std::shared_ptr<ports::CancelToken> cancel;
         // Called once, on any thread, unless `cancel` fires: with the first catalogue whose index is above

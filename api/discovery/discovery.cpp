@@ -4,13 +4,13 @@
 #include <random>
 #include <thread>
 
+#include "api/discovery/catalog_cache.h"
+#include "api/discovery/dns/resolve.h"
+#include "api/discovery/dns/server.h"
+#include "api/discovery/limits.h"
 #include "api/server/exchange.h"
 #include "api/server/host_check.h"
 #include "api/server/http_server.h"
-#include "api/discovery/dns/resolve.h"
-#include "api/discovery/dns/server.h"
-#include "api/discovery/catalog_cache.h"
-#include "api/discovery/limits.h"
 
 namespace drover::discovery {
 namespace {

@@ -6,10 +6,10 @@
 #include <memory>
 #include <optional>
 
-#include "base/host_port.h"
-#include "base/result.h"
 #include "api/discovery/catalog.h"
 #include "api/discovery/consul/api.h"
+#include "base/host_port.h"
+#include "base/result.h"
 
 namespace drover::ports {
 class ClusterPort;

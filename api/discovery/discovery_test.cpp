@@ -6,11 +6,11 @@
 
 #include <future>
 
+#include "api/discovery/dns/message.h"
+#include "api/discovery/testing/fake_cluster.h"
 #include "api/testing/http_fixture.h"
 #include "base/clock.h"
 #include "base/strings.h"
-#include "api/discovery/dns/message.h"
-#include "api/discovery/testing/fake_cluster.h"
 
 namespace drover::discovery {
 namespace {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // From a node that registers an instance to who looks for it, with a real server in between.
-#include "api/testing/http_fixture.h"
 #include "api/discovery/discovery.h"
+#include "api/testing/http_fixture.h"
 #include "server-lite/testing/server_fixture.h"
 #include "tests/support/eventually.h"
 

@@ -12,9 +12,9 @@
 #include <boost/asio/steady_timer.hpp>
 
 #include "api/exec/exec_frames.h"
-#include "api/server/services.h"
 #include "api/exec/tunnel.h"
 #include "api/exec/websocket.h"
+#include "api/server/services.h"
 #include "base/strings.h"
 
 namespace drover::api {

@@ -9,9 +9,9 @@
 #include <boost/beast/core/flat_buffer.hpp>
 
 #include "api/exec/exec_frames.h"
+#include "api/exec/websocket.h"
 #include "api/server/hangup.h"
 #include "api/server/services.h"
-#include "api/exec/websocket.h"
 #include "base/strings.h"
 
 namespace drover::api {

@@ -2,10 +2,10 @@
 // /v1/agent/*: what this very process says about itself.
 #include <condition_variable>
 
-#include "api/server/context.h"
-#include "api/server/router.h"
 #include "api/routes/metrics.h"
 #include "api/routes/proxy.h"
+#include "api/server/context.h"
+#include "api/server/router.h"
 #include "base/clock.h"
 #include "base/log_lines.h"
 #include "base/strings.h"
@@ -232,7 +232,7 @@ void follow_log(const ExchangePtr& exchange) {
             std::string data;
             if (auto lost = std::exchange(queue->dropped, 0))
                 data = log::format_log_line(format, log::Level::Warn, "http",
-                                    "lines were dropped, the reader is too slow", {{"lines", lost}});
+                                            "lines were dropped, the reader is too slow", {{"lines", lost}});
             for (auto& line : std::exchange(queue->lines, {})) {
                 data += line;
                 if (!ends_with(line, "\n")) data += '\n';

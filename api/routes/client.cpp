@@ -2,12 +2,12 @@
 // /v1/client/*: what only the node that runs an allocation can answer. When this process runs it, the
 // NodePort is asked; else the request is passed on to that node's agent (proxy.cpp). Everything here may
 // block and runs on the pools.
-#include "api/server/body_pump.h"
-#include "api/server/context.h"
-#include "api/server/router.h"
 #include "api/routes/csi.h"
 #include "api/routes/exec.h"
 #include "api/routes/proxy.h"
+#include "api/server/body_pump.h"
+#include "api/server/context.h"
+#include "api/server/router.h"
 #include "base/strings.h"
 #include "model/volumes.h"
 #include "ports/node_port.h"

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "api/routes/exec.h"
 
-#include "api/server/context.h"
 #include "api/exec/exec_socket.h"
 #include "api/routes/proxy.h"
+#include "api/server/context.h"
 #include "base/strings.h"
 #include "model/status.h"
 #include "ports/node_port.h"

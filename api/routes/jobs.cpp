@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // /v1/jobs, /v1/job/**, /v1/validate/job, /v1/scaling. Parsing of HCL (/v1/jobs/parse) is in parse.cpp.
-#include "api/server/context.h"
-#include "api/server/router.h"
 #include "api/routes/dispatch.h"
 #include "api/routes/exec.h"
 #include "api/routes/multiregion.h"
 #include "api/routes/parse.h"
+#include "api/server/context.h"
+#include "api/server/router.h"
 #include "base/strings.h"
 #include "base/uuid.h"
 #include "proto/cluster/job_statuses.pb.h"

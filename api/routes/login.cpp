@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // /v1/acl/*: auth methods, binding rules, logins and one-time tokens.
-#include "api/server/router.h"
 #include "api/routes/acl.h"
+#include "api/server/router.h"
 #include "proto/cluster/login.pb.h"
 
 namespace drover::api {

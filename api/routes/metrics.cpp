@@ -4,8 +4,8 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-#include "api/server/context.h"
 #include "api/routes/metrics_format.h"
+#include "api/server/context.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/strings.h"

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // /v1/nodes, /v1/node/*, /v1/node/pools, and introduction tokens.
+#include "api/routes/acl.h"
 #include "api/server/context.h"
 #include "api/server/router.h"
-#include "api/routes/acl.h"
 #include "model/devices.h"
 #include "model/resources.h"
 #include "model/status.h"

@@ -2,8 +2,8 @@
 #include "api/routes/proxy.h"
 
 #include "api/client/client.h"
-#include "api/server/context.h"
 #include "api/exec/tunnel.h"
+#include "api/server/context.h"
 #include "base/uuid.h"
 #include "http/connection.h"
 #include "ports/node_port.h"

@@ -4,9 +4,9 @@
 #include <condition_variable>
 #include <mutex>
 
+#include "api/routes/proxy.h"
 #include "api/server/context.h"
 #include "api/server/router.h"
-#include "api/routes/proxy.h"
 #include "ports/node_port.h"
 
 namespace drover::api {

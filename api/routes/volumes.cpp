@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // /v1/volumes and /v1/volume/host: host volumes that are made while the cluster runs, and claims on them.
+#include "api/routes/csi.h"
 #include "api/server/context.h"
 #include "api/server/router.h"
-#include "api/routes/csi.h"
 #include "proto/cluster/volumes.pb.h"
 
 namespace drover::api {

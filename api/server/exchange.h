@@ -35,8 +35,8 @@ class BodyStream {
     virtual void abort() = 0;  // cut off, so that nobody takes what was sent for the whole
 };
 
-// What a connection becomes when its request asked for another protocol (api/exec/exec_socket, api/tunnel). It
-// keeps itself alive until `ended`.
+// What a connection becomes when its request asked for another protocol (api/exec/exec_socket, api/tunnel).
+// It keeps itself alive until `ended`.
 class Upgrade {
  public:
     virtual ~Upgrade() = default;

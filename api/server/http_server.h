@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// HttpServer: the /v1 API of one agent. Started by daemon/agent_main.cpp with the ports to ask through. It owns
-// its threads; listen() returns when every address is listening, stop() when every connection is closed and
-// no callback of the ports will reach it any more. It never keeps state of its own: everything shown is asked
-// for.
+// HttpServer: the /v1 API of one agent. Started by daemon/agent_main.cpp with the ports to ask through. It
+// owns its threads; listen() returns when every address is listening, stop() when every connection is closed
+// and no callback of the ports will reach it any more. It never keeps state of its own: everything shown is
+// asked for.
 #pragma once
 #include <cstdint>
 #include <functional>
@@ -12,8 +12,8 @@
 #include <string>
 #include <vector>
 
-#include "api/server/limits.h"
 #include "api/routes/web_ui.h"
+#include "api/server/limits.h"
 #include "base/result.h"
 #include "http/tls_server.h"
 

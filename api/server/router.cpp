@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "api/server/router.h"
 
-#include "api/server/context.h"
 #include "api/exec/exec_handshake.h"
-#include "api/server/host_check.h"
 #include "api/routes/web_ui.h"
+#include "api/server/context.h"
+#include "api/server/host_check.h"
 #include "api/server/services.h"
 #include "base/clock.h"
 #include "base/log.h"

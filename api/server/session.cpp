@@ -11,10 +11,10 @@
 #include <boost/beast/http.hpp>
 
 #include "api/server/deadline.h"
-#include "api/server/tls_handshake.h"
 #include "api/server/message.h"
 #include "api/server/router.h"
 #include "api/server/services.h"
+#include "api/server/tls_handshake.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/strings.h"

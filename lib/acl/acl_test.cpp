@@ -3,8 +3,8 @@
 // their answers beside them.
 #include <gtest/gtest.h>
 
-#include "acl/policy_parser.h"
 #include "acl/permissions.h"
+#include "acl/policy_parser.h"
 #include "proto/model/access.pb.h"
 
 namespace drover::acl {

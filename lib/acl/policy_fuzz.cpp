@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Fuzz target: policies, which come over the network from whoever has a management token.
-#include "acl/policy_parser.h"
 #include "acl/permissions.h"
+#include "acl/policy_parser.h"
 #include "proto/model/access.pb.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {

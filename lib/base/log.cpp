@@ -167,7 +167,7 @@ bool enabled(Level level) {
 }
 
 std::string format_log_line(Format format, Level level, std::string_view component, std::string_view message,
-                    Fields fields) {
+                            Fields fields) {
     return plain_line(format, level, component, message, fields);
 }
 

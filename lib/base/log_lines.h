@@ -8,7 +8,7 @@ namespace drover::log {
 
 // As it would be written, with the time of now and a line end.
 std::string format_log_line(Format format, Level level, std::string_view component, std::string_view message,
-                    Fields fields = {});
+                            Fields fields = {});
 // See log.h.
 int add_tap(Level level, std::function<void(std::string_view line)> tap, Format format);
 

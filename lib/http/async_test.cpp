@@ -11,9 +11,9 @@
 namespace drover::http {
 namespace {
 
-using testing::UnresponsiveServer;
 using testing::Peer;
 using testing::Server;
+using testing::UnresponsiveServer;
 
 class AsyncTest : public ::testing::Test {
  protected:
@@ -66,8 +66,9 @@ TEST_F(AsyncTest, EachHasItsTimeoutAndLimit) {
     });
     EXPECT_EQ(call({.request = {.url = server.url()}, .body_bytes_max = 4}),
               "!the answer has more than 4 bytes");
-    EXPECT_EQ(call({.request = {.url = server.url()}, .body_bytes_max = 4, .oversized = OversizedBody::Truncate}),
-              "200: 0123");
+    EXPECT_EQ(
+        call({.request = {.url = server.url()}, .body_bytes_max = 4, .oversized = OversizedBody::Truncate}),
+        "200: 0123");
 }
 
 TEST_F(AsyncTest, CancelledFromAnotherThread) {

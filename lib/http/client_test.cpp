@@ -15,9 +15,9 @@
 namespace drover::http {
 namespace {
 
-using testing::UnresponsiveServer;
 using testing::Peer;
 using testing::Server;
+using testing::UnresponsiveServer;
 
 constexpr int64_t kLong = 60 * kSecond;  // more than anything here takes
 

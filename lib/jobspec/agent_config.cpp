@@ -151,7 +151,8 @@ std::map<std::string, ConfigPlaces> plugin_config_places(const std::vector<std::
         hcl::BodyPtr rest;
         for (const auto& plugin : parsed.body->partial_content(plugins, &rest, said).blocks)
             for (const auto& config : plugin.body->partial_content(configs, &rest, said).blocks)
-                for (auto& [path, place] : config_locations(config)) out[plugin.labels[0]][path] = std::move(place);
+                for (auto& [path, place] : config_locations(config))
+                    out[plugin.labels[0]][path] = std::move(place);
     }
     return out;
 }

@@ -29,7 +29,8 @@ class GivenSources : public Sources {
         if (known->is_nil()) return DependencyData{DependencyData::State::Absent};
         if (const auto* error = known->kind() == Kind::Map ? known->find("error") : nullptr)
             return make_error(Code::Unknown, "{}", error->text());
-        return DependencyData{DependencyData::State::Present, known->is(kText) ? known->text() : to_json(*known)};
+        return DependencyData{DependencyData::State::Present,
+                              known->is(kText) ? known->text() : to_json(*known)};
     }
 
     std::optional<std::string> environment(std::string_view name) override {

@@ -43,8 +43,8 @@ Value service(Call& c) {
                  "nomad.service");
     const auto& tag = parts.find("tag")->second;
     Dependency question{.kind = Dependency::Kind::Service,
-                      .name = parts.find("name")->second,
-                      .region = parts.find("region")->second};
+                        .name = parts.find("name")->second,
+                        .region = parts.find("region")->second};
     if (c.size() == 3) question.choose = fmt::format("{}|{}", c.whole(0), c.text(1));
     auto words = fmt::format("{}{}{}", tag, tag.empty() ? "" : ".", question.name);
     if (!question.region.empty()) words += "@" + question.region;

@@ -31,7 +31,7 @@ struct Options {
 struct Rendering {
     std::string text;
     std::vector<std::string> missing;  // in words: "nomad.var.block(late/one@default.global)"
-    std::set<Dependency> asked;          // what a change of would change the text
+    std::set<Dependency> asked;        // what a change of would change the text
 };
 
 class Template {

@@ -25,8 +25,8 @@ Status sync_records(int dir_fd);
 // As if the task had never run.
 void forget_records(int dir_fd);
 
-// The process that shims are forked from (plugin-sdk/shim/main.cpp): started with the first of them, anew when it was killed, and
-// gone with this object. Any thread.
+// The process that shims are forked from (plugin-sdk/shim/main.cpp): started with the first of them, anew
+// when it was killed, and gone with this object. Any thread.
 class ShimServer {
  public:
     // `join_files`: it writes "0" to them, to leave this process's cgroups.

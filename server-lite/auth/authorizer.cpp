@@ -18,7 +18,7 @@ const std::string& Authorizer::Field::of(const Message& request) const {
 }
 
 Authorizer::Field Authorizer::find(const Descriptor& request, std::initializer_list<const char*> parts,
-                         const char* name) {
+                                   const char* name) {
     const auto text_in = [&](const Descriptor& message) -> const FieldDescriptor* {
         const auto* field = message.FindFieldByName(name);
         return field && !field->is_repeated() && field->cpp_type() == FieldDescriptor::CPPTYPE_STRING
@@ -76,7 +76,8 @@ Status Authorizer::may(const Caller& caller, const State& state, const Message& 
     if (const auto* end = dynamic_cast<const cluster::JobDeregisterRequest*>(&request); end && end->purge())
         need.any_of &= ~*acl::capability(acl::Scope::Namespace, "deregister-job");
     const auto asked = asked_namespace(request);
-    const bool here = asked == "*" ? caller.rights.may_in_any_namespace(need) : caller.rights.may(need, asked);
+    const bool here =
+        asked == "*" ? caller.rights.may_in_any_namespace(need) : caller.rights.may(need, asked);
     if (need_.workload && caller.workload) return {};
     if (need_.workload && asked == "*") return {};  // a list of services, which Sight filters
     if (!of_object_) return here ? Status() : permission_denied();

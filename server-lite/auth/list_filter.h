@@ -19,7 +19,8 @@ class ListFilter {
     // Whether there may be anything to see. The door asks this itself where a method has one right.
     bool may_look() const {
         if (open_to_node() || need_.scope == acl::Scope::Variables) return true;
-        return everywhere_ ? caller_->rights.may_in_any_namespace(need_) : caller_->rights.may(need_, namespace_);
+        return everywhere_ ? caller_->rights.may_in_any_namespace(need_)
+                           : caller_->rights.may(need_, namespace_);
     }
     bool everywhere() const { return everywhere_; }
     const std::string& asked() const { return namespace_; }

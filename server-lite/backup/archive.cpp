@@ -243,7 +243,7 @@ Status read_records(ArchiveReader& in, const raft::RecordSink& sink) {
 }  // namespace
 
 Result<ArchiveInfo> write_archive(int fd, cmd::BackupMeta meta, const SnapshotWriter& state,
-                              const cmd::KeyBundle* keys) {
+                                  const cmd::KeyBundle* keys) {
     uint64_t size = 0;
     DROVER_CHECK(state([&](std::string_view record) -> Status {
         size += CodedOutputStream::VarintSize32(static_cast<uint32_t>(record.size())) + record.size();

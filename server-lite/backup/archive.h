@@ -16,7 +16,7 @@ struct ArchiveInfo {
 };
 // `meta`: index, term and time. `state` is called twice and writes the same both times.
 Result<ArchiveInfo> write_archive(int fd, cmd::BackupMeta meta, const SnapshotWriter& state,
-                              const cmd::KeyBundle* keys = nullptr);
+                                  const cmd::KeyBundle* keys = nullptr);
 
 // Hands each record over as it is read from `fd`, which is at the beginning. Only when this returns is it
 // sure that the file is whole: who acts on the records reads it twice. Errors name `file`.

@@ -135,15 +135,16 @@ Result<uint64_t> replicate_snapshot(Core& core, int fd, uint64_t term, const std
 }  // namespace
 
 Result<ArchiveInfo> save_snapshot(Core& core, const State& state, int fd,
-                              const std::optional<DataKey>& data_key) {
+                                  const std::optional<DataKey>& data_key) {
     cmd::BackupMeta meta;
     meta.set_index(state.index);
     meta.set_term(core.log->standing().term);
     meta.set_created(core.runtime.unix_now());
     cmd::KeyBundle bundle;
     if (data_key) {
-        DROVER_TRY(bundle,
-                   encrypt_key_bundle(state, *core.keyring, *data_key).context("read this server's keystore"));
+        DROVER_TRY(
+            bundle,
+            encrypt_key_bundle(state, *core.keyring, *data_key).context("read this server's keystore"));
     }
     return write_archive(
         fd, std::move(meta), [&](const raft::RecordSink& sink) { return write_state(state, sink); },

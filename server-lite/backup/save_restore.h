@@ -15,7 +15,8 @@ namespace drover::server {
 struct Core;
 
 // With a data key, includes the root keys and fails if one that `state` uses is missing.
-Result<ArchiveInfo> save_snapshot(Core& core, const State& state, int fd, const std::optional<DataKey>& data_key);
+Result<ArchiveInfo> save_snapshot(Core& core, const State& state, int fd,
+                                  const std::optional<DataKey>& data_key);
 
 // On the leader. Checks the file and its root keys, then replicates it; the last log entry switches all
 // servers to the new state. Returns that entry's index.

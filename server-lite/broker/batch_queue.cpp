@@ -197,7 +197,7 @@ size_t BatchQueue::count(const std::function<bool(const model::Evaluation&)>& wh
 }
 
 void BatchQueue::set_queue_position(model::Evaluation& eval,
-                            const std::function<bool(const std::string&)>& counts) const {
+                                    const std::function<bool(const std::string&)>& counts) const {
     if (eval.status() != model::kEvalStatusBlocked || !takes(eval)) return;
     const Rank rank = rank_of(eval);
     const std::lock_guard lock(mutex_);

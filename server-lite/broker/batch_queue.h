@@ -41,7 +41,8 @@ class BatchQueue {
     size_t size() const;
     size_t count(const std::function<bool(const model::Evaluation&)>& which) const;
     // Among the jobs of the namespaces that count.
-    void set_queue_position(model::Evaluation& eval, const std::function<bool(const std::string&)>& counts) const;
+    void set_queue_position(model::Evaluation& eval,
+                            const std::function<bool(const std::string&)>& counts) const;
 
  private:
     using Rank = std::tuple<int64_t, uint64_t, JobId>;

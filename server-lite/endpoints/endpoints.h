@@ -11,8 +11,8 @@
 
 #include "ports/cluster_port.h"
 #include "proto/cluster/cluster.pb.h"
-#include "server-lite/auth/redactor.h"
 #include "server-lite/auth/list_filter.h"
+#include "server-lite/auth/redactor.h"
 #include "server-lite/leader/core.h"
 #include "server-lite/rpc/page.h"
 

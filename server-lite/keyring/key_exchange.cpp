@@ -3,11 +3,11 @@
 
 #include "base/log.h"
 #include "base/strings.h"
-#include "rpc/server_channel.h"
 #include "proto/cluster/operator.pb.h"
 #include "proto/cluster/root_keys.pb.h"
-#include "server-lite/leader/core.h"
+#include "rpc/server_channel.h"
 #include "server-lite/keyring/keyring.h"
+#include "server-lite/leader/core.h"
 #include "server-lite/state/feature_level.h"
 
 namespace drover::server {

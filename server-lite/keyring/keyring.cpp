@@ -251,13 +251,13 @@ Result<std::shared_ptr<const Key>> Keyring::find(const std::string& id) const {
 }
 
 Result<std::string> Keyring::encrypt(const std::string& id, std::string_view plain,
-                                  std::string_view about) const {
+                                     std::string_view about) const {
     DROVER_TRY(auto key, find(id));
     return server::encrypt(*key, plain, about);
 }
 
 Result<std::string> Keyring::decrypt(const std::string& id, std::string_view sealed,
-                                    std::string_view about) const {
+                                     std::string_view about) const {
     DROVER_TRY(auto key, find(id));
     return server::decrypt(*key, sealed, about);
 }

@@ -45,7 +45,8 @@ TEST(Keyring, AKeyOfAnotherServerReplacesNone) {
     ASSERT_TRUE(theirs->export_key(id, key));
     ASSERT_TRUE(ours->import_key(key));
     EXPECT_TRUE(ours->import_key(key));
-    EXPECT_EQ(*ring(dir.path + "/b")->decrypt(id, *theirs->encrypt(id, "x", ""), ""), "x") << "it is on the disk";
+    EXPECT_EQ(*ring(dir.path + "/b")->decrypt(id, *theirs->encrypt(id, "x", ""), ""), "x")
+        << "it is on the disk";
     auto other = key;
     (*other.mutable_key())[0] ^= 1;
     EXPECT_EQ(ours->import_key(other).error().code(), Code::AlreadyExists);

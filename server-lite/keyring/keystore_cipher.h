@@ -6,8 +6,8 @@
 #include <map>
 #include <memory>
 
-#include "server-lite/keyring/keyring_config.h"
 #include "crypto/aead.h"
+#include "server-lite/keyring/keyring_config.h"
 
 namespace drover::cmd {
 class KeyFile;

@@ -16,7 +16,7 @@ void AllocTracer::changed(const Effects& effects) {
     for (const auto& record : effects.placed) {
         const auto& alloc = record->brief;
         core.measures.observe(ServerMetrics::Latency::Placement,
-                           alloc.create_time - origin_of(*effects.state, alloc).requested);
+                              alloc.create_time - origin_of(*effects.state, alloc).requested);
     }
     std::vector<AllocTrace> journeys;
     for (const auto& record : effects.begun) {

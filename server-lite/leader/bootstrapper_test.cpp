@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Goal: what was stored when there were no namespaces is in one afterwards. Method: a state as such a release
 // left it takes the place of the server's.
-#include "server-lite/testing/core_fixture.h"
 #include "server-lite/fsm/apply.h"
 #include "server-lite/fsm/snapshot.h"
+#include "server-lite/testing/core_fixture.h"
 
 namespace drover::server {
 namespace {

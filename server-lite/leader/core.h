@@ -8,11 +8,11 @@
 
 #include "proto/raft/command.pb.h"
 #include "server-lite/auth/token_resolver.h"
+#include "server-lite/endpoints/job/driver_configs.h"
 #include "server-lite/fsm/fsm.h"
 #include "server-lite/log/consensus.h"
-#include "server-lite/endpoints/job/driver_configs.h"
-#include "server-lite/runtime/suspend_detector.h"
 #include "server-lite/runtime/runtime.h"
+#include "server-lite/runtime/suspend_detector.h"
 #include "server-lite/server.h"
 #include "server-lite/state/state_store.h"
 #include "server-lite/telemetry/server_metrics.h"

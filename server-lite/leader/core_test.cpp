@@ -5,8 +5,8 @@
 #include "server-lite/leader/core.h"
 
 #include "model/status.h"
-#include "server-lite/testing/core_fixture.h"
 #include "server-lite/log/raft_io/raft_log.h"
+#include "server-lite/testing/core_fixture.h"
 
 namespace drover::server {
 namespace {
@@ -36,8 +36,9 @@ TEST_F(CoreTest, TakesTheSchedulerConfigurationOfANewClusterFromItsOptions) {
 
 TEST_F(CoreTest, EvaluatesWhatWasPlacedWhileItsNodeWasLost) {
     using Commands = std::vector<cmd::Command>;
-    for (const auto& crossing : {Commands{placement(), node_down_command()}, Commands{node_down_command(), placement()},
-                                 Commands{placement(), remove_node_command()}, Commands{remove_node_command(), placement()}}) {
+    for (const auto& crossing :
+         {Commands{placement(), node_down_command()}, Commands{node_down_command(), placement()},
+          Commands{placement(), remove_node_command()}, Commands{remove_node_command(), placement()}}) {
         start();
         put(register_job_command());
         put(register_node_command());
@@ -61,7 +62,8 @@ TEST_F(CoreTest, EvaluatesAtItsStartWhatWasPlacedOnALostNode) {
         auto log = raft::RaftLog::open(options, runtime_, nullptr, fsm);
         ASSERT_TRUE(log) << log.error().message();
         (*log)->start("", nobody);
-        for (const auto& command : {register_job_command(), register_node_command(), placement(), node_down_command()}) {
+        for (const auto& command :
+             {register_job_command(), register_node_command(), placement(), node_down_command()}) {
             std::promise<bool> written;
             (*log)->propose(command.SerializeAsString(), 0,
                             [&](Result<uint64_t> index) { written.set_value(index.has_value()); });

@@ -2,10 +2,10 @@
 #include "server-lite/leader/health_monitor.h"
 
 #include "base/clock.h"
-#include "rpc/server_channel.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/membership/autopilot.h"
+#include "rpc/server_channel.h"
 #include "server-lite/leader/term.h"
+#include "server-lite/membership/autopilot.h"
 #include "server-lite/membership/members.h"
 
 namespace drover::server {

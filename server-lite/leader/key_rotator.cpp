@@ -124,9 +124,10 @@ void KeyRotator::remove(const std::string& key_id, bool force, std::function<voi
     });
 }
 
-void KeyRotator::settle_later(const std::string& key_id, const Result<uint64_t>& index, Keyring::Resolution fate,
-                             std::function<void()> then) {
-    const auto refused = fate == Keyring::Resolution::Keep ? Keyring::Resolution::Discard : Keyring::Resolution::Keep;
+void KeyRotator::settle_later(const std::string& key_id, const Result<uint64_t>& index,
+                              Keyring::Resolution fate, std::function<void()> then) {
+    const auto refused =
+        fate == Keyring::Resolution::Keep ? Keyring::Resolution::Discard : Keyring::Resolution::Keep;
     // Of what a stop or the end of the term cuts off nobody knows whether it is in the log: the next begin()
     // does.
     const bool unknown = !index && index.error().code() == Code::Cancelled;

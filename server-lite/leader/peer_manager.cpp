@@ -7,14 +7,14 @@
 #include "base/host_port.h"
 #include "base/log.h"
 #include "base/strings.h"
-#include "rpc/server_channel.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/cluster.pb.h"
-#include "server-lite/membership/autopilot.h"
-#include "server-lite/leader/core.h"
+#include "rpc/server_channel.h"
 #include "server-lite/keyring/key_exchange.h"
-#include "server-lite/membership/known_servers.h"
+#include "server-lite/leader/core.h"
 #include "server-lite/leader/term.h"
+#include "server-lite/membership/autopilot.h"
+#include "server-lite/membership/known_servers.h"
 #include "server-lite/membership/members.h"
 #include "server-lite/state/feature_level.h"
 
@@ -29,7 +29,8 @@ constexpr size_t kSaidMax = 1000;
 
 }  // namespace
 
-PeerManager::PeerManager(Core& core) : core_(core), network_(core.tls, core.region), thread_(core.runtime.pool(1)) {
+PeerManager::PeerManager(Core& core)
+    : core_(core), network_(core.tls, core.region), thread_(core.runtime.pool(1)) {
     core.key_exchange = std::make_unique<KeyExchange>(core);
 }
 

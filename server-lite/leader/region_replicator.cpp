@@ -56,7 +56,7 @@ void copy_namespaces(const State& state, const cluster::ReplicationResponse& sai
 }  // namespace
 
 std::optional<std::vector<cmd::Command>> replication_commands(const State& state,
-                                                         const cluster::ReplicationResponse& said) {
+                                                              const cluster::ReplicationResponse& said) {
     std::vector<cmd::Command> out(1);
     copy_namespaces(state, said, *out[0].mutable_namespace_change());
     if (out[0].namespace_change().ByteSizeLong() == 0) out.clear();
@@ -157,7 +157,7 @@ void RegionReplicator::take(uint64_t since, const cluster::ReplicationResponse& 
 }
 
 void RegionReplicator::write(std::shared_ptr<const std::vector<cmd::Command>> commands, size_t next,
-                       uint64_t since) {
+                             uint64_t since) {
     if (next == commands->size()) {
         {
             std::lock_guard lock(mutex_);

@@ -21,7 +21,7 @@ namespace drover::server {
 
 // What makes this state the same; pure. nullopt: tokens are missing here that were not sent again.
 std::optional<std::vector<cmd::Command>> replication_commands(const State& state,
-                                                         const cluster::ReplicationResponse& said);
+                                                              const cluster::ReplicationResponse& said);
 
 class RegionReplicator final : public Duty {
  public:

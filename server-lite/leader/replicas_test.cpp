@@ -5,10 +5,10 @@
 
 #include <deque>
 
-#include "server-lite/testing/core_fixture.h"
 #include "server-lite/keyring/keyring.h"
 #include "server-lite/log/raft_io/raft_log.h"
 #include "server-lite/rpc/rpc_router.h"
+#include "server-lite/testing/core_fixture.h"
 
 namespace drover::server {
 namespace {

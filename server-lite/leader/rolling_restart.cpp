@@ -81,8 +81,8 @@ void RollingRestart::begin(const State& /*state*/) {
     term_start_ = term_.core.runtime.unix_now();
 }
 
-bool RollingRestart::is_down(const State& state, const model::TaskGroup& group, const model::Allocation& alloc,
-                           int64_t now) const {
+bool RollingRestart::is_down(const State& state, const model::TaskGroup& group,
+                             const model::Allocation& alloc, int64_t now) const {
     // A change before this term may have been a turn that the previous leader granted.
     const int64_t stable_for =
         std::min(min_uptime(alloc, now), now - std::min(alloc.modify_time(), term_start_));
@@ -91,7 +91,7 @@ bool RollingRestart::is_down(const State& state, const model::TaskGroup& group, 
 }
 
 std::string RollingRestart::blocker(const State& state, const model::Job& job, const model::TaskGroup& group,
-                                  const model::Allocation& alloc, int64_t now) const {
+                                    const model::Allocation& alloc, int64_t now) const {
     // Restarting an allocation that is not serving costs no capacity, and may be what repairs it.
     if (alloc.client_status() != model::kAllocClientUnknown && !is_serving(state, group, alloc)) return "";
     auto free = group.update().max_parallel();

@@ -3,10 +3,10 @@
 // begun, the term ends at once, and a later term of the same server must bring it to its end.
 #include "server-lite/leader/term.h"
 
-#include "server-lite/testing/core_fixture.h"
 #include "server-lite/fsm/apply.h"
 #include "server-lite/fsm/snapshot.h"
 #include "server-lite/keyring/keyring.h"
+#include "server-lite/testing/core_fixture.h"
 
 namespace drover::server {
 namespace {

@@ -8,8 +8,8 @@
 #include "base/strings.h"
 #include "proto/agent/config.pb.h"
 #include "proto/raft/snapshot.pb.h"
-#include "server-lite/membership/known_servers.h"
 #include "server-lite/leader/term.h"
+#include "server-lite/membership/known_servers.h"
 #include "server-lite/membership/members.h"
 #include "server-lite/state/feature_level.h"
 

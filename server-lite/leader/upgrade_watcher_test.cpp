@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The feature level with a simulated old peer. tests/long/upgrade_test.py uses a released server.
-#include "server-lite/testing/core_fixture.h"
 #include "server-lite/fsm/apply.h"
 #include "server-lite/fsm/snapshot.h"
 #include "server-lite/state/feature_level.h"
+#include "server-lite/testing/core_fixture.h"
 
 namespace drover::server {
 namespace {

@@ -6,8 +6,8 @@
 #include <grpcpp/grpcpp.h>
 
 #include "base/log.h"
-#include "rpc/server_channel.h"
 #include "proto/cluster/restart.pb.h"
+#include "rpc/server_channel.h"
 #include "server-lite/testing/server_fixture.h"
 #include "tls/authority.h"
 

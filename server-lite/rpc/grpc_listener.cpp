@@ -10,11 +10,11 @@
 
 #include "base/log.h"
 #include "base/strings.h"
+#include "proto/cluster/cluster.pb.h"
+#include "proto/cluster/policy.pb.h"
 #include "rpc/cluster_tls.h"
 #include "rpc/grpc_channel.h"
 #include "rpc/server_channel.h"
-#include "proto/cluster/cluster.pb.h"
-#include "proto/cluster/policy.pb.h"
 #include "server-lite/rpc/connection_limiter.h"
 #include "server-lite/rpc/rpc_router.h"
 #include "server-lite/rpc/tcp_listener.h"
@@ -44,7 +44,9 @@ const MethodDescriptor* method_of(const std::string& path) {
 AllowedPeers callers_of(const MethodDescriptor* method) {
     if (!method) return AllowedPeers::Any;
     const auto& right = method->options().GetExtension(cluster::policy).right();
-    return right == "server" ? AllowedPeers::Servers : right == "federation" ? AllowedPeers::Federation : AllowedPeers::Any;
+    return right == "server"       ? AllowedPeers::Servers
+           : right == "federation" ? AllowedPeers::Federation
+                                   : AllowedPeers::Any;
 }
 
 grpc::Status wire_status(const Error& error) {

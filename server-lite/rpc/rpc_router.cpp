@@ -2,13 +2,13 @@
 #include "server-lite/rpc/rpc_router.h"
 
 #include "base/clock.h"
-#include "rpc/server_channel.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/home.pb.h"
 #include "proto/cluster/policy.pb.h"
+#include "rpc/server_channel.h"
 #include "server-lite/auth/authoritative_region.h"
-#include "server-lite/leader/core.h"
 #include "server-lite/endpoints/endpoints.h"
+#include "server-lite/leader/core.h"
 #include "server-lite/rpc/servers.h"
 
 namespace drover::server {
@@ -133,7 +133,7 @@ RpcRouter::~RpcRouter() {
 }
 
 void RpcRouter::call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
-                int hops, Done done, const std::shared_ptr<ports::CancelToken>& cancel) {
+                     int hops, Done done, const std::shared_ptr<ports::CancelToken>& cancel) {
     const auto& policy = method.options().GetExtension(cluster::policy);
     const bool write = policy.answers() == cluster::LEADER && !is_clients(policy);
     if (write) request = ports::with_request_id(std::move(request), [&] { return core_.runtime.new_uuid(); });

@@ -82,10 +82,11 @@ class DoorTest : public ::testing::Test {
         log_ = log.get();
         log_->follow(leader_->rpc_address());
         ASSERT_TRUE(core_.start(std::move(log)));
-        door_ = std::make_unique<RpcRouter>(core_, [this](const auto& region) -> Result<std::vector<std::string>> {
-            if (region != "far") return make_error(Code::Unknown, "No path to region \"{}\"", region);
-            return std::vector<std::string>{far_address_};
-        });
+        door_ = std::make_unique<RpcRouter>(
+            core_, [this](const auto& region) -> Result<std::vector<std::string>> {
+                if (region != "far") return make_error(Code::Unknown, "No path to region \"{}\"", region);
+                return std::vector<std::string>{far_address_};
+            });
     }
     void TearDown() override {
         door_->stop();

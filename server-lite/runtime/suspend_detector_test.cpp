@@ -60,7 +60,7 @@ TEST_F(CoreTest, GivesADeploymentTimeAfterItSlept) {
     core_->term()->deployments.look("d");
     run_due_timers();
     core_->pool.stop();  // runs what waits
-    put(register_job_command());    // behind whatever that proposed
+    put(register_job_command());  // behind whatever that proposed
     EXPECT_EQ(deployment_status(), "running");
 }
 

@@ -11,10 +11,10 @@
 #include "server-lite/broker/rejection_tracker.h"
 #include "server-lite/fsm/apply.h"
 #include "server-lite/leader/janitor.h"
+#include "server-lite/scheduler/scheduler.h"
 #include "server-lite/testing/golden_input.h"
 #include "server-lite/testing/golden_queue.h"
 #include "server-lite/testing/golden_text.h"
-#include "server-lite/scheduler/scheduler.h"
 #include "tests/support/golden.h"
 
 namespace drover::server {

@@ -9,9 +9,9 @@
 #include "model/status.h"
 #include "server-lite/scheduler/device_match.h"
 #include "server-lite/scheduler/fit.h"
+#include "server-lite/scheduler/node_cache.h"
 #include "server-lite/scheduler/place_inside.h"
 #include "server-lite/scheduler/preempt.h"
-#include "server-lite/scheduler/node_cache.h"
 
 namespace drover::server {
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The inside of Placer, shared by the files that place.h names. Nobody else includes it.
 #pragma once
+#include "server-lite/scheduler/node_ranking.h"
 #include "server-lite/scheduler/place.h"
 #include "server-lite/scheduler/spread.h"
-#include "server-lite/scheduler/node_ranking.h"
 
 namespace drover::server {
 

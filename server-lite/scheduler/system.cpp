@@ -33,7 +33,8 @@ void settle(Work& work, const model::TaskGroup& group, const AllocPtr& record, S
     if (alloc.desired_transition().migrate())
         return stop(node && node_ready(*node) ? why::kMigrating : why::kNodeTainted);
     if (is_cut_off(node.get()) || is_unknown(alloc)) {
-        if (!survives_disconnect(*record, node.get(), work.now)) return stop(why::kLost, model::kAllocClientLost);
+        if (!survives_disconnect(*record, node.get(), work.now))
+            return stop(why::kLost, model::kAllocClientLost);
         if (!is_unknown(alloc)) {
             work.out.plan.add_disconnected(alloc.id());
             desired.set_disconnect(desired.disconnect() + 1);

@@ -153,7 +153,8 @@ void note_resources(const State& state, const Job& job, std::vector<std::string>
 
 }  // namespace
 
-void note_unmet_requirements(const State& state, const Job& job, bool reads_nodes, std::vector<std::string>& notes) {
+void note_unmet_requirements(const State& state, const Job& job, bool reads_nodes,
+                             std::vector<std::string>& notes) {
     if (state.config().pause_eval_broker())
         notes.push_back(
             "nothing is placed for now: the scheduler's configuration has the evaluation broker paused");

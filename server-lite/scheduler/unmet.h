@@ -10,6 +10,7 @@
 namespace drover::server {
 
 // Compares the job with the nodes only if the submitter `reads_nodes`.
-void note_unmet_requirements(const State& state, const model::Job& job, bool reads_nodes, std::vector<std::string>& notes);
+void note_unmet_requirements(const State& state, const model::Job& job, bool reads_nodes,
+                             std::vector<std::string>& notes);
 
 }  // namespace drover::server

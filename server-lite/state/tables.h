@@ -282,10 +282,10 @@ struct NodePools : TableOf<model::NodePool, TableId::NodePools, 31> {
 
 // In the order of their ids.
 using Tables =
-    std::tuple<Jobs, Versions, Submissions, Summaries, Evals, Nodes, Allocs, Deployments, Config, ServiceRegistrations,
-               Variables, RootKeys, Requests, Autopilot, AccessPolicies, AccessTokens, AccessRoles,
-               AccessBootstrap, SigningKeys, Namespaces, Quotas, AuthMethods, BindingRules, OneTimeTokens,
-               PeriodicLaunches, Scaling, Volumes, CsiVolumes, NodePools>;
+    std::tuple<Jobs, Versions, Submissions, Summaries, Evals, Nodes, Allocs, Deployments, Config,
+               ServiceRegistrations, Variables, RootKeys, Requests, Autopilot, AccessPolicies, AccessTokens,
+               AccessRoles, AccessBootstrap, SigningKeys, Namespaces, Quotas, AuthMethods, BindingRules,
+               OneTimeTokens, PeriodicLaunches, Scaling, Volumes, CsiVolumes, NodePools>;
 inline constexpr size_t kTables = std::tuple_size_v<Tables>;
 
 // Calls fn(T()) for the description T of each table.

@@ -12,7 +12,7 @@ namespace drover::server {
 
 // Unix ns.
 struct Origin {
-    int64_t requested = 0;    // the first evaluation was made, or was due
+    int64_t requested = 0;  // the first evaluation was made, or was due
     int64_t blocked = 0;  // it found no room; 0: it did
     std::string trigger;
 };

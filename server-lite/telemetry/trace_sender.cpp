@@ -59,7 +59,8 @@ void TraceSender::drain() {
             log::warn("server.traces", "traces are dropped until the collector takes them",
                       {{"error", sent.error().message()}});
         failing_ = !sent;
-        measures_.add(sent ? ServerMetrics::Count::TracesSent : ServerMetrics::Count::TracesDropped, batch.size());
+        measures_.add(sent ? ServerMetrics::Count::TracesSent : ServerMetrics::Count::TracesDropped,
+                      batch.size());
     }
 }
 

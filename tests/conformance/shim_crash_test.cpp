@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: wherever in a task's life its shim is killed, the plugin's host is told the truth in words that name the cause,
-// and nothing is left. Method: the shim's failpoints (plugin-sdk/shim/failpoint.h), one after the other; the fixture looks for
-// what was left after each. The plugin lives: process_crash_test.cpp kills it, too.
+// Goal: wherever in a task's life its shim is killed, the plugin's host is told the truth in words that name
+// the cause, and nothing is left. Method: the shim's failpoints (plugin-sdk/shim/failpoint.h), one after the
+// other; the fixture looks for what was left after each. The plugin lives: process_crash_test.cpp kills it,
+// too.
 #include <atomic>
 
 #include "tests/conformance/driver_fixture.h"

@@ -9,8 +9,8 @@
 
 #include "agent/alloc/hooks/hooks.h"
 #include "agent/common/failpoint.h"
-#include "agent/network/alloc_network.h"
 #include "agent/common/strand.h"
+#include "agent/network/alloc_network.h"
 #include "agent/task/env.h"
 #include "agent/task/runner_context.h"
 #include "base/clock.h"

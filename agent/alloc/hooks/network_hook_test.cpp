@@ -6,9 +6,9 @@
 
 #include <future>
 
-#include "agent/testing/test_agent.h"
 #include "agent/network/alloc_network.h"
 #include "agent/network/netns.h"
+#include "agent/testing/test_agent.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"

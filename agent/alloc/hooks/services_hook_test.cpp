@@ -5,9 +5,9 @@
 
 #include <atomic>
 
-#include "agent/testing/test_agent.h"
-#include "agent/services/resolved_service.h"
 #include "agent/services/node_services.h"
+#include "agent/services/resolved_service.h"
+#include "agent/testing/test_agent.h"
 
 namespace drover::agent {
 namespace {

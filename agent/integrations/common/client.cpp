@@ -18,7 +18,8 @@ Error refusal(const IntegrationClient::Options& who, const http::Response& answe
             Retry::Yes};
 }
 
-void note(const IntegrationClient::Options& who, std::atomic<bool>& away, const Result<http::Response>& answer) {
+void note(const IntegrationClient::Options& who, std::atomic<bool>& away,
+          const Result<http::Response>& answer) {
     if (answer) {
         if (away.exchange(false)) log::info(who.component, fmt::format("{} answers again", who.name));
     } else if (answer.error().code() != Code::Cancelled && !away.exchange(true)) {
@@ -58,7 +59,7 @@ IntegrationClient::IntegrationClient(Options options)
     : options_(std::make_shared<const Options>(std::move(options))), client_(options_->http) {}
 
 void IntegrationClient::call(const Strand& strand, Request request,
-                     std::function<void(Result<http::Response>)> done) const {
+                             std::function<void(Result<http::Response>)> done) const {
     http::AsyncRequest asked{.request = {.method = std::move(request.method),
                                          .url = {},
                                          .headers = options_->headers,

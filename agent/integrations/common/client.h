@@ -9,8 +9,8 @@
 #include <memory>
 #include <string>
 
-#include "agent/integrations/common/request_policy.h"
 #include "agent/common/strand.h"
+#include "agent/integrations/common/request_policy.h"
 #include "base/result.h"
 #include "http/client.h"
 

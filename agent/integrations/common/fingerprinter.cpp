@@ -12,7 +12,8 @@ constexpr auto kKnownPause = std::chrono::minutes(1);
 
 }  // namespace
 
-IntegrationFingerprinter::IntegrationFingerprinter(boost::asio::io_context& io, Probe question, Changed changed)
+IntegrationFingerprinter::IntegrationFingerprinter(boost::asio::io_context& io, Probe question,
+                                                   Changed changed)
     : strand_(boost::asio::make_strand(io)),
       question_(std::move(question)),
       changed_(std::move(changed)),
@@ -23,18 +24,19 @@ IntegrationFingerprinter::Attributes IntegrationFingerprinter::attributes() cons
     return known_;
 }
 
-std::shared_ptr<IntegrationFingerprinter> IntegrationFingerprinter::start(boost::asio::io_context& io, Probe question,
-                                                      Changed changed) {
-    std::shared_ptr<IntegrationFingerprinter> watch(new IntegrationFingerprinter(io, std::move(question), std::move(changed)));
+std::shared_ptr<IntegrationFingerprinter> IntegrationFingerprinter::start(boost::asio::io_context& io,
+                                                                          Probe question, Changed changed) {
+    std::shared_ptr<IntegrationFingerprinter> watch(
+        new IntegrationFingerprinter(io, std::move(question), std::move(changed)));
     run_on(watch->strand_, [watch] { watch->ask(); });
     return watch;
 }
 
 void IntegrationFingerprinter::ask() {
     question_.client->call(strand_, {.path = question_.path},
-                              [weak = weak_from_this()](const Result<http::Response>& answer) {
-                                  if (const auto self = weak.lock()) self->answered(answer);
-                              });
+                           [weak = weak_from_this()](const Result<http::Response>& answer) {
+                               if (const auto self = weak.lock()) self->answered(answer);
+                           });
 }
 
 void IntegrationFingerprinter::answered(const Result<http::Response>& answer) {

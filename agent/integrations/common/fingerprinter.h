@@ -10,8 +10,8 @@
 
 #include <boost/asio/steady_timer.hpp>
 
-#include "agent/integrations/common/client.h"
 #include "agent/common/strand.h"
+#include "agent/integrations/common/client.h"
 
 namespace drover::agent {
 
@@ -27,7 +27,7 @@ class IntegrationFingerprinter : public std::enable_shared_from_this<Integration
     // `changed` is called later, after the first answer and after each one that is another.
     using Changed = std::function<void()>;
     static std::shared_ptr<IntegrationFingerprinter> start(boost::asio::io_context& io, Probe question,
-                                                 Changed changed);
+                                                           Changed changed);
     Attributes attributes() const;  // any thread
 
  private:

@@ -35,7 +35,7 @@ class TokenIssuer {
                               const client::HeldAnswer& secret, LeaseDone done) const;
     // Nobody can use it after that. Fine when it has ended already.
     virtual void revoke(const Strand& strand, const client::Token& token,
-                           std::function<void(Status)> done) const = 0;
+                        std::function<void(Status)> done) const = 0;
 };
 
 }  // namespace drover::agent

@@ -10,9 +10,9 @@
 
 #include <boost/asio/steady_timer.hpp>
 
+#include "agent/common/strand.h"
 #include "agent/integrations/common/request_policy.h"
 #include "agent/integrations/common/tokens.h"
-#include "agent/common/strand.h"
 
 namespace drover::agent {
 
@@ -27,7 +27,7 @@ class TokenRenewer : public std::enable_shared_from_this<TokenRenewer> {
         TokenIssuer::Login login;                  // without the identity
         std::function<void(Identity done)> prove;  // a fresh one, on any thread
         bool may_expire = false;                   // then it is neither renewed nor replaced
-        bool retry_rejected = false;                      // who is refused asks again
+        bool retry_rejected = false;               // who is refused asks again
     };
     struct Callbacks {
         std::function<void(const client::Token&)> given;  // the first one, and each that replaces one

@@ -31,7 +31,7 @@ class FakeIssuer final : public TokenIssuer {
         answer(strand, token, done);
     }
     void revoke(const Strand& strand, const client::Token& token,
-                   std::function<void(Status)> done) const override {
+                std::function<void(Status)> done) const override {
         if (error.code() == Code::Unknown) good.erase(token.secret());
         run_on(strand,
                [done, status = error.code() == Code::Unknown ? Status() : Status(error)] { done(status); });
@@ -72,11 +72,12 @@ class TokenLifeTest : public testing::Test {
         tokens_ = std::make_shared<Tokens>(io_, dir_, Tokens::Issuers{{"vault/default", issuer_}});
         life_ = std::make_shared<TokenRenewer>(
             boost::asio::make_strand(io_),
-            TokenRenewer::Options{.tokens = tokens_,
-                            .owner = owner_,
-                            .use = "vault",
-                            .issuer = "vault/default",
-                            .prove = [](const TokenRenewer::Identity& done) { done(std::string("who it is")); }},
+            TokenRenewer::Options{
+                .tokens = tokens_,
+                .owner = owner_,
+                .use = "vault",
+                .issuer = "vault/default",
+                .prove = [](const TokenRenewer::Identity& done) { done(std::string("who it is")); }},
             TokenRenewer::Callbacks{
                 .given = [this](const auto& token) { told_.push_back(token.secret()); },
                 .waits = [this](const auto& why) { told_.push_back("waits: " + why); },

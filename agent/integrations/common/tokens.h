@@ -13,10 +13,10 @@
 
 #include <boost/asio/steady_timer.hpp>
 
+#include "agent/common/strand.h"
 #include "agent/integrations/common/request_policy.h"
 #include "agent/integrations/common/secret_store.h"
 #include "agent/integrations/common/token_issuer.h"
-#include "agent/common/strand.h"
 
 namespace drover::agent {
 

@@ -144,7 +144,7 @@ void ConsulClient::renew(const Strand& strand, const client::Token&, Done done) 
 }
 
 void ConsulClient::revoke(const Strand& strand, const client::Token& token,
-                             std::function<void(Status)> done) const {
+                          std::function<void(Status)> done) const {
     call(strand, {.method = "POST", .path = "/v1/acl/logout", .token = token.secret()},
          [done = std::move(done)](const Result<http::Response>& answer) {
              // Refused: Consul does not know it any more.

@@ -39,7 +39,7 @@ class ConsulClient final : public IntegrationClient, public TokenIssuer {
     void login(const Strand& strand, const Login& login, Done done) const override;
     void renew(const Strand& strand, const client::Token& token, Done done) const override;
     void revoke(const Strand& strand, const client::Token& token,
-                   std::function<void(Status)> done) const override;
+                std::function<void(Status)> done) const override;
 
  private:
     ConsulClient(const Options& options, const agentconfig::Consul& block, std::string cluster);

@@ -39,12 +39,12 @@ Result<IntegrationClient::Options> options_of(const agentconfig::Vault& block) {
     const auto name = cluster_of(block);
     const auto shown = name == kDefaultCluster ? "Vault" : fmt::format("Vault {:?}", name);
     IntegrationClient::Options options{.name = shown,
-                               .component = "client.vault",
-                               .while_away = "tasks that need it wait, those that run go on",
-                               .url = {},
-                               .token_header = "X-Vault-Token",
-                               .timeout_ns = kTimeoutNs,
-                               .error_of = said_errors};
+                                       .component = "client.vault",
+                                       .while_away = "tasks that need it wait, those that run go on",
+                                       .url = {},
+                                       .token_header = "X-Vault-Token",
+                                       .timeout_ns = kTimeoutNs,
+                                       .error_of = said_errors};
     options.headers.emplace_back("X-Vault-Request", "true");
     options.http.tls = {.ca_file = block.ca_file(),
                         .ca_dir = block.ca_path(),
@@ -152,7 +152,7 @@ void VaultClient::renew_secret(const Strand& strand, const client::Token& token,
 }
 
 void VaultClient::revoke(const Strand& strand, const client::Token& token,
-                            std::function<void(Status)> done) const {
+                         std::function<void(Status)> done) const {
     call(strand,
          {.method = "POST",
           .path = "/v1/auth/token/revoke-self",

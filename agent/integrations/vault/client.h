@@ -26,7 +26,7 @@ class VaultClient final : public IntegrationClient, public TokenIssuer {
     void renew_secret(const Strand& strand, const client::Token& token, const client::HeldAnswer& secret,
                       LeaseDone done) const override;
     void revoke(const Strand& strand, const client::Token& token,
-                   std::function<void(Status)> done) const override;
+                std::function<void(Status)> done) const override;
 
     // The namespace's header; none for the one at the top.
     static http::Headers in_space(const std::string& space);

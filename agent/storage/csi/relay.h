@@ -2,8 +2,8 @@
 // CsiRelay: while a plugin here can be asked by the leader, polls the servers for such calls, makes them, and
 // brings the answers. A call that is lost on the way fails at the leader, where somebody repeats it.
 #pragma once
-#include "agent/storage/csi/mounts.h"
 #include "agent/common/plugin_calls.h"
+#include "agent/storage/csi/mounts.h"
 #include "proto/cluster/csi.pb.h"
 
 namespace drover::agent {

@@ -19,8 +19,8 @@ void notify_task(TaskControl& control, std::weak_ptr<LifecycleHook> hook, const 
         if (!control.record().restart_requested()) control.restart(change.reason, false);
         return;
     }
-    auto done =
-        callback_on(control.strand(), std::move(hook), [&control, change](LifecycleHook&, const Status& sent) {
+    auto done = callback_on(
+        control.strand(), std::move(hook), [&control, change](LifecycleHook&, const Status& sent) {
             if (!sent && plugin_lost(sent.error())) return;
             for (const auto& [key, time] : change.pending) task_store(control).acknowledge(key, time);
             if (!sent)

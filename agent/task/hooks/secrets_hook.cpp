@@ -20,8 +20,8 @@
 namespace drover::agent {
 namespace {
 
-using templates::DependencyData;
 using templates::Dependency;
+using templates::DependencyData;
 
 constexpr auto kAskAgain = std::chrono::seconds(2);
 
@@ -37,7 +37,8 @@ const model::MapValue* part(const model::MapValue& map, const char* name) {
 }
 
 // What the answer holds: a variable's items; of Vault the data, which KV version 2 has one level deeper.
-Result<std::map<std::string, std::string>> values_of(const Dependency& question, const DependencyData& answer) {
+Result<std::map<std::string, std::string>> values_of(const Dependency& question,
+                                                     const DependencyData& answer) {
     auto json = model::json::parse_value(answer.text);
     if (!json) return std::move(json).error();
     const bool of_vault = question.kind == Dependency::Kind::VaultSecret;
@@ -67,7 +68,7 @@ bool chooses_code(std::string_view name) {
 }
 
 Result<oneshot::StringMap> plugin_environment(const model::Secret& block, const model::Allocation& alloc,
-                                          const TaskEnv& env) {
+                                              const TaskEnv& env) {
     oneshot::StringMap out;
     for (const auto& [name, value] : block.env()) {
         if (name.empty() || name.find_first_of(std::string_view("=\0", 2)) != std::string::npos)
@@ -112,12 +113,11 @@ class SecretsHook final : public LifecycleHook, public std::enable_shared_from_t
         for (const auto& block : context.task->secrets())
             if (!is_of_plugin(block)) missing_[question_of(block, context)].insert(block.name());
         if (missing_.empty()) return ask_plugins_from(0);
-        follower_ =
-            follow_for_task(control_, SourceUse::SecretBlocks,
-                            [weak = weak_from_this()](const Dependency& question, Result<DependencyData> answer) {
-                                if (const auto self = weak.lock())
-                                    self->answered(question, std::move(answer));
-                            });
+        follower_ = follow_for_task(
+            control_, SourceUse::SecretBlocks,
+            [weak = weak_from_this()](const Dependency& question, Result<DependencyData> answer) {
+                if (const auto self = weak.lock()) self->answered(question, std::move(answer));
+            });
         for (const auto& [question, names] : missing_) follower_->follow(question);
     }
     void cancel() override { finish(make_error(Code::Cancelled, "the task is to end")); }
@@ -125,16 +125,17 @@ class SecretsHook final : public LifecycleHook, public std::enable_shared_from_t
  private:
     static Dependency question_of(const model::Secret& block, const TaskContext& context) {
         const auto path = interpolate(block.path(), context.env);
-        if (block.provider() == "vault") return Dependency{.kind = Dependency::Kind::VaultSecret, .name = path};
+        if (block.provider() == "vault")
+            return Dependency{.kind = Dependency::Kind::VaultSecret, .name = path};
         const auto& config = block.config().fields();
         const auto space = config.find("namespace");
         const auto& own = context.alloc->namespace_();
         return Dependency{.kind = Dependency::Kind::Variable,
-                        .name = path,
-                        .place = space != config.end() ? space->second.string_value()
-                                 : own.empty()         ? "default"
-                                                       : own,
-                        .region = context.region};
+                          .name = path,
+                          .place = space != config.end() ? space->second.string_value()
+                                   : own.empty()         ? "default"
+                                                         : own,
+                          .region = context.region};
     }
 
     // Loads the values of the last start under an earlier agent, in case a source is unreachable now.
@@ -164,7 +165,8 @@ class SecretsHook final : public LifecycleHook, public std::enable_shared_from_t
             known_[question] = std::move(*values);
         } else if (!known) {
             if (!answer) return wait(question, answer.error().message());
-            return wait(question, answer->state == DependencyData::State::Unknown ? answer->text : "there is none");
+            return wait(question,
+                        answer->state == DependencyData::State::Unknown ? answer->text : "there is none");
         }
         missing_.erase(found);
         if (missing_.empty()) ask_plugins_from(0);

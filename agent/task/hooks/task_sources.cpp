@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/task/hooks/task_sources.h"
 
-#include "agent/integrations/consul/client.h"
 #include "agent/integrations/common/tokens.h"
+#include "agent/integrations/consul/client.h"
+#include "agent/integrations/vault/client.h"
 #include "agent/task/hooks/hook.h"
 #include "agent/task/hooks/notify.h"
 #include "agent/task/runner_context.h"
 #include "agent/templates/secret_values.h"
 #include "agent/templates/vault_source.h"
-#include "agent/integrations/vault/client.h"
 #include "base/clock.h"
 #include "model/own_variables.h"
 #include "proto/agent/config.pb.h"
@@ -31,8 +31,9 @@ std::shared_ptr<VaultSource> vault_of(TaskControl& control, SourceUse use) {
 
 }  // namespace
 
-std::shared_ptr<DependencyWatcher> follow_for_task(TaskControl& control, SourceUse use, DependencyWatcher::OnResult told,
-                                          DependencyWatcher::FileVersion version) {
+std::shared_ptr<DependencyWatcher> follow_for_task(TaskControl& control, SourceUse use,
+                                                   DependencyWatcher::OnResult told,
+                                                   DependencyWatcher::FileVersion version) {
     const auto& context = *control.context();
     const auto& alloc = *context.alloc;
     const auto& agent = control.agent();
@@ -48,17 +49,18 @@ std::shared_ptr<DependencyWatcher> follow_for_task(TaskControl& control, SourceU
         return token ? token->secret() : std::string();
     };
     auto record_secrets = [store = task_store(control), told = std::move(told)](
-                              const templates::Dependency& question, Result<templates::DependencyData> answer) {
+                              const templates::Dependency& question,
+                              Result<templates::DependencyData> answer) {
         if (answer) store.redact(secret_source(question), secret_values(question, *answer));
         told(question, std::move(answer));
     };
     return std::make_shared<DependencyWatcher>(
         control.strand(), agent.pool,
         DependencyWatcher::Sources{.cluster = agent.cluster,
-                          .consul = find_consul(agent.consuls, context.consul_cluster()),
-                          .consul_token = std::move(consul_token),
-                          .vault = vault_of(control, use),
-                          .consul_max_stale_ns = context.client->template_().max_stale()},
+                                   .consul = find_consul(agent.consuls, context.consul_cluster()),
+                                   .consul_token = std::move(consul_token),
+                                   .vault = vault_of(control, use),
+                                   .consul_max_stale_ns = context.client->template_().max_stale()},
         std::move(identity), std::move(version), std::move(record_secrets));
 }
 

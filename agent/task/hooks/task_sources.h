@@ -12,7 +12,8 @@ class TaskControl;
 enum class SourceUse { Templates, SecretBlocks };
 
 // Of the start under way, or the last one. `version`: of files, for templates.
-std::shared_ptr<DependencyWatcher> follow_for_task(TaskControl& control, SourceUse use, DependencyWatcher::OnResult told,
-                                          DependencyWatcher::FileVersion version = nullptr);
+std::shared_ptr<DependencyWatcher> follow_for_task(TaskControl& control, SourceUse use,
+                                                   DependencyWatcher::OnResult told,
+                                                   DependencyWatcher::FileVersion version = nullptr);
 
 }  // namespace drover::agent

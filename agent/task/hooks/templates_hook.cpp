@@ -158,7 +158,8 @@ class TemplatesHook final : public LifecycleHook, public std::enable_shared_from
             std::exchange(task_, std::make_shared<const TemplateTask>(task_of(*control_.context())));
         const bool new_token = before && before->variable("VAULT_TOKEN") != task_->variable("VAULT_TOKEN");
         step(watch_event::Ended{});
-        step(watch_event::Begin{.force = force, .written = inherited_, .new_environment = force_ || new_token});
+        step(watch_event::Begin{
+            .force = force, .written = inherited_, .new_environment = force_ || new_token});
     }
     void cancel() override { finish(make_error(Code::Cancelled, "the task is to end")); }
     void running() override {

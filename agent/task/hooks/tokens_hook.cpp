@@ -5,13 +5,13 @@
 #include <boost/asio/thread_pool.hpp>
 
 #include "agent/allocdir/task_files.h"
-#include "agent/integrations/consul/client.h"
 #include "agent/integrations/common/token_renewer.h"
+#include "agent/integrations/consul/client.h"
 #include "agent/task/events.h"
 #include "agent/task/hooks/hook.h"
 #include "agent/task/hooks/notify.h"
-#include "agent/task/sign_identity.h"
 #include "agent/task/runner_context.h"
+#include "agent/task/sign_identity.h"
 #include "base/clock.h"
 
 namespace drover::agent {
@@ -80,18 +80,18 @@ class TokenHook final : public LifecycleHook, public std::enable_shared_from_thi
         life_ = std::make_shared<TokenRenewer>(
             control_.strand(), std::move(plan),
             TokenRenewer::Callbacks{.given =
-                                [weak](const client::Token& token) {
-                                    if (const auto self = weak.lock()) self->given(token);
-                                },
-                            .waits =
-                                [weak](const std::string& why) {
-                                    if (const auto self = weak.lock()) self->waits(why);
-                                },
-                            .refused =
-                                [weak](Error why) {
-                                    if (const auto self = weak.lock())
-                                        self->finish(std::move(why).with_retry(Retry::Yes));
-                                }});
+                                        [weak](const client::Token& token) {
+                                            if (const auto self = weak.lock()) self->given(token);
+                                        },
+                                    .waits =
+                                        [weak](const std::string& why) {
+                                            if (const auto self = weak.lock()) self->waits(why);
+                                        },
+                                    .refused =
+                                        [weak](Error why) {
+                                            if (const auto self = weak.lock())
+                                                self->finish(std::move(why).with_retry(Retry::Yes));
+                                        }});
         return *life_;
     }
     void waits(const std::string& why) {

@@ -2,9 +2,9 @@
 // The group's volumes, at the places where the task's volume_mount blocks want them: directories that the
 // operator named in the client's configuration, or those that the scheduler gave to the allocation.
 #include "agent/storage/csi/mounts.h"
-#include "agent/task/hooks/hook.h"
 #include "agent/storage/volumes/volume_access.h"
 #include "agent/storage/volumes/volume_plugins.h"
+#include "agent/task/hooks/hook.h"
 #include "base/files.h"
 #include "model/volumes.h"
 #include "proto/agent/config.pb.h"

@@ -4,13 +4,13 @@
 #include <algorithm>
 #include <set>
 
+#include "api/discovery/catalog_cache.h"
+#include "api/discovery/consul/view.h"
+#include "api/discovery/limits.h"
 #include "api/server/exchange.h"
 #include "base/clock.h"
 #include "base/strings.h"
 #include "base/version.h"
-#include "api/discovery/consul/view.h"
-#include "api/discovery/catalog_cache.h"
-#include "api/discovery/limits.h"
 #include "model/filter.h"
 #include "model/json/json.h"
 #include "model/status.h"

@@ -4,10 +4,10 @@
 #include <gtest/gtest.h>
 #include <resolv.h>
 
-#include "base/strings.h"
 #include "api/discovery/dns/message.h"
 #include "api/discovery/dns/resolve.h"
 #include "api/discovery/testing/fake_cluster.h"
+#include "base/strings.h"
 
 namespace drover::discovery::dns {
 namespace {

@@ -3,8 +3,8 @@
 
 #include <map>
 
-#include "base/strings.h"
 #include "api/discovery/limits.h"
+#include "base/strings.h"
 
 namespace drover::discovery::dns {
 namespace {

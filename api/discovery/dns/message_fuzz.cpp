@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Anyone who reaches the port sends questions: reading and answering one must neither crash nor hang, and the
 // answer must fit.
-#include "base/result.h"
 #include "api/discovery/dns/message.h"
 #include "api/discovery/dns/resolve.h"
+#include "base/result.h"
 #include "proto/cluster/cluster.pb.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {

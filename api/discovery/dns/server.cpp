@@ -12,8 +12,8 @@
 #include <boost/asio/read.hpp>
 #include <boost/asio/write.hpp>
 
-#include "base/log.h"
 #include "api/discovery/limits.h"
+#include "base/log.h"
 
 namespace drover::discovery::dns {
 namespace {

@@ -20,8 +20,9 @@ Result<OidcDiscovery> read_discovery(const std::string& url, const std::string& 
     const auto said = jwt::Claims::parse(text, nullptr, false);
     if (!said.is_object())
         return make_error(Code::Aborted, "{}: the provider's answer is no JSON object", url);
-    OidcDiscovery out{string_claim(said, "issuer"), string_claim(said, "jwks_uri"), string_claim(said, "authorization_endpoint"),
-                  string_claim(said, "token_endpoint"), string_claim(said, "userinfo_endpoint")};
+    OidcDiscovery out{string_claim(said, "issuer"), string_claim(said, "jwks_uri"),
+                      string_claim(said, "authorization_endpoint"), string_claim(said, "token_endpoint"),
+                      string_claim(said, "userinfo_endpoint")};
     const auto without_slash = [](std::string_view address) {
         return address.ends_with('/') ? address.substr(0, address.size() - 1) : address;
     };
@@ -47,7 +48,8 @@ void read_keys(IdentityProviders& providers, const std::string& url, const std::
         });
 }
 
-void trusted_keys(IdentityProviders& providers, const AuthMethodPtr& method, int64_t age_ns, ResultCallback<Trusted> done) {
+void trusted_keys(IdentityProviders& providers, const AuthMethodPtr& method, int64_t age_ns,
+                  ResultCallback<Trusted> done) {
     const auto& config = method->config();
     const auto& pems = config.jwt_validation_pub_keys();
     if (!pems.empty()) {
@@ -56,11 +58,12 @@ void trusted_keys(IdentityProviders& providers, const AuthMethodPtr& method, int
     }
     if (!config.jwks_url().empty())
         return read_keys(providers, config.jwks_url(), config.jwks_ca_cert(), age_ns, "", std::move(done));
-    discover(providers, method,
-             [&providers, ca = discovery_ca(config), age_ns, done = std::move(done)](Result<OidcDiscovery> said) {
-                 if (!said) return done(std::move(said).error());
-                 read_keys(providers, said->keys, ca, age_ns, said->issuer, done);
-             });
+    discover(
+        providers, method,
+        [&providers, ca = discovery_ca(config), age_ns, done = std::move(done)](Result<OidcDiscovery> said) {
+            if (!said) return done(std::move(said).error());
+            read_keys(providers, said->keys, ca, age_ns, said->issuer, done);
+        });
 }
 
 bool is_for(const jwt::Claims& claims, const std::vector<std::string>& audiences) {
@@ -117,8 +120,8 @@ void discover(IdentityProviders& providers, const AuthMethodPtr& method, ResultC
                    });
 }
 
-void verify_jwt(IdentityProviders& providers, Runtime& runtime, const AuthMethodPtr& method, std::string token,
-                 std::vector<std::string> audiences, ResultCallback<jwt::Claims> done) {
+void verify_jwt(IdentityProviders& providers, Runtime& runtime, const AuthMethodPtr& method,
+                std::string token, std::vector<std::string> audiences, ResultCallback<jwt::Claims> done) {
     const auto check = [&runtime, method, token = std::move(token),
                         audiences = std::move(audiences)](const Trusted& trusted) {
         return believe(method->config(), trusted, token, audiences, runtime.unix_now());

@@ -19,12 +19,12 @@ struct OidcDiscovery {
     bool secret_in_body = false;                        // it takes the client's secret nowhere else
 };
 std::string discovery_ca(const model::ACLAuthMethodConfig& config);  // of the provider's own certificate
-std::string string_claim(const jwt::Claims& object, const char* name);    // empty when there is none
+std::string string_claim(const jwt::Claims& object, const char* name);  // empty when there is none
 void discover(IdentityProviders& providers, const AuthMethodPtr& method, ResultCallback<OidcDiscovery> done);
 
 // The claims. Unauthenticated: not believed; Aborted: its keys cannot be had. It must be for one of
 // the method's audiences, and for one of these, where there are any.
-void verify_jwt(IdentityProviders& providers, Runtime& runtime, const AuthMethodPtr& method, std::string token,
-                 std::vector<std::string> audiences, ResultCallback<jwt::Claims> done);
+void verify_jwt(IdentityProviders& providers, Runtime& runtime, const AuthMethodPtr& method,
+                std::string token, std::vector<std::string> audiences, ResultCallback<jwt::Claims> done);
 
 }  // namespace drover::server

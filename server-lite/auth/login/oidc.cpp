@@ -157,8 +157,8 @@ void oidc_url(Core& core, const AuthMethodPtr& method, const cluster::OidcUrlReq
                          if (!key) return done(key.error());
                          const auto verifier = core.runtime.new_uuid() + core.runtime.new_uuid();
                          const auto until = core.runtime.unix_now() + kAwayNs;
-                         const auto sealed = core.keyring->encrypt(*key, fmt::format("{} {}", until, verifier),
-                                                                about_login(request));
+                         const auto sealed = core.keyring->encrypt(
+                             *key, fmt::format("{} {}", until, verifier), about_login(request));
                          if (!sealed) return done(sealed.error());
                          done(url_of_login(provider, method->config(), request, verifier,
                                            *key + "." + base64_url(*sealed)));
@@ -184,8 +184,8 @@ void oidc_complete(Core& core, const AuthMethodPtr& method, const cluster::OidcC
             auto more = add_user_info(providers, provider, method->config(), access, *claims);
             more ? done(std::move(claims)) : done(std::move(more).error());
         };
-        verify_jwt(providers, core.runtime, method, string_claim(*tokens, "id_token"), {config.oidc_client_id()},
-                    then);
+        verify_jwt(providers, core.runtime, method, string_claim(*tokens, "id_token"),
+                   {config.oidc_client_id()}, then);
     };
     discover(providers, method, [&providers, go_on, done](Result<OidcDiscovery> provider) {
         if (!provider) return done(std::move(provider).error());

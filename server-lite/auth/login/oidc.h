@@ -3,8 +3,8 @@
 // when somebody comes back from there travels with them, sealed by a root key: a server remembers nothing, so
 // a login goes on when its leader is lost, and nobody can fill the memory with logins that never end.
 #pragma once
-#include "server-lite/leader/core.h"
 #include "server-lite/auth/login/jwt_verifier.h"
+#include "server-lite/leader/core.h"
 
 namespace drover::cluster {
 class OidcCompleteRequest;

@@ -14,7 +14,8 @@ constexpr size_t kDocumentsMax = 64;
 
 }  // namespace
 
-IdentityProviders::IdentityProviders(Runtime& runtime) : runtime_(runtime), pool_(runtime.pool(kProviderThreads)) {}
+IdentityProviders::IdentityProviders(Runtime& runtime)
+    : runtime_(runtime), pool_(runtime.pool(kProviderThreads)) {}
 
 IdentityProviders::~IdentityProviders() {
     stop();

@@ -10,8 +10,8 @@
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/access.pb.h"
-#include "server-lite/fsm/apply_access.h"
 #include "server-lite/endpoints/acl/access_parts.h"
+#include "server-lite/fsm/apply_access.h"
 
 namespace drover::server {
 namespace {

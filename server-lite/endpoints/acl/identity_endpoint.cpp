@@ -5,8 +5,8 @@
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/identities.pb.h"
-#include "server-lite/leader/term.h"
 #include "server-lite/endpoints/endpoints.h"
+#include "server-lite/leader/term.h"
 
 namespace drover::server {
 namespace {

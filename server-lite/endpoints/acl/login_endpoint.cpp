@@ -212,10 +212,10 @@ void jwt_login(Core& core, const cluster::JwtLoginRequest& r, Then<TokenResponse
     if (!method) return done(method.error());
     if (r.token().empty()) return done(invalid("LoginToken is missing"));
     verify_jwt(*core.providers, core.runtime, *method, r.token(), {},
-                [&core, method = *method, write = r.write(),
-                 done = std::move(done)](const Result<jwt::Claims>& claims) {
-                    claims ? give_token(core, *method, write, *claims, done) : done(claims.error());
-                });
+               [&core, method = *method, write = r.write(),
+                done = std::move(done)](const Result<jwt::Claims>& claims) {
+                   claims ? give_token(core, *method, write, *claims, done) : done(claims.error());
+               });
 }
 
 Status check_redirect(const model::ACLAuthMethod& method, const std::string& uri, const std::string& nonce) {

@@ -3,9 +3,9 @@
 #include <gtest/gtest.h>
 
 #include "model/server_fields.h"
+#include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/fsm/apply.h"
 #include "server-lite/fsm/apply_access.h"
-#include "server-lite/endpoints/job/job_admission.h"
 
 namespace drover::server {
 namespace {

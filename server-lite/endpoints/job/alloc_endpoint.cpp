@@ -2,9 +2,9 @@
 // The Alloc service, and the question whose turn it is to restart.
 #include "model/status.h"
 #include "proto/cluster/restart.pb.h"
-#include "server-lite/leader/term.h"
-#include "server-lite/endpoints/node/client_allocs.h"
 #include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/node/client_allocs.h"
+#include "server-lite/leader/term.h"
 #include "server-lite/scheduler/disconnect.h"
 
 namespace drover::server {
@@ -76,7 +76,8 @@ void register_alloc_endpoints(Endpoints& e) {
             return record->brief.modify_index;
         });
     e.list<AllocListRequest, AllocListResponse>(
-        "Alloc.List", {TableId::Allocs}, [&e](const auto& r, const State& s, const ListFilter& sight, auto& out) {
+        "Alloc.List", {TableId::Allocs},
+        [&e](const auto& r, const State& s, const ListFilter& sight, auto& out) {
             return alloc_list(r, s, sight, e.onlooker(r.query(), s), out);
         });
     e.poll<AllocGetManyRequest, AllocGetManyResponse>(

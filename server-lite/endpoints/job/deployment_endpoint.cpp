@@ -3,8 +3,8 @@
 // in eval_endpoint.cpp.
 #include "model/status.h"
 #include "proto/cluster/rollouts.pb.h"
-#include "server-lite/leader/term.h"
 #include "server-lite/endpoints/endpoints.h"
+#include "server-lite/leader/term.h"
 #include "server-lite/scheduler/multiregion.h"
 #include "server-lite/state/canaries.h"
 

@@ -5,8 +5,8 @@
 #include "model/status.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/dispatch.pb.h"
-#include "server-lite/leader/periodic_dispatcher.h"
 #include "server-lite/endpoints/endpoints.h"
+#include "server-lite/leader/periodic_dispatcher.h"
 
 namespace drover::server {
 namespace {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Eval service, and reading deployments.
 #include "model/status.h"
-#include "server-lite/leader/term.h"
 #include "server-lite/endpoints/endpoints.h"
+#include "server-lite/leader/term.h"
 
 namespace drover::server {
 namespace {
@@ -62,8 +62,8 @@ Status list_whole(const Table<std::shared_ptr<const T>>& table, const cluster::Q
     return walked ? page.status() : walked;
 }
 
-Status eval_list(const Endpoints& e, const cluster::EvalListRequest& r, const State& s, const ListFilter& sight,
-                 cluster::EvalListResponse& out) {
+Status eval_list(const Endpoints& e, const cluster::EvalListRequest& r, const State& s,
+                 const ListFilter& sight, cluster::EvalListResponse& out) {
     DROVER_CHECK(check_id_prefix(r.query(), "eval"));
     const auto onlooker = e.onlooker(r.query(), s);
     const auto shown = [&](const EvalPtr& eval) -> EvalPtr {
@@ -78,8 +78,8 @@ Status eval_list(const Endpoints& e, const cluster::EvalListRequest& r, const St
                       [&](const model::Evaluation& eval) { *out.add_evals() = eval; });
 }
 
-Status eval_count(const Endpoints& e, const cluster::EvalListRequest& r, const State& s, const ListFilter& sight,
-                  cluster::EvalCountResponse& out) {
+Status eval_count(const Endpoints& e, const cluster::EvalListRequest& r, const State& s,
+                  const ListFilter& sight, cluster::EvalCountResponse& out) {
     cluster::EvalListResponse list;
     DROVER_CHECK(eval_list(e, r, s, sight, list));
     out.set_count(list.evals_size());

@@ -111,7 +111,8 @@ Status admit(Core& core, const State& state, Job& job, const cluster::WriteOptio
                           job.id(), job.region(), core.region);
     auto notes = model::job_warnings(job);
     model::canonicalize(job, defaults_of(core, state, job.namespace_()));
-    note_unmet_requirements(state, job, Redactor(core.callers, state, write.auth_token()).reads_nodes(), notes);
+    note_unmet_requirements(state, job, Redactor(core.callers, state, write.auth_token()).reads_nodes(),
+                            notes);
     warnings = notes.empty() ? "" : model::format_warnings(notes);
     if (job.id().size() > kJobIdBytesMax)
         return make_error(Code::InvalidArgument, "job ID has {} bytes, at most {} are allowed",

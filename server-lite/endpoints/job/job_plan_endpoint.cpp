@@ -6,10 +6,10 @@
 #include "model/status.h"
 #include "model/validate.h"
 #include "proto/agent/config.pb.h"
-#include "server-lite/fsm/apply.h"
 #include "server-lite/endpoints/endpoints.h"
 #include "server-lite/endpoints/job/job_admission.h"
 #include "server-lite/endpoints/operator/namespace_admission.h"
+#include "server-lite/fsm/apply.h"
 #include "server-lite/scheduler/multiregion.h"
 #include "server-lite/scheduler/scheduler.h"
 #include "server-lite/scheduler/unmet.h"
@@ -104,8 +104,8 @@ void job_validate(Core& core, const cluster::JobValidateRequest& request,
     keep_parent(*state, job);
     auto notes = model::job_warnings(job);
     model::canonicalize(job, defaults_of(core, *state, job.namespace_()));
-    note_unmet_requirements(*state, job, Redactor(core.callers, *state, request.write().auth_token()).reads_nodes(),
-               notes);
+    note_unmet_requirements(
+        *state, job, Redactor(core.callers, *state, request.write().auth_token()).reads_nodes(), notes);
     cluster::JobValidateResponse response;
     response.set_driver_config_validated(true);
     auto errors =

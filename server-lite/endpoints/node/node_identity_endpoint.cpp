@@ -4,9 +4,9 @@
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/node_identities.pb.h"
 #include "server-lite/auth/node_tokens.h"
-#include "server-lite/leader/term.h"
 #include "server-lite/endpoints/endpoints.h"
 #include "server-lite/endpoints/node/node_admission.h"
+#include "server-lite/leader/term.h"
 #include "server-lite/scheduler/disconnect.h"
 
 namespace drover::server {

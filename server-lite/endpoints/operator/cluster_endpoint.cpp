@@ -8,9 +8,9 @@
 #include "ports/metrics.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/regions.pb.h"
+#include "server-lite/endpoints/endpoints.h"
 #include "server-lite/leader/term.h"
 #include "server-lite/membership/members.h"
-#include "server-lite/endpoints/endpoints.h"
 #include "server-lite/rpc/servers.h"
 
 namespace drover::server {
@@ -176,7 +176,8 @@ void node_status_metrics(const State& state, cluster::MetricsResponse& out) {
     for (const auto& [status, count] : by_status) gauge(out, "nomad.nodes", {{"status", status}}, count);
 }
 
-void name_readable_namespaces(const State& state, const acl::Permissions& rights, cluster::MetricsResponse& out) {
+void name_readable_namespaces(const State& state, const acl::Permissions& rights,
+                              cluster::MetricsResponse& out) {
     static const auto kRead = acl::RequiredCapability::parse("read-job").value();
     state.namespaces.each([&](std::string_view, const RowPtr<Namespaces>& one) {
         if (rights.may(kRead, one->name()))

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Keyring service: what operators see of the root keys, and do to them.
 #include "proto/cluster/root_keys.pb.h"
-#include "server-lite/leader/term.h"
 #include "server-lite/endpoints/endpoints.h"
+#include "server-lite/leader/term.h"
 
 namespace drover::server {
 namespace {

@@ -4,9 +4,9 @@
 #include "base/strings.h"
 #include "model/status.h"
 #include "proto/cluster/namespaces.pb.h"
-#include "server-lite/membership/members.h"
 #include "server-lite/endpoints/acl/access_parts.h"
 #include "server-lite/endpoints/operator/namespace_admission.h"
+#include "server-lite/membership/members.h"
 #include "server-lite/scheduler/quota_headroom.h"
 
 namespace drover::server {
@@ -152,7 +152,8 @@ void register_namespace_endpoints(Endpoints& e) {
 
     const std::vector quotas = {TableId::Quotas, TableId::Namespaces};
     e.list<ListRequest, QuotaListResponse>(
-        "Quotas.List", quotas, [](const auto& r, const State& s, const ListFilter& sight, auto& out) -> Status {
+        "Quotas.List", quotas,
+        [](const auto& r, const State& s, const ListFilter& sight, auto& out) -> Status {
             each_quota(s, sight, r.query().prefix(), [&](const auto& quota) { *out.add_quotas() = quota; });
             return {};
         });

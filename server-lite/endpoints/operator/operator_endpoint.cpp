@@ -5,9 +5,9 @@
 #include "model/feature_level.h"
 #include "proto/cluster/operator.pb.h"
 #include "proto/raft/command.pb.h"
+#include "server-lite/endpoints/endpoints.h"
 #include "server-lite/leader/term.h"
 #include "server-lite/membership/members.h"
-#include "server-lite/endpoints/endpoints.h"
 
 namespace drover::server {
 namespace {

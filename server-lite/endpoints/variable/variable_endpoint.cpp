@@ -4,9 +4,9 @@
 #include "base/uuid.h"
 #include "model/own_variables.h"
 #include "model/status.h"
-#include "server-lite/leader/term.h"
 #include "server-lite/endpoints/endpoints.h"
 #include "server-lite/endpoints/variable/variable_admission.h"
+#include "server-lite/leader/term.h"
 
 namespace drover::server {
 namespace {
@@ -259,7 +259,9 @@ Result<uint64_t> of_task(Core& core, const cluster::TaskVariablesRequest& r, con
         cluster::ListRequest request;
         request.mutable_query()->set_prefix(r.prefix());
         cluster::VariableListResponse listed;
-        DROVER_CHECK(list(request, s, ListFilter(task, *acl::RequiredCapability::parse(right_of("Variable.List")), ns), listed));
+        DROVER_CHECK(list(request, s,
+                          ListFilter(task, *acl::RequiredCapability::parse(right_of("Variable.List")), ns),
+                          listed));
         for (const auto& meta : listed.variables()) *out.add_variables() = without_items(meta);
     } else {
         for (const auto& key : requested_keys(r, s)) {

@@ -3,9 +3,9 @@
 // of it afterwards; when a leader is lost in between, the same request finds what the plugin has done.
 #include "base/uuid.h"
 #include "model/csi.h"
-#include "server-lite/leader/term.h"
-#include "server-lite/endpoints/volume/csi_ownership.h"
 #include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/volume/csi_ownership.h"
+#include "server-lite/leader/term.h"
 #include "server-lite/state/csi_plugins.h"
 
 namespace drover::server {

@@ -59,7 +59,8 @@ Status list_csi_volumes(const CSIQuery& r, const State& s, const ListFilter& sig
     return page.status();
 }
 
-Status list_csi_plugins(const CSIQuery& r, const State& s, const ListFilter&, cluster::CSIPluginsResponse& out) {
+Status list_csi_plugins(const CSIQuery& r, const State& s, const ListFilter&,
+                        cluster::CSIPluginsResponse& out) {
     for (auto& [id, plugin] : csi_plugins(s)) {
         if (!id.starts_with(r.query().prefix())) continue;
         plugin.clear_controllers();  // for who may read it
@@ -100,7 +101,8 @@ Result<cmd::Command> detach_by_hand(const Core& core, const cluster::CSIRequest&
 Status may_read_plugins(const Core& core, const std::string& token) {
     if (!core.callers.enabled()) return {};
     DROVER_TRY(const auto caller, core.callers.of(*core.store.snapshot(), token));
-    return caller->rights.may(acl::RequiredCapability::parse("plugin:read").value()) ? Status() : permission_denied();
+    return caller->rights.may(acl::RequiredCapability::parse("plugin:read").value()) ? Status()
+                                                                                     : permission_denied();
 }
 
 void register_csi_endpoints(Endpoints& e) {

@@ -3,8 +3,8 @@
 #include "base/uuid.h"
 #include "model/csi.h"
 #include "model/status.h"
-#include "server-lite/leader/term.h"
 #include "server-lite/endpoints/endpoints.h"
+#include "server-lite/leader/term.h"
 
 namespace drover::server {
 namespace {

@@ -2,8 +2,8 @@
 #include "server-lite/endpoints/volume/csi_ownership.h"
 
 #include "model/csi.h"
-#include "server-lite/leader/term.h"
 #include "server-lite/endpoints/endpoints.h"
+#include "server-lite/leader/term.h"
 #include "server-lite/state/csi_plugins.h"
 
 namespace drover::server {

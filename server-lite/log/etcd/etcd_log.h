@@ -16,10 +16,10 @@
 #include <string>
 
 #include "proto/etcd/log.pb.h"
+#include "server-lite/log/consensus.h"
 #include "server-lite/log/etcd/client.h"
 #include "server-lite/log/etcd/keys.h"
 #include "server-lite/log/etcd/lease.h"
-#include "server-lite/log/consensus.h"
 #include "server-lite/log/log_thread.h"
 
 namespace drover::server::etcd {

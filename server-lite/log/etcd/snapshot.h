@@ -3,9 +3,9 @@
 // missing or damaged is found out by the stream's checksum.
 #pragma once
 #include "proto/etcd/log.pb.h"
+#include "server-lite/log/consensus.h"
 #include "server-lite/log/etcd/client.h"
 #include "server-lite/log/etcd/keys.h"
-#include "server-lite/log/consensus.h"
 
 namespace drover::server::etcd {
 

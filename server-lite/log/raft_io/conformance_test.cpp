@@ -22,10 +22,10 @@
 #include <thread>
 
 #include "base/clock.h"
-#include "server-lite/testing/etcd_fixture.h"
-#include "server-lite/testing/log_fixture.h"
 #include "server-lite/log/raft_io/raft_log.h"
+#include "server-lite/testing/etcd_fixture.h"
 #include "server-lite/testing/faulty_log.h"
+#include "server-lite/testing/log_fixture.h"
 
 namespace drover::server::raft {
 namespace {

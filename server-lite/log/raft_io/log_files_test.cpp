@@ -6,9 +6,9 @@
 #include <unistd.h>
 
 #include "base/files.h"
-#include "server-lite/testing/log_fixture.h"
 #include "server-lite/log/raft_io/raft_log.h"
 #include "server-lite/log/raft_io/snapshot_file.h"
+#include "server-lite/testing/log_fixture.h"
 
 namespace drover::server::raft {
 namespace {

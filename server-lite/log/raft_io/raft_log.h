@@ -10,10 +10,10 @@
 #include <set>
 #include <string>
 
+#include "server-lite/log/log_thread.h"
 #include "server-lite/log/raft/core.h"
 #include "server-lite/log/raft_io/network.h"
 #include "server-lite/log/raft_io/raft_store.h"
-#include "server-lite/log/log_thread.h"
 #include "server-lite/runtime/runtime.h"
 
 namespace drover::server::raft {

@@ -10,8 +10,8 @@
 
 #include "base/log.h"
 #include "proto/raft/peer.grpc.pb.h"
-#include "server-lite/testing/log_fixture.h"
 #include "server-lite/log/raft_io/wire.h"
+#include "server-lite/testing/log_fixture.h"
 
 namespace drover::server::raft {
 namespace {

@@ -6,8 +6,8 @@
 #include <gtest/gtest.h>
 #include <sqlite3.h>
 
-#include "server-lite/testing/log_fixture.h"
 #include "server-lite/log/raft_io/snapshot_file.h"
+#include "server-lite/testing/log_fixture.h"
 
 namespace drover::server::raft {
 namespace {

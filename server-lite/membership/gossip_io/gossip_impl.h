@@ -13,10 +13,10 @@
 
 #include "base/files.h"
 #include "server-lite/membership/gossip/pool.h"
-#include "server-lite/membership/gossip_io/throttled_log.h"
 #include "server-lite/membership/gossip_io/frame.h"
 #include "server-lite/membership/gossip_io/gossip.h"
 #include "server-lite/membership/gossip_io/stream.h"
+#include "server-lite/membership/gossip_io/throttled_log.h"
 
 namespace drover::server::gossip {
 

@@ -15,9 +15,9 @@
 #include "model/status.h"
 #include "proto/cluster/scaling.pb.h"
 #include "proto/raft/command.pb.h"
-#include "server-lite/testing/server_fixture.h"
 #include "server-lite/sim/machine.h"
 #include "server-lite/sim/servers.h"
+#include "server-lite/testing/server_fixture.h"
 #include "tests/sim/cluster/checks.h"
 
 namespace drover::server::sim {
@@ -77,9 +77,9 @@ class Days {
         };
         servers_ = Servers::start(world_, std::move(options), 3, on_apply).value();
         site_.emplace(Environment{.runtime = world_,
-                           .timers = *timers_,
-                           .cluster = *servers_,
-                           .finished = [this](const std::string& name) { ++finished_[name]; }});
+                                  .timers = *timers_,
+                                  .cluster = *servers_,
+                                  .finished = [this](const std::string& name) { ++finished_[name]; }});
         for (size_t i = 0; i < kMachines; ++i) {
             auto node = simulated_node(world_, fmt::format("n{}", i), 4, 1000, 4096);
             add_simulated_driver(node, "mock");
@@ -238,7 +238,7 @@ class Days {
         (*request.mutable_target())["Group"] = "g";
         job.mutable_task_groups(0)->set_count(request.count());
         (void)servers_->call_sync<cluster::JobRegisterResponse>("Scaling.Scale",
-                                                          request);  // refused during a deployment
+                                                                request);  // refused during a deployment
     }
     void train() {
         auto job = sized_job(fmt::format("train-{}", ++releases_), "batch", 3, 40, 1500);
