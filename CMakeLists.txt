@@ -47,6 +47,11 @@ add_subdirectory(tests)
 add_subdirectory(bench)
 drover_assign_unity_groups(${PROJECT_SOURCE_DIR})
 
+if(BUILD_TESTING)
+  add_custom_target(drover_dependencies ALL COMMAND ${PROJECT_SOURCE_DIR}/tools/dependencies.py
+    COMMENT "Checking includes against cmake/modules.txt" VERBATIM)
+endif()
+
 # All tests and what they need, also where a plain build leaves them out (preset release).
 get_property(tests GLOBAL PROPERTY DROVER_TESTS)
 add_custom_target(drover_tests DEPENDS drover_product ${tests})

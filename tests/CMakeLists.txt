@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # What needs more than one room.
 drover_python_test(NAME style LABEL style SCRIPT ../tools/tidy.py TIMEOUT 60)
+drover_python_test(NAME module_dependencies LABEL style SCRIPT ../tools/dependencies_test.py)
 foreach(part support server golden conformance sim fuzz restart cluster e2e csi matrix gpu ui discovery telemetry interop compat
     isolation released)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${part}/CMakeLists.txt)
