@@ -16,10 +16,10 @@
 namespace drover::agent {
 namespace {
 
-// Of the whole node. Who waits for what another one downloads needs none.
+// Download threads for the whole node. Waiting for a shared download takes no thread.
 constexpr size_t kThreads = 16;
 
-// PATH, how the network is reached, and what the operator names.
+// Returns PATH, the proxy variables and those listed in set_environment_variables.
 std::map<std::string, std::string> environment_of(const agentconfig::Client& client) {
     std::vector<std::string> names{"http_proxy", "https_proxy", "no_proxy",
                                    "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY"};
@@ -44,7 +44,7 @@ Artifacts::Artifacts(const agentconfig::Client& client, UserPool& users, std::st
       unpacking_(
           std::make_unique<boost::asio::thread_pool>(std::max(2u, std::thread::hardware_concurrency()))),
       downloads_(std::make_unique<Downloads>(client.state_dir() + "/artifacts", boot_id, *pool_)) {
-    // Of an agent that was killed.
+    // Remove staging directories left by a crash.
     auto opened = Directory::open(staging_root_);
     if (!opened) return;
     const auto root = std::make_shared<Directory>(std::move(*opened));

@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// Artifacts: fetches what tasks want to have before they start. One for the agent; the hook `artifacts` of a
-// task asks it. From any thread, blocks nobody.
+// Fetches artifacts for the `artifacts` hook of every task on the node. Thread-safe and non-blocking.
 //
-//   parse source -> download (shared, kept) -> unpack, as nobody in particular -> into the allocation
+//   parse the source -> download (shared, cached) -> unpack in a sandbox -> move into the allocation
 //
-// Killed in between, the next agent goes on: with what was downloaded, and without what is in place.
+// A restarted agent resumes partial downloads and skips the artifacts that are already in place.
 #pragma once
 #include <functional>
 #include <map>
@@ -29,25 +28,25 @@ namespace drover::agent {
 class Downloads;
 class UserPool;
 
-// An artifact block whose variables are filled in.
+// An artifact block after variable interpolation.
 struct Artifact {
     std::string source;
     std::map<std::string, std::string> options, headers;
     std::string mode;  // "any", "file", "dir"
-    std::string path;  // where it goes, in the allocation's directory: path_in_alloc()
+    std::string path;  // destination within the allocation directory; see path_in_alloc()
     bool insecure = false;
     bool chown = false;
-    std::string name;  // how errors call it
+    std::string name;  // used in error messages
 };
 
 struct TaskArtifacts {
     std::string alloc_dir;  // <alloc_dir>/<alloc id>
     Owner owner;            // the task's user
     std::vector<Artifact> artifacts;
-    std::set<size_t> placed;       // which of them are there already
-    int64_t since_ns = INT64_MAX;  // unix: when the task's turn to start had come
+    std::set<size_t> placed;       // indexes of the artifacts that are already in place
+    int64_t since_ns = INT64_MAX;  // unix time at which the task became eligible to start
 
-    // From any thread, while the fetch is under way.
+    // Called on any thread while the fetch runs.
     std::function<void(size_t)> on_placed;
     std::function<void(const std::string&)> on_progress;  // "app.tar.gz: 45 of 100 MB"
 };
@@ -55,17 +54,17 @@ struct TaskArtifacts {
 class ArtifactFetch {
  public:
     virtual ~ArtifactFetch() = default;
-    virtual void cancel() = 0;  // it answers soon
+    virtual void cancel() = 0;  // `done` is still called
 };
 
 class Artifacts {
  public:
-    // `program` is drover-confined. Keeps the references.
+    // `program` is the path of drover-confined. `client` and `users` must outlive this object.
     Artifacts(const agentconfig::Client& client, UserPool& users, std::string program,
               const std::string& boot_id);
-    ~Artifacts();  // what is under way is given up
+    ~Artifacts();  // cancels running fetches
 
-    // `done` is called once, from any thread, with the first error: then the others were given up.
+    // Calls `done` once, on any thread. The first error cancels the task's other artifacts.
     std::shared_ptr<ArtifactFetch> fetch(TaskArtifacts wanted, std::function<void(Status)> done);
 
  private:
@@ -73,9 +72,9 @@ class Artifacts {
     const agentconfig::Client& client_;
     UserPool& users_;
     const std::string program_, staging_root_;
-    const std::map<std::string, std::string> environment_;  // what jobs may use of the agent's
+    const std::map<std::string, std::string> environment_;  // the agent's variables that fetches may use
     const std::unique_ptr<boost::asio::thread_pool> pool_;
-    // No more at once than there are cores: of a hundred that want the same, the first ones start early.
+    // One thread per core, so that when many tasks unpack at once, the first ones can start early.
     const std::unique_ptr<boost::asio::thread_pool> unpacking_;
     const std::unique_ptr<Downloads> downloads_;
     std::mutex mutex_;

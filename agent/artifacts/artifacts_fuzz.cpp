@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Fuzz target: what job files, files of checksums and servers of objects say.
+// Fuzzes the parsers of artifact sources, checksum files and S3 listings.
 #include "agent/artifacts/checksum.h"
 #include "agent/artifacts/s3.h"
 #include "agent/artifacts/source.h"

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whole artifacts, from a server of this test into the directory of an allocation, by the real
-// drover-confined, tar and git.
+// Fetches artifacts from a local server into an allocation directory, using the real drover-confined and git.
 #include "agent/artifacts/artifacts.h"
 
 #include <gtest/gtest.h>
@@ -25,7 +24,7 @@ namespace fs = std::filesystem;
 using http::testing::Peer;
 using http::testing::Server;
 
-// Archives as others make them, also those that mean no good.
+// A Python script that creates valid and malicious archives.
 constexpr const char* kMakeArchives = R"(
 import io, os, sys, tarfile, zipfile
 os.chdir(sys.argv[1])
@@ -95,7 +94,7 @@ class ArtifactsTest : public ::testing::Test {
         ASSERT_EQ(done->exit_code, 0) << done->both();
     }
 
-    // The files of web/, as any static server has them.
+    // Serves the files in web/.
     void serve(Peer& peer) const {
         for (std::string request; !(request = peer.read_request()).empty();) {
             const std::string path = split(request, ' ')[1];
@@ -158,7 +157,7 @@ TEST_F(ArtifactsTest, FilesAndArchivesOfAllKinds) {
     EXPECT_TRUE(starts_with(there("packed/good.zip"), "PK"));
     struct stat st {};
     ASSERT_EQ(::stat((dir_ + "/alloc/a1/task/local/tar.gz/app-1/bin/run").c_str(), &st), 0);
-    EXPECT_EQ(st.st_mode & 07777, 0755u);  // and no setuid
+    EXPECT_EQ(st.st_mode & 07777, 0755u);  // setuid was cleared
     EXPECT_EQ(st.st_uid, ::geteuid());
 }
 
@@ -236,7 +235,7 @@ TEST_F(ArtifactsTest, Repositories) {
     run({"/bin/sh", "-c", git});
     EXPECT_EQ(fetch("git::http://SERVER/r.git", "local/main"), "ok");
     EXPECT_EQ(there("main/sub/file"), "two\n");
-    // Killed before it was remembered: once more into the same place.
+    // Fetch into the same place again, as after a crash before the placement was recorded.
     EXPECT_EQ(fetch("git::http://SERVER/r.git", "local/main"), "ok");
     run({"/usr/bin/git", "-c", "safe.directory=*", "-C", dir_ + "/alloc/a1/task/local/main", "fsck",
          "--strict"});

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Signature 4 of Amazon's web services, for requests without a body. Pure.
+// AWS Signature Version 4 for S3 GET requests.
 #pragma once
 #include <cstdint>
 #include <string>
@@ -14,16 +14,16 @@ struct AwsKeys {
 };
 
 struct AwsRequest {
-    std::string host;                                        // as it stands in the header
+    std::string host;                                        // value of the Host header
     std::string path;                                        // unescaped: "/bucket/a key"
     std::vector<std::pair<std::string, std::string>> query;  // unescaped
-    http::Headers headers;                                   // others that are signed, too
+    http::Headers headers;                                   // additional headers to sign
 };
 
-// What the path and the query are in the request.
+// Returns the escaped path and query string.
 std::string aws_target(const AwsRequest& request);
 
-// The headers that it needs: date, hash of the (empty) body, token and signature. Good for 15 minutes.
+// Returns the date, body hash, session token and Authorization headers. They are valid for 15 minutes.
 http::Headers aws_signature(const AwsRequest& request, const AwsKeys& keys, const std::string& region,
                             int64_t now_ns);
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Checksums of downloads: as job files write them, as files of sums list them, and of a file.
+// Parses and verifies artifact checksums.
 #pragma once
 #include <string>
 #include <string_view>
@@ -15,13 +15,14 @@ struct Checksum {
     std::string text() const { return kind + ":" + hex; }
 };
 
-// "sha256:2cf2…", or only the digits: their number tells the kind.
+// Accepts "sha256:2cf2…", or bare hex digits, whose length selects the algorithm.
 Result<Checksum> parse_checksum(std::string_view text);
 
-// Out of the lines "<hex>  name", "<hex> *name" and "SHA256 (name) = <hex>", or a single <hex>.
+// Looks up `name` in a checksum file with lines "<hex> name", "<hex> *name" or "SHA256 (name) = <hex>". A
+// file with only one <hex> matches any name.
 Result<Checksum> find_checksum(std::string_view sums, const std::string& name);
 
-// Reads all of the file, whatever its position. FailedPrecondition: it is another one.
+// Hashes the whole file, regardless of its offset. Returns FailedPrecondition on a mismatch.
 Status check_file(int fd, const Checksum& expected);
 
 }  // namespace drover::agent

@@ -20,11 +20,11 @@
 namespace drover::agent {
 namespace {
 
-constexpr int kTriesMax = 5;  // one after the other in which nothing came
+constexpr int kTriesMax = 5;  // consecutive attempts without progress
 constexpr int64_t kPauseMs = 1000;
 constexpr int64_t kTellNs = kSecond;
 constexpr int64_t kAskNs = 30 * kSecond;
-constexpr uint64_t kShareOfDisk = 10;  // a tenth of what could be free is for files that nobody needs now
+constexpr uint64_t kShareOfDisk = 10;  // the cache may use a tenth of the available disk space
 
 std::string version_path(const std::string& path) {
     return path + ".version";
@@ -54,13 +54,13 @@ struct Downloads::Version {
     static Version load(const Directory& cache, const std::string& file, const std::string& boot_id) {
         Version out{.cache = cache, .path = version_path(file), .boot_id = boot_id};
         const auto lines = split(cache.read(out.path, 64 << 10).value_or(""), '\n');
-        // After a power-off nobody knows what of the file had reached the disk.
+        // Distrust the state after a reboot, because the file is never fsynced.
         if (lines.size() < 3 || lines[0] != boot_id) return out;
         out.complete = lines[1] == "complete";
         out.text = lines[2];
         return out;
     }
-    // Who has waited for longer is as well served as by asking at once.
+    // A file that completed after the task began waiting is fresh enough without revalidation.
     bool came_after(int64_t unix_ns) const {
         const auto entry = cache.find(path);
         return entry && entry->modified_ns >= unix_ns;
@@ -89,7 +89,7 @@ void Downloads::stop() {
 
 uint64_t Downloads::get(Download wanted, Progress progress, Done done) {
     const std::string sum = wanted.checksum ? wanted.checksum->text() : std::string();
-    // Both have a prefix: a file that an earlier version cached without one may be unverified.
+    // Verified downloads get a prefix too: earlier versions cached unverified files without one.
     const std::string trust = wanted.insecure ? "insecure\n" : "verified\n";
     const std::string key = templates::digest("sha256", trust + wanted.what + '\0' + sum);
     std::lock_guard lock(mutex_);
@@ -128,7 +128,7 @@ void Downloads::run(const std::shared_ptr<Flight>& flight) {
         std::map<uint64_t, Waiter> waiters;
         {
             std::lock_guard lock(mutex_);
-            // Somebody came after the last one had gone.
+            // A new request joined after the download was cancelled, so start again.
             if (!result && flight->canceller->cancelled() && !stopped_ && !flight->waiters.empty()) {
                 flight->canceller = std::make_unique<http::Canceller>();
                 continue;
@@ -154,7 +154,7 @@ Result<Downloads::File> Downloads::fetch(Flight& flight) {
             ? checksum || version.came_after(flight.wanted.wanted_since_ns) || is_unchanged(flight, version)
             : checksum && has_bytes && check_file(file.get(), *checksum).has_value();
     if (!good) {
-        if (version.complete) {  // others may still read it
+        if (version.complete) {  // use a new inode, since others may still be reading the old one
             DROVER_CHECK(cache.remove(flight.key));
             DROVER_TRY(file, cache.create(flight.key, {}));
             version.complete = false;
@@ -177,11 +177,11 @@ Result<Downloads::File> Downloads::finish(Flight& flight, UniqueFd file, Version
         version.save();
         make_room(version.cache);
     }
-    ::futimens(file.get(), nullptr);  // used now
+    ::futimens(file.get(), nullptr);  // for LRU eviction
     return std::make_shared<const UniqueFd>(std::move(file));
 }
 
-// Whether it is still what the server has.
+// Revalidates the cached file with a conditional request.
 bool Downloads::is_unchanged(Flight& flight, const Version& version) {
     if (version.text.empty()) return false;
     http::Request request = flight.wanted.request();
@@ -226,7 +226,7 @@ void Downloads::tell(Flight& flight, uint64_t here, uint64_t total) {
         if (progress) progress(here, total);
 }
 
-// Files that were not used for the longest time go first.
+// Evicts the least recently used files until the cache is within its limit.
 void Downloads::make_room(const Directory& cache) {
     struct Kept {
         int64_t used_ns;

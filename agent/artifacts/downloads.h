@@ -1,14 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Downloads: the files that artifacts of this node need, each fetched once however many tasks want it at the
-// same time, and kept for the next ones. What an agent that was killed had of a file, the next one goes on
-// with.
+// The node's download cache. Concurrent requests for a file share one download, and a restarted agent resumes
+// it.
 //
-//   <dir>/<key>           what is there of the file
-//   <dir>/<key>.version   of which boot of this machine it is, what the server calls it, "complete"
+//   <dir>/<key>           the bytes downloaded so far
+//   <dir>/<key>.version   boot ID, "complete" or "partial", and the ETag or Last-Modified value
 //
-// A file with a checksum is used again as long as it has that; others for those who have waited since before
-// it came, and then only when the server says that they are still the same. Tasks never get these files, but
-// copies.
+// A cached file is reused if it has a checksum, if it arrived while the task was already waiting, or if the
+// server reports it unchanged. Tasks receive copies, never the cached file.
 #pragma once
 #include <cstdint>
 #include <functional>
@@ -28,29 +26,29 @@
 namespace drover::agent {
 
 struct Download {
-    std::string what;  // all that the bytes depend on: address, headers, keys; equal ones share a file
-    std::function<http::Request()> request;  // made for each try, for signatures grow old
-    bool insecure = false;                   // whoever answers there is believed
+    std::string what;  // everything that the content depends on: URL, headers and credentials
+    std::function<http::Request()> request;  // called for each attempt, since signatures expire
+    bool insecure = false;                   // skips TLS certificate verification
     std::optional<Checksum> checksum;
-    int64_t wanted_since_ns = INT64_MAX;  // unix
+    int64_t wanted_since_ns = INT64_MAX;  // unix time
     uint64_t bytes_max = UINT64_MAX;
-    int64_t timeout_ns = 0;  // for all of it
+    int64_t timeout_ns = 0;  // covers all attempts
 };
 
 class Downloads {
  public:
-    using File = std::shared_ptr<const UniqueFd>;  // for reading by pread(); others read it, too
+    using File = std::shared_ptr<const UniqueFd>;  // shared, so read it with pread()
     using Done = std::function<void(Result<File>)>;
-    using Progress = std::function<void(uint64_t here, uint64_t total)>;  // total 0: not known
+    using Progress = std::function<void(uint64_t here, uint64_t total)>;  // total is 0 if unknown
 
-    // `pool` does the work. Both outlive this object.
+    // Downloads run on `pool`, which must outlive this object.
     Downloads(std::string dir, std::string boot_id, boost::asio::thread_pool& pool);
-    ~Downloads();  // after the pool has ended
-    void stop();   // all that is under way is given up
+    ~Downloads();  // join the pool first
+    void stop();   // cancels all downloads
 
-    // `progress` and `done`, which is called once, come from any thread. The number is for cancel().
+    // Returns an ID for cancel(). The callbacks run on any thread, `done` exactly once.
     uint64_t get(Download wanted, Progress progress, Done done);
-    // It is answered with Cancelled, and the download ends when nobody else waits for it.
+    // Completes the request with Cancelled, and aborts the download unless another request shares it.
     void cancel(uint64_t number);
 
     const http::Client& client(bool insecure) const { return insecure ? insecure_ : client_; }
@@ -74,7 +72,7 @@ class Downloads {
     boost::asio::thread_pool& pool_;
     const http::Client client_, insecure_;
     std::mutex mutex_;
-    std::map<std::string, std::shared_ptr<Flight>> flights_;  // by key
+    std::map<std::string, std::shared_ptr<Flight>> flights_;  // by cache key
     uint64_t last_number_ = 0;
     bool stopped_ = false;
 };

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: each byte is fetched once, whoever wants it, and whatever was killed meanwhile.
+// Tests that each byte is downloaded once, across concurrent requests and agent restarts.
 #include "agent/artifacts/downloads.h"
 
 #include <gtest/gtest.h>
@@ -29,7 +29,7 @@ std::string content(const Result<Downloads::File>& file) {
     return bytes;
 }
 
-// What one caller hears.
+// Collects the result of one request.
 class Caller {
  public:
     Downloads::Done done() {
@@ -112,7 +112,7 @@ TEST_F(DownloadsTest, TheNextAgentGoesOnWhereThisOneWasEnded) {
         const std::string request = peer.read_request();
         if (request.find("Range:") == std::string::npos) {
             peer.write("HTTP/1.1 200 OK\r\nContent-Length: 3\r\nETag: \"v\"\r\n\r\na");
-            peer.read();  // until the other end is gone
+            peer.read();  // until the client disconnects
         } else {
             second = request;
             peer.answer("bc", "206 Partial Content", "Content-Range: bytes 1-2/3\r\n");
@@ -136,7 +136,7 @@ TEST_F(DownloadsTest, WhatHasAChecksumIsKeptAndAskedForOnce) {
     EXPECT_EQ(fetch(of(server.url(), kAbcSum)), "abc");
     boot();
     EXPECT_EQ(fetch(of(server.url(), kAbcSum)), "abc");
-    boot("another boot");  // looked at again, for a power-off may have taken some of it
+    boot("another boot");  // the checksum is verified again after a reboot
     EXPECT_EQ(fetch(of(server.url(), kAbcSum)), "abc");
     EXPECT_EQ(server.connections(), 1);
 }
@@ -159,8 +159,8 @@ TEST_F(DownloadsTest, WithoutOneTheServerSaysWhetherItIsTheSame) {
     EXPECT_EQ(fetch(of(server.url())), "content \"2\"");
 }
 
-// A hundred allocations come at once, and the last of them asks when the file is there. The server knows no
-// versions.
+// Of many allocations that arrive together, the last requests the file after the download has finished. The
+// server sends no ETag.
 TEST_F(DownloadsTest, WhoHasWaitedSinceBeforeItCameSharesIt) {
     std::atomic<int> sent = 0;
     Server server([&](Peer& peer) {
@@ -170,7 +170,7 @@ TEST_F(DownloadsTest, WhoHasWaitedSinceBeforeItCameSharesIt) {
         }
     });
     Download what = of(server.url());
-    what.wanted_since_ns = unix_now() - kSecond;  // the times of files are a little late
+    what.wanted_since_ns = unix_now() - kSecond;  // file timestamps lag the clock slightly
     EXPECT_EQ(fetch(what), "abc");
     EXPECT_EQ(fetch(what), "abc");
     EXPECT_EQ(sent, 1);

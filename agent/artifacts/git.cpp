@@ -13,7 +13,7 @@ std::string quoted(const std::string& word) {
     return "'" + replace_all(word, "'", "'\\''") + "'";
 }
 
-// For the shell that git starts ssh by. ssh looks for its files in the home of its user, who has none.
+// Builds GIT_SSH_COMMAND. Paths are explicit, because the staging user has no home directory.
 Result<std::string> ssh_command(const Source& source, const Staging& staging) {
     const char* const home = ::getenv("HOME");
     const std::string known =
@@ -31,7 +31,7 @@ Result<std::string> ssh_command(const Source& source, const Staging& staging) {
     return command + " -o IdentitiesOnly=yes -i " + quoted(file);
 }
 
-// What git says may have the address in it, and that a password.
+// Removes the URL's credentials from git's output.
 std::string without_password(const std::string& text, const std::string& url) {
     const size_t begin = url.find("://") + 3, end = url.find('@', begin);
     if (end == std::string::npos || end > url.find('/', begin)) return text;
@@ -53,8 +53,8 @@ Result<Directory> clone_repository(const Source& source, const Staging& staging,
     environment.push_back("HOME=" + home);
     environment.push_back("TMPDIR=" + home);
     environment.push_back("GIT_SSH_COMMAND=" + ssh);
-    // Nobody is there to be asked, no submodule is a path or program of this machine, and who sends nothing
-    // for a minute is given up.
+    // Disable prompts, forbid submodules that use local paths or commands, and abort transfers that stall for
+    // a minute.
     for (const char* entry :
          {"GIT_TERMINAL_PROMPT=0", "GIT_ASKPASS=/bin/true", "GIT_ALLOW_PROTOCOL=http:https:ssh:git",
           "GIT_HTTP_LOW_SPEED_LIMIT=1", "GIT_HTTP_LOW_SPEED_TIME=60", "GIT_AUTHOR_NAME=drover",

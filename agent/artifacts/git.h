@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Repositories, by the program git.
+// Fetches Git artifacts by running git.
 #pragma once
 #include <string>
 
@@ -10,7 +10,7 @@
 
 namespace drover::agent {
 
-// Clones into the staging directory and returns the work tree. `where` is how to run programs there. Blocks.
+// Clones into the staging directory, running git in the sandbox `where`, and returns the work tree. Blocks.
 Result<Directory> clone_repository(const Source& source, const Staging& staging, Confined where,
                                    bool insecure);
 

@@ -5,6 +5,6 @@
 
 namespace drover::agent {
 
-inline constexpr size_t kArtifactDepthMax = 200;  // nested directories: placing holds descriptors for each
+inline constexpr size_t kArtifactDepthMax = 200;  // directory depth; each level holds open descriptors
 
 }  // namespace drover::agent

@@ -72,7 +72,7 @@ class Mover {
         if (to.subdir(name))
             return make_error(Code::FailedPrecondition,
                               "\"{}\" is a directory in the destination, not a file", visible(name));
-        // secrets/ is another file system.
+        // Fall back to copying, since secrets/ is a separate file system.
         const auto temporary = fmt::format(".{}.drover", name.substr(0, 200));
         DROVER_CHECK(to.remove(temporary));  // left by a crash
         Status copied = copy_entry(entry, to, temporary);
@@ -111,7 +111,7 @@ Status place_directory(const Directory& from, const Placement& to) {
     const Mover mover(to);
     DROVER_TRY(const auto place, mover.open_destination(to.path));
     DROVER_CHECK(mover.move_all(from, place));
-    // The owner of a task's directory could replace private/.
+    // Never chown the task directory itself: its owner could replace private/.
     return to.owner && !mover.is_task_directory(place) ? place.self().set_owner(*to.owner) : Status();
 }
 

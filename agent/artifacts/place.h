@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Puts what was fetched into the directory of an allocation. Tasks write there and may try anything with
-// symlinks; what was fetched may, too. So everything is reached by descriptors, and nothing leads out.
-// Blocks.
+// Moves staged artifacts into an allocation directory. Both the tasks and the artifact may plant symlinks, so
+// all access goes through directory descriptors and cannot escape. Blocks.
 #pragma once
 #include <optional>
 #include <string>
@@ -15,16 +14,16 @@ namespace drover::agent {
 
 struct Placement {
     std::string alloc_dir;  // <alloc_dir>/<alloc id>
-    std::string path;       // in it: "web/local/app"
+    std::string path;       // relative to alloc_dir: "web/local/app"
     std::optional<Owner>
-        owner;  // of all that is made there, and of the last directory; none: the agent's user
+        owner;  // for new entries and the destination; defaults to the agent's user
 };
 
-// Moves the files, directories and links of `from` to the place. Existing files of the same name are
-// replaced, others stay. A link may point anywhere, and is not followed. Nothing is moved if `from` holds
-// another type of file, is nested too deeply, or would reach a task's private/ directory.
+// Moves the files, directories and links in `from` to the destination, replacing files of the same name.
+// Links may point anywhere and are not followed. Nothing is moved if `from` holds another type of file, is
+// nested too deeply, or would reach a task's private/ directory.
 Status place_directory(const Directory& from, const Placement& to);
-// The place is to be the regular file at `path` itself.
+// Moves the regular file at `path`. The destination includes the new file name.
 Status place_file(const Directory& from, const std::string& path, const Placement& to);
 
 }  // namespace drover::agent

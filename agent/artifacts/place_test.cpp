@@ -82,7 +82,7 @@ TEST_F(PlaceTest, BelongsToTheTaskWhenThatIsWanted) {
     EXPECT_EQ(Directory::open(dir_ + "/alloc/web").value().self().owner.uid, 0u);
 }
 
-// secrets/ is: no rename leads there from a disk.
+// secrets/ is a tmpfs, so files cannot be renamed into it.
 TEST_F(PlaceTest, IsCopiedToAnotherFileSystem) {
     char name[] = "/dev/shm/drover-place-XXXXXX";
     const std::string memory = ::mkdtemp(name);

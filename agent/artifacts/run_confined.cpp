@@ -16,9 +16,9 @@
 namespace drover::agent {
 namespace {
 
-constexpr size_t kSaidMax = 4096;  // of its output the end is kept
+constexpr size_t kSaidMax = 4096;  // only the tail of the output is kept
 
-// Readable once the canceller is used: it shuts sockets down.
+// Returns a socket that becomes readable on cancellation, because the canceller shuts it down.
 Result<http::Socket> cancel_bell(http::Canceller* canceller, UniqueFd& other_end) {
     int ends[2];
     if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0)
@@ -41,14 +41,14 @@ End wait_for_end(const UniqueFd& process, UniqueFd& output, int bell, int64_t de
             if (got > 0) said.append(bytes, static_cast<size_t>(got));
             if (said.size() > 2 * kSaidMax) said.erase(0, said.size() - kSaidMax);
             if (got == 0) output.reset();
-            continue;  // to the last byte, before its end is noticed
+            continue;  // drain the output before checking for exit
         }
         if (items[2].revents != 0) return End::Cancelled;
         if (items[0].revents != 0) return End::Own;
     }
 }
 
-// Its last line says why, as a rule; that of git begins with "fatal: ".
+// Picks the error message: git's "fatal: " line, or else the last line of output.
 std::string reason(const std::string& said, int status) {
     std::string last;
     for (const std::string& line : split(said, '\n'))
@@ -76,7 +76,7 @@ Status run_confined(const Confined& where, std::vector<std::string> arguments, i
     said_into.reset();
     std::string said;
     const End end = wait_for_end(child.pidfd, output, bell.get(), mono_now() + where.timeout_ns, said);
-    ::kill(-child.pid, SIGKILL);  // it leads a session
+    ::kill(-child.pid, SIGKILL);  // the child leads its own process group
     int status = 0;
     while (::waitpid(child.pid, &status, 0) < 0 && errno == EINTR) {
     }

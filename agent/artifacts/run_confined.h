@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runs drover-confined (confined/main.cpp) to its end. Blocks.
+// Runs drover-confined (confined/main.cpp) and waits for it to exit.
 #pragma once
 #include <cstdint>
 #include <string>
@@ -11,15 +11,16 @@
 namespace drover::agent {
 
 struct Confined {
-    std::string program;  // drover-confined
-    std::string dir;      // where it works, and may write
-    uint32_t user = 0;    // whom it runs as; 0: as this process, which is not root's
+    std::string program;  // path of drover-confined
+    std::string dir;      // working directory, and the only writable one
+    uint32_t user = 0;    // UID to run as; 0 keeps the UID of a non-root agent
     std::vector<std::string> environment;
     int64_t timeout_ns = 0;
     http::Canceller* canceller = nullptr;
 };
 
-// `input` is its descriptor 0; -1: /dev/null. An error is what it said last. Whatever it started is killed.
+// `input` becomes the program's stdin (-1 for /dev/null). A failure returns its last line of output. Any
+// child processes are killed.
 Status run_confined(const Confined& where, std::vector<std::string> arguments, int input = -1);
 
 }  // namespace drover::agent

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a program may do that handles what came from outside.
+// Tests the restrictions of the artifact sandbox.
 #include "agent/artifacts/run_confined.h"
 
 #include <gtest/gtest.h>
@@ -61,7 +61,7 @@ TEST_F(RunConfinedTest, IsNobodyWithoutRights) {
     struct stat st {};
     ASSERT_EQ(::stat((staging_->dir() + "/mine").c_str(), &st), 0);
     EXPECT_EQ(st.st_uid, staging_->user());
-    EXPECT_EQ(shell("whoami >&2; exit 1"), "nobody");  // as whom ssh works
+    EXPECT_EQ(shell("whoami >&2; exit 1"), "nobody");  // ssh needs a user name
 }
 
 TEST_F(RunConfinedTest, LeavesNothingBehind) {

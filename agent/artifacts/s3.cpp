@@ -12,9 +12,9 @@
 namespace drover::agent {
 namespace {
 
-constexpr const char* kFirstRegion = "us-east-1";  // whose hosts do not name it
+constexpr const char* kFirstRegion = "us-east-1";  // for host names without a region
 
-// What Amazon's own host names say: "bucket.s3.eu-west-1.amazonaws.com", "s3-eu-west-1.amazonaws.com".
+// The parts of an AWS host name, such as "bucket.s3.eu-west-1.amazonaws.com" or "s3-eu-west-1.amazonaws.com".
 struct AmazonHost {
     bool amazon = false;
     bool has_bucket = false;
@@ -27,7 +27,7 @@ AmazonHost read_host(const std::string& host) {
     if (end == std::string::npos) return out;
     out.amazon = true;
     const std::string front = host.substr(0, end);
-    // A bucket's name may have dots and "s3" in it, so the last one counts.
+    // Bucket names may contain ".s3", so use the last occurrence.
     const size_t s3 =
         starts_with(front, "s3") && front.find(".s3") == std::string::npos ? 0 : front.rfind(".s3");
     if (s3 == std::string::npos) return out;
@@ -40,7 +40,7 @@ AmazonHost read_host(const std::string& host) {
     return out;
 }
 
-// Boost's parser calls itself for each level.
+// Limits the nesting depth, because Boost's XML parser is recursive.
 bool is_flat(std::string_view xml) {
     constexpr int kDepthMax = 16;
     int depth = 0;

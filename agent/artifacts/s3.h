@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Requests to S3 and what answers as it does. Pure.
+// Builds requests for S3-compatible storage and parses its listings. No I/O.
 #pragma once
 #include <cstdint>
 #include <map>
@@ -13,28 +13,28 @@
 
 namespace drover::agent {
 
-// An object, or all of those whose keys begin with "<key>/".
+// One object, or all objects with the prefix "<key>/".
 struct S3Place {
     std::string origin;  // "https://s3.eu-west-1.amazonaws.com"
     std::string host;    // "s3.eu-west-1.amazonaws.com"
-    std::string bucket;  // empty: the host tells it
+    std::string bucket;  // empty if the host name includes the bucket
     std::string key;
     std::string region;
     std::string version;
-    AwsKeys keys;  // none: whoever asks may read it
+    AwsKeys keys;  // empty for anonymous access
 };
 
-// `environment`: what a job may use of the agent's own (AWS_ACCESS_KEY_ID, ...); keys of the source win.
+// Credentials in the source take precedence over AWS_ACCESS_KEY_ID and related variables in `environment`.
 Result<S3Place> parse_s3(const Source& source, const std::map<std::string, std::string>& environment);
 
-// Signed for now.
+// Builds a signed GetObject request.
 http::Request s3_get(const S3Place& place, const std::string& key, int64_t now_ns);
-// What is below the key, a page at a time; `token` is of the page before.
+// Builds a request that lists one page of objects under the key. `token` comes from the previous page.
 http::Request s3_list(const S3Place& place, const std::string& token, int64_t now_ns);
 
 struct S3Page {
     std::vector<std::string> keys;
-    std::string next;  // token of the next page; empty: this is the last one
+    std::string next;  // continuation token; empty on the last page
 };
 Result<S3Page> parse_s3_page(const std::string& xml);
 

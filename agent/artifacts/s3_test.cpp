@@ -15,7 +15,7 @@ std::string signature(const http::Headers& headers) {
     return std::string(all.substr(all.rfind('=') + 1));
 }
 
-// The examples in Amazon's manual of S3.
+// Uses the test vectors from the S3 documentation.
 TEST(ArtifactS3, SignsAsAmazonDoes) {
     const AwsKeys keys{"AKIAIOSFODNN7EXAMPLE", "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY", ""};
     AwsRequest object{.host = "examplebucket.s3.amazonaws.com", .path = "/test.txt"};
@@ -54,7 +54,7 @@ TEST(ArtifactS3, FoldersAreListedPageByPage) {
     ASSERT_TRUE(found);
     EXPECT_EQ(s3_list(*found, "a/b", kThen).url,
               "http://h/b?continuation-token=a%2Fb&list-type=2&prefix=dir%2F");
-    EXPECT_TRUE(s3_list(*found, "", kThen).headers.empty());  // nobody signs without keys
+    EXPECT_TRUE(s3_list(*found, "", kThen).headers.empty());  // requests without credentials are unsigned
     const auto page = parse_s3_page(
         "<?xml version=\"1.0\"?><ListBucketResult xmlns=\"x\"><IsTruncated>true</IsTruncated>"
         "<NextContinuationToken>t</NextContinuationToken><Contents><Key>dir/a&amp;b</Key></Contents>"

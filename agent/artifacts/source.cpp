@@ -12,7 +12,7 @@ namespace {
 constexpr size_t kSourceBytesMax = 64u << 10;
 constexpr std::string_view kUrlCharacters = "-._~";
 
-// Endings of file names, the longer ones first; also the values of the option `archive`.
+// File extensions, longest first. They are also the values of the `archive` option.
 constexpr std::pair<std::string_view, const char*> kFormats[] = {
     {"tar.gz", "tar"}, {"tar.bz2", "tar"}, {"tar.xz", "tar"}, {"tar.zst", "tar"}, {"tgz", "tar"},
     {"tbz2", "tar"},   {"txz", "tar"},     {"tzst", "tar"},   {"tar", "tar"},     {"zip", "zip"},
@@ -25,7 +25,7 @@ Error unsupported(std::string_view what) {
                       "{}: expected an address that begins with http://, https://, git:: or s3::", what);
 }
 
-// One part of a path, unescaped, as a name of a file.
+// Unescapes a path segment. Returns an empty string unless it is a safe file name.
 std::string file_name(std::string_view part) {
     const auto name = percent_decode(part);
     const bool usable = name && !name->empty() && *name != "." && *name != ".." &&
@@ -33,7 +33,7 @@ std::string file_name(std::string_view part) {
     return usable ? *name : std::string();
 }
 
-// "github.com/user/project/a/b": what stands behind the project is a folder in it.
+// Expands "github.com/user/project/a/b" to a Git URL with the subdirectory "a/b".
 std::string hosted(std::string_view address) {
     const auto parts = split(address, '/');
     if (parts.size() < 3) return {};
@@ -44,8 +44,7 @@ std::string hosted(std::string_view address) {
     return folder.empty() ? url : url + "//" + join(folder, "/");
 }
 
-// The short forms, which have no scheme. `getter` is what stood before "::", and is found out here where
-// nothing did.
+// Expands a shorthand source that has no scheme, and sets `getter` to the detected "git" or "s3".
 Result<std::string> with_scheme(const std::string& address, std::string& getter) {
     const size_t slash = address.find('/'), colon = address.find(':'), at = address.find('@');
     const std::string host = to_lower(std::string_view(address).substr(0, slash));
@@ -55,7 +54,7 @@ Result<std::string> with_scheme(const std::string& address, std::string& getter)
         getter = "git";
         return url;
     }
-    // "git@host:path", as ssh writes it.
+    // scp-style address: "git@host:path".
     if (at != std::string::npos && colon != std::string::npos && at < colon && colon < slash) {
         getter = "git";
         std::string path = address.substr(colon + 1);
@@ -68,7 +67,7 @@ Result<std::string> with_scheme(const std::string& address, std::string& getter)
     return unsupported("a path cannot be fetched");
 }
 
-// Takes the known ones out of the query, and gives what is left of it.
+// Moves the known parameters to `into`, and returns the rest of the query string.
 std::string take_parameters(std::string_view query, const std::set<std::string_view>& known,
                             Parameters& into) {
     std::vector<std::string> left;
@@ -101,7 +100,7 @@ const std::set<std::string_view>& known_parameters(Source::Kind kind) {
     return kind == Source::Kind::Git ? git : kind == Source::Kind::S3 ? s3 : http;
 }
 
-// A name behind "archive" that nobody knows ("false", say) leaves the file packed.
+// An unknown value of the `archive` option, such as "false", disables unpacking.
 std::string format_of(const std::string& path, const Parameters& parameters) {
     const auto asked = parameters.find("archive");
     for (const auto& [ending, format] : kFormats)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the source of an artifact means: the addresses and options that job files have from go-getter. Pure.
+// Parses an artifact's source URL and options, which use go-getter syntax.
 #pragma once
 #include <map>
 #include <string>
@@ -11,12 +11,12 @@ namespace drover::agent {
 struct Source {
     enum class Kind { Http, S3, Git };
     Kind kind = Kind::Http;
-    std::string url;     // without what is below; of a repository, any address that git takes
-    std::string folder;  // "a/b": only this of an archive or repository, "*" allowed; empty: all of it
-    std::string name;    // of the file, as the address or `filename` has it; empty: neither does
-    std::string format;  // "tar", "zip", or of a single packed file "raw"; empty: it stays as it is
+    std::string url;     // without the subdirectory and the recognized options
+    std::string folder;  // subdirectory to extract, such as "app-*/bin"; empty for everything
+    std::string name;    // file name from the URL or the `filename` option; may be empty
+    std::string format;  // "tar", "zip", "raw" (one compressed file), or empty to skip unpacking
     std::string checksum;
-    // Of git: ref, depth, sshkey. Of S3: region, version, aws_access_key_id, aws_access_key_secret,
+    // For Git: ref, depth, sshkey. For S3: region, version, aws_access_key_id, aws_access_key_secret,
     // aws_access_token.
     std::map<std::string, std::string> parameters;
 
@@ -26,7 +26,7 @@ struct Source {
     }
 };
 
-// `options`: the block of that name; they win over those in the address.
+// Entries of the `options` block override the URL's query parameters.
 Result<Source> parse_source(const std::string& text, const std::map<std::string, std::string>& options);
 
 }  // namespace drover::agent

@@ -8,7 +8,7 @@ namespace {
 
 using Options = std::map<std::string, std::string>;
 
-// "kind url //folder name format checksum {parameters}", as far as there is any.
+// Formats the result as "kind url //folder name format checksum parameters", omitting empty parts.
 std::string meaning(const std::string& text, const Options& options = {}) {
     const auto source = parse_source(text, options);
     if (!source) return source.error().message();

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Staging: a directory of its own for what is being fetched, beside the allocations so that a rename moves it
-// there. It belongs to a user that nobody else is meanwhile (as far as this agent may change users). Blocks.
+// A temporary directory for one artifact. It is next to the allocation directories, so that a rename can move
+// its content. If the agent is root, a dedicated dynamic user owns it. All calls block.
 #pragma once
 #include <optional>
 #include <string>
@@ -13,16 +13,16 @@ namespace drover::agent {
 
 class Staging {
  public:
-    // `root` is made when it is missing.
+    // Creates `root` if it is missing.
     static Result<Staging> make(const std::string& root, UserPool& users);
     Staging(Staging&&) noexcept = default;
     Staging& operator=(Staging&&) = delete;
-    ~Staging();  // removes all of it
+    ~Staging();  // removes the directory and its content
 
     const Directory& directory() const { return dir_; }
     const std::string& dir() const { return dir_.path(); }     // for the confined program
-    uint32_t user() const { return user_ ? user_->id() : 0; }  // 0: this process's own
-    // Another directory or file in it, which belongs to that user, too. Before anything else works in there.
+    uint32_t user() const { return user_ ? user_->id() : 0; }  // 0 means the agent's own user
+    // These create entries owned by the staging user. Call them before any confined program runs.
     Result<std::string> make_dir(const std::string& name) const;
     Result<std::string> write(const std::string& name, std::string_view bytes) const;
 
@@ -42,7 +42,7 @@ Result<std::string> pick(const Directory& dir, const std::string& pattern);
 // The name of the directory's only entry, which must be a file.
 Result<std::string> only_file(const Directory& dir);
 
-// Shares the bytes where the file system can.
+// Uses a reflink if the file system supports it.
 Status copy_to_new_file(int from, const Directory& dir, const std::string& path,
                         const Permissions& permissions);
 

@@ -18,7 +18,7 @@
 namespace drover::agent {
 namespace {
 
-constexpr size_t kAtOnce = 3;  // of one task
+constexpr size_t kAtOnce = 3;  // concurrent artifacts per task
 constexpr uint64_t kSumsBytesMax = 4u << 20;
 constexpr uint64_t kListBytesMax = 16u << 20;
 constexpr size_t kObjectsMax = 100'000;
@@ -27,7 +27,7 @@ constexpr int kRedirectsMax = 10;
 constexpr int64_t kUnpackNs = kHour;
 constexpr uint64_t kMegabyte = 1'000'000;
 
-// Checked when the agent started.
+// The size was validated when the agent started.
 uint64_t limit(const std::string& text) {
     return parse_bytes(text).value_or(0);
 }
@@ -49,7 +49,7 @@ http::Request web_request(const std::string& url, const Artifact& artifact) {
 
 }  // namespace
 
-// ---- a few at a time
+// ---- scheduling and cancellation
 
 void TaskFetch::go_on() {
     std::function<void(Status)> done;
@@ -150,7 +150,8 @@ Status TaskFetch::begin_object(size_t number, const Source& source) {
     DROVER_TRY(what.checksum, checksum_of(artifact, source));
     download(number, source, std::move(what),
              [self = shared_from_this(), number, as_folder, mode = artifact.mode](Error error) {
-                 // No such object, or who may not list the bucket is not told: it may be a folder.
+                 // The key may be a folder. S3 reports a missing object as 403 to callers who may not list
+                 // the bucket.
                  const bool maybe = error.code() == Code::NotFound || error.code() == Code::PermissionDenied;
                  if (!maybe || mode == "file") return self->end(number, std::move(error));
                  run_on(*self->agent_.pool_, as_folder);
@@ -285,7 +286,7 @@ Status TaskFetch::take_repository(const Artifact& artifact, const Source& source
     DROVER_TRY(const Staging staging, make_staging());
     const int64_t timeout = agent_.client_.artifact().git_timeout();
     Source repository = source;
-    // The last part of the address may be the one file that is wanted.
+    // In file mode, the URL's last segment names a file in the repository.
     if (artifact.mode == "file" && source.folder.empty()) {
         const size_t slash = source.url.rfind('/');
         repository.folder = source.name;

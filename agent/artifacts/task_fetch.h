@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// TaskFetch: the artifacts of one task, a few at a time. Made by Artifacts.
+// Fetches the artifacts of one task, a few at a time.
 #pragma once
 #include <mutex>
 #include <optional>
@@ -19,11 +19,11 @@ class TaskFetch final : public ArtifactFetch, public std::enable_shared_from_thi
     TaskFetch(Artifacts& agent, TaskArtifacts wanted, std::function<void(Status)> done)
         : agent_(agent), wanted_(std::move(wanted)), done_(std::move(done)) {}
 
-    void go_on();  // with as many as may run at once
+    void go_on();  // starts artifacts up to the concurrency limit
     void cancel() override;
 
  private:
-    // On the pool, for the artifact with this number. Each ends in end().
+    // These run on the pool. `number` is the artifact's index, and every path finishes with end().
     void begin(size_t number);
     Status begin_file(size_t number, const Source& source);
     Status begin_object(size_t number, const Source& source);

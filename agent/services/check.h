@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A check of a service as it is run, and what is known from it. The words are the job file's.
+// A resolved health check and its result. Field names follow the job specification.
 #pragma once
 #include <cstdint>
 #include <optional>
@@ -16,25 +16,25 @@ std::string_view check_status_text(CheckStatus status);  // "passing", "warning"
 struct Check {
     enum class Type { Http, Tcp, Grpc, Script };
 
-    std::string id;  // within a runner
+    std::string id;  // unique within a CheckRunner
     Type type = Type::Tcp;
-    std::string host;  // an address or a name
+    std::string host;  // IP address or host name
     uint16_t port = 0;
 
-    std::string method = "GET";  // these of http
+    std::string method = "GET";  // method, path, headers and body apply to HTTP checks
     std::string path = "/";
     http::Headers headers;
     std::string body;
-    std::string grpc_service;  // empty: the server as a whole
-    bool tls = false;          // http, grpc
+    std::string grpc_service;  // empty checks the whole server
+    bool tls = false;          // for HTTP and gRPC checks
     bool tls_skip_verify = false;
     std::string tls_server_name;
 
     int64_t interval_ns = 0;
     int64_t timeout_ns = 0;
-    std::optional<CheckStatus> initial_status;  // none: nothing is known, and the first run counts at once
+    std::optional<CheckStatus> initial_status;  // if unset, the first result sets the status
     int64_t success_before_passing = 0;
-    int64_t failures_before_warning = 0;  // 0: as many as before critical
+    int64_t failures_before_warning = 0;  // 0 means failures_before_critical
     int64_t failures_before_critical = 0;
 
     friend bool operator==(const Check&, const Check&) = default;
@@ -43,9 +43,9 @@ struct Check {
 struct CheckResult {
     std::string id;
     CheckStatus status = CheckStatus::Critical;
-    int status_code = 0;  // of HTTP; 0: no answer
-    std::string output;   // of the last run, its beginning
-    int64_t time_ns = 0;  // unix, of the last run; 0: there was none yet
+    int status_code = 0;  // HTTP status, or 0 without a response
+    std::string output;   // truncated output of the last run
+    int64_t time_ns = 0;  // unix time of the last run, or 0 before the first
 };
 
 }  // namespace drover::agent

@@ -10,8 +10,7 @@ namespace drover::agent {
 namespace {
 
 constexpr int64_t kFirstWithinNs = kSecond;
-// Runs fall on common marks: what wakes the agent for one check does for some others, too, which halves the
-// cost.
+// Runs are aligned to this grid, so that one wakeup serves several checks. This halves the CPU cost.
 constexpr int64_t kMarkNs = 100 * kMillisecond;
 
 int64_t own_moment(const Check& check, int64_t within_ns) {

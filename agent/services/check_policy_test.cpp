@@ -8,7 +8,7 @@
 namespace drover::agent {
 namespace {
 
-// Runs as letters, and the status after each: p(assing), w(arning), c(ritical).
+// Maps a sequence of results to the status after each, as the letters p(assing), w(arning) and c(ritical).
 std::string judged(const Check& check, std::string_view found) {
     CheckJudge judge(check);
     std::string out;
@@ -57,7 +57,7 @@ TEST(CheckJudge, RunsAreSpreadOverTheInterval) {
         EXPECT_GE(second, first + 5 * kSecond);
         EXPECT_LE(second, first + 15 * kSecond);
         EXPECT_EQ(next_run(check, second, second + kMillisecond), second + 10 * kSecond);
-        // One that took longer than its interval skips a turn.
+        // A run that overruns its interval skips the next slot.
         EXPECT_EQ(next_run(check, second, second + 11 * kSecond), second + 20 * kSecond);
         ++in_part[second / kSecond % kParts];
     }

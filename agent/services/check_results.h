@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// CheckResults: what the checks of this node's services have said last, for the API and for those who judge
-// whether an allocation is healthy. One for the agent; any thread.
+// The latest results of the node's health checks, for the API and for allocation health. Thread-safe.
 #pragma once
 #include <cstdint>
 #include <map>
@@ -14,7 +13,7 @@ namespace drover::agent {
 
 struct ShownCheck {
     model::AllocCheckStatus status;
-    int64_t healthy_since_ns = 0;  // as deployments see it; 0: it is not
+    int64_t healthy_since_ns = 0;  // 0 unless the check counts as healthy for deployments
 };
 
 class CheckResults {
@@ -23,7 +22,7 @@ class CheckResults {
     void remove(const std::string& alloc_id, const std::string& check_id);
 
     model::AllocChecks of(const std::string& alloc_id) const;
-    // Of the checks that deployments wait for.
+    // Summarizes the checks that deployments wait for.
     ChecksView healthy(const std::string& alloc_id) const;
 
  private:

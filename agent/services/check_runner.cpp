@@ -22,7 +22,7 @@ struct Finding {
     std::string output;
 };
 
-// A name for what passed, as Nomad's agents have it, else what the other end or the attempt says.
+// A passing check has a fixed output, as in Nomad. A failing one has the error or response body.
 Finding finding_of(const Status& done, std::string_view passed) {
     if (done) return {CheckStatus::Passing, 0, std::string(passed)};
     return {CheckStatus::Critical, 0, done.error().message()};
@@ -52,13 +52,13 @@ http::Request request_of(const Check& check) {
                           .headers = check.headers,
                           .body = check.body,
                           .redirects_max = http::kRedirectsMax};
-    request.headers.emplace_back("Connection", "close");  // that one is taken is part of what is checked
+    request.headers.emplace_back("Connection", "close");  // each run must test a new connection
     return request;
 }
 
 }  // namespace
 
-// One check. Keeps itself alive while a run is under way.
+// The state of one check. Its handlers keep it alive during a run.
 class CheckRunner::Running : public std::enable_shared_from_this<CheckRunner::Running> {
  public:
     Running(const Strand& strand, std::shared_ptr<const Hooks> hooks, const Check& check)
@@ -156,7 +156,7 @@ class CheckRunner::Running : public std::enable_shared_from_this<CheckRunner::Ru
     const http::Client client_;
     std::unique_ptr<GrpcHealth> grpc_;
     int64_t begun_ = 0;
-    int failures_ = 0;  // before it has passed for the first time; then -1
+    int failures_ = 0;  // failures before the first pass; -1 afterwards
     bool ended_ = false;
 };
 

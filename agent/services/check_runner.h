@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// CheckRunner: runs the checks of some services, each at its interval, and tells what each run
-// has found. Lives on its owner's strand: all members and hooks are called there. It stores nothing; after a
-// restart of the agent the checks begin anew.
+// Runs health checks at their intervals and reports each result. All methods and hooks run on the owner's
+// strand. Nothing is persisted, so checks start over after an agent restart.
 #pragma once
 #include <functional>
 #include <memory>
@@ -21,21 +20,21 @@ struct ScriptEnd {
 class CheckRunner {
  public:
     struct Hooks {
-        // Runs a check's program in its task. Answers once, from any thread, within the check's timeout.
+        // Runs a script check in its task. Must call back once, on any thread, within the check's timeout.
         std::function<void(const Check&, std::function<void(Result<ScriptEnd>)>)> run_script;
-        // After each run; `changed`: after the first one, and when the status is another than before.
+        // Called after each run. `changed` is true for the first run and for a change of status.
         std::function<void(const CheckResult&, bool changed)> ran;
     };
 
     CheckRunner(Strand strand, Hooks hooks);
-    ~CheckRunner();  // ends what is under way; nothing is told any more
+    ~CheckRunner();  // cancels running checks; no hook is called afterwards
     CheckRunner(const CheckRunner&) = delete;
     CheckRunner& operator=(const CheckRunner&) = delete;
 
-    // From now on these. One that is the same as before goes on as if nothing had been said.
+    // Replaces the set of checks. Unchanged checks keep their state and schedule.
     void set(const std::vector<Check>& checks);
-    void restart_failing();                    // resets their backoff
-    std::vector<CheckResult> results() const;  // by id, of all
+    void restart_failing();                    // resets the backoff of failing checks
+    std::vector<CheckResult> results() const;  // in the order given to set()
 
  private:
     class Running;

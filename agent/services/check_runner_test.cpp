@@ -55,7 +55,7 @@ class CheckRunnerTest : public ::testing::Test {
         EXPECT_TRUE(reached) << "reported: " << join(told_, " | ");
         return reached;
     }
-    // "status code output", as each change is told.
+    // Waits for a reported change, formatted as "status code output".
     bool wait_for(const std::string& wanted) {
         SCOPED_TRACE(wanted);
         return run_until([&] { return std::find(told_.begin(), told_.end(), wanted) != told_.end(); });
@@ -101,7 +101,7 @@ TEST_F(CheckRunnerTest, HttpTellsWhatTheServiceAnswers) {
     ASSERT_TRUE(wait_for("warning 429 out of\nmemory"));
     status = "200 OK";
     ASSERT_TRUE(wait_for("passing 200 nomad: http ok"));
-    EXPECT_EQ(told_.size(), 4u) << join(told_, " | ");  // changes only
+    EXPECT_EQ(told_.size(), 4u) << join(told_, " | ");  // only changes are reported
     EXPECT_GT(runner_->results().at(0).time_ns, 0);
 }
 
@@ -228,11 +228,11 @@ TEST_F(CheckRunnerTest, NothingIsToldAfterItsEnd) {
     http.id = "http";
     runner_->set({grpc, http, check(Check::Type::Script, 0)});
     ASSERT_TRUE(run_until([&] { return late != nullptr; }));
-    io_.run_for(std::chrono::milliseconds(30));  // so that the others are under way too, mostly
+    io_.run_for(std::chrono::milliseconds(30));  // usually lets the other checks start
     runner_.reset();
     late(ScriptEnd{});
     io_.restart();
-    io_.run();  // returns: nothing keeps it busy any more
+    io_.run();  // returns only if no work is left
     EXPECT_TRUE(told_.empty()) << join(told_, " | ");
 }
 

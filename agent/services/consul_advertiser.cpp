@@ -16,12 +16,12 @@ constexpr int64_t kTakeBackNs = 2 * kSecond;
 
 struct Advertised {
     std::string role;     // "server", "client"
-    std::string service;  // its name
-    std::string tag;      // what is spoken at the address
+    std::string service;
+    std::string tag;      // protocol: "http" or "rpc"
     std::string address;  // host:port
-    std::string check;    // its name
+    std::string check;
     bool tls = false;
-    bool closed = false;  // to whoever has no certificate, as Consul
+    bool closed = false;  // requires a client certificate, which Consul lacks
 };
 
 std::string or_default(const std::string& configured, const char* usual) {
@@ -46,7 +46,8 @@ std::shared_ptr<const ResolvedService> offer_of(const Advertised& what, const ag
                 .port = static_cast<uint16_t>(row.port()),
                 .path = "/v1/agent/health?type=" + what.role,
                 .tls = what.tls && !what.closed,
-                .tls_skip_verify = what.tls && !what.closed,  // its name is a role, not this address
+                // the certificate names a role, not this address
+                .tls_skip_verify = what.tls && !what.closed,
                 .interval_ns = 10 * kSecond,
                 .timeout_ns = 2 * kSecond}};
     check.spec.set_name(what.check);
@@ -83,7 +84,7 @@ class ConsulAdvertiser::Impl {
  public:
     Impl(const agentconfig::AgentConfig& config, const agentconfig::Consul& block,
          std::shared_ptr<const ConsulClient> consul)
-        // A client on this node has services of its own there, by another owner.
+        // Use a different owner than the client's task services, so that neither cleans up the other's.
         : catalogue_(
               std::make_shared<ConsulCatalog>(io_, std::move(consul), "agent " + config.advertise().http())) {
         const auto hold = catalogue_->hold();

@@ -17,10 +17,10 @@ class ConsulClient;
 
 class ConsulAdvertiser {
  public:
-    // `config` is complete. Null: no Consul is configured, or it has auto_advertise = false.
+    // Returns null without Consul or with auto_advertise = false. `config` must have its defaults applied.
     static std::unique_ptr<ConsulAdvertiser> start(const agentconfig::AgentConfig& config,
                                                    std::shared_ptr<const ConsulClient> consul);
-    ~ConsulAdvertiser();  // takes it back, if Consul answers soon
+    ~ConsulAdvertiser();  // deregisters, waiting briefly for Consul
 
  private:
     class Impl;

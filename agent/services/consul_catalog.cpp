@@ -13,11 +13,11 @@ constexpr const char* kConsul = "client.consul";
 constexpr int64_t kSoonNs = 10 * kMillisecond;
 constexpr int64_t kPaceNs = 5 * kSecond;
 constexpr int64_t kPaceUnwellNs = kSecond;  // deployments and restarts wait for these checks
-constexpr int64_t kRestFactor = 50;  // of the time that a look takes: with thousands of services it is work
+constexpr int64_t kRestFactor = 50;  // scales the interval with the sync time, to bound CPU use
 constexpr int64_t kBeatNs = 10 * kSecond;
 constexpr int64_t kAwayMinNs = kSecond;
 constexpr int64_t kAwayMaxNs = 15 * kSecond;
-constexpr size_t kRemovedMax = 10'000;  // that Consul has not heard of yet
+constexpr size_t kRemovedMax = 10'000;  // pending deregistrations
 
 bool deregisters_service(const ConsulCall& call) {
     return call.path.starts_with("/v1/agent/service/deregister/");
@@ -31,7 +31,7 @@ ConsulCatalog::ConsulCatalog(boost::asio::io_context& io, std::shared_ptr<const 
       consul_(std::move(consul)),
       timer_(strand_),
       logins_(strand_, *consul_, std::move(logins), [this](const std::string& id, ConsulLogins::Token token) {
-          // Consul uses the one that a service was registered with as long as it has it.
+          // Consul keeps using the token from the registration, so a new token needs a new registration.
           const auto service = wanted_.services.find(id);
           if (service == wanted_.services.end()) return;
           service->second.new_tags |= token == ConsulLogins::Token::Again;
@@ -46,7 +46,7 @@ void ConsulCatalog::post(std::function<void(ConsulCatalog&)> job) {
     });
 }
 
-// ---- what the node offers
+// ---- desired state
 
 void ConsulCatalog::put(std::shared_ptr<const ResolvedService> offer, Found found) {
     post([offer = std::move(offer), found = std::move(found)](ConsulCatalog& self) {
@@ -71,7 +71,7 @@ void ConsulCatalog::remove(const std::string& id) {
         self.awaited_.erase(id);
         self.refused_.erase(id);
         self.wanted_.removed.insert(id);
-        // Consul may be away for long. What is this node's and not wanted goes in any case when it is back.
+        // Bound the set during a long outage. The next sync removes this node's unwanted services anyway.
         if (self.holds_ == 0 && self.wanted_.removed.size() > kRemovedMax)
             std::erase_if(self.wanted_.removed,
                           [&](const auto& gone) { return !self.wanted_.services.contains(gone); });
@@ -118,7 +118,7 @@ bool ConsulCatalog::settle(int64_t timeout_ns) {
     return settled.wait_for(std::chrono::nanoseconds(timeout_ns)) == std::future_status::ready;
 }
 
-// ---- one look at Consul after the other
+// ---- the sync loop
 
 void ConsulCatalog::look_after(int64_t ns) {
     if (looking_) {
@@ -180,12 +180,13 @@ void ConsulCatalog::tell_results() {
         for (size_t i = 0; i < service.checks.size(); ++i) {
             const auto& check = service.checks[i];
             if (check.told) continue;
-            // What Consul has of a service that was removed and has come again is about its last life.
+            // If the service was removed and added again, Consul's result describes the previous instance.
             const auto result =
                 wanted_.removed.contains(id) ? std::nullopt : consul_result(check, state_, unix_now());
             unwell_ |= !result || result->status != CheckStatus::Passing;
             if (!result) continue;
-            // A Consul that forgets the service shall not send others away until it has run the check again.
+            // If Consul loses its state, register with the last known status, so that the service keeps its
+            // traffic.
             service.registration.mutable_checks(static_cast<int>(i))
                 ->set_status(std::string(check_status_text(result->status)));
             found_.at(id)(*result);
@@ -255,7 +256,7 @@ void ConsulCatalog::looked(const Status& status) {
     removing_.clear();
     for (const auto& done : std::exchange(served_, {})) done->set_value();
     if (again_) return look_after(kSoonNs);
-    for (const auto& [id, service] : wanted_.services)  // Consul has all now that have a token
+    for (const auto& [id, service] : wanted_.services)  // all services with a token are now registered
         if (awaited_.contains(id) && logins_.is_ready(id)) tell_registered(id, logins_.token(id));
     if (!wanted_.services.empty() || !wanted_.removed.empty())
         look_after(unwell_ ? std::clamp(took_ns_ * kRestFactor, kPaceUnwellNs, kPaceNs) : kPaceNs);

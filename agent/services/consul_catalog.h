@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// ConsulCatalogue: keeps the Consul agent of this node in step with the services that the node offers.
-// It compares what is there with what should be, again and again, and tells the difference: so it makes
-// no difference who was killed between which two calls, or what Consul has forgotten. Lives on a strand
-// of its own.
+// Syncs the node's services to its Consul agent. Each pass compares Consul's state with the desired state and
+// sends the difference, so either agent may crash or lose state at any point. Runs on its own strand.
 #pragma once
 #include <future>
 
@@ -18,7 +16,7 @@ namespace drover::agent {
 
 class ConsulCatalog final : public Catalog, public std::enable_shared_from_this<ConsulCatalog> {
  public:
-    // `owner`: the node's id. What another one has registered is never touched.
+    // `owner` is the node ID. Services registered by other owners are left alone.
     ConsulCatalog(boost::asio::io_context& io, std::shared_ptr<const ConsulClient> consul, std::string owner,
                   ServiceLogins logins = {});
 
@@ -28,13 +26,13 @@ class ConsulCatalog final : public Catalog, public std::enable_shared_from_this<
     std::shared_ptr<void> hold() override;
     bool runs(const Check& check) const override { return consul_runs(check); }
 
-    // After put(): `told` hears, on the catalogue's strand, the service's token (empty where services do not
-    // log in) once Consul has the service, or why Consul refuses it. Nothing when it is removed before.
+    // After put(): calls back on the catalog's strand with the service's token (empty without service logins)
+    // once it is registered, or with Consul's rejection. Never calls back if the service is removed first.
     using Registered = std::function<void(Result<std::string>)>;
     void when_registered(const std::string& id, Registered told);
 
-    // Waits until Consul has heard all that was said before; false: not in time. For an end after which
-    // nobody will know what was registered. Not on a thread of the io_context.
+    // Waits until all earlier changes have reached Consul, and returns false on timeout. For a shutdown that
+    // discards the agent's state. Must not be called on an io_context thread.
     bool settle(int64_t timeout_ns);
 
  private:
@@ -54,26 +52,26 @@ class ConsulCatalog final : public Catalog, public std::enable_shared_from_this<
     boost::asio::steady_timer timer_;
     ConsulLogins logins_;
     ConsulWanted wanted_;
-    std::map<std::string, Found> found_;              // by the service's id
-    std::multimap<std::string, Registered> awaited_;  // the same
+    std::map<std::string, Found> found_;              // by service ID
+    std::multimap<std::string, Registered> awaited_;  // by service ID
     int holds_ = 0;
-    bool cleaned_ = false;  // nothing is left of earlier agents
+    bool cleaned_ = false;  // stale services from before a restart have been removed
 
-    int64_t look_at_ns_ = 0;  // monotonic, of the next look; 0: none is due
-    // Of the look that is under way.
+    int64_t look_at_ns_ = 0;  // monotonic time of the next sync, or 0
+    // State of the current sync.
     bool looking_ = false;
     int64_t began_ns_ = 0;
-    int64_t took_ns_ = 0;  // to see what Consul has
-    bool again_ = false;   // something was said meanwhile
-    bool unwell_ = false;  // not all checks pass
+    int64_t took_ns_ = 0;  // time spent reading Consul's state
+    bool again_ = false;   // a change arrived during the sync
+    bool unwell_ = false;  // some check is not passing
     ConsulState state_;
     std::set<std::string> removing_;
-    std::vector<ConsulCall> calls_;                                      // the next one last
+    std::vector<ConsulCall> calls_;                                      // sent from the back
     std::vector<std::shared_ptr<std::promise<void>>> waiting_, served_;  // for settle()
 
-    int64_t beat_ns_ = 0;                         // when TTL checks were told last
-    int64_t pause_ns_ = 0;                        // before the next try; 0: Consul answers
-    std::map<std::string, std::string> refused_;  // services, and why
+    int64_t beat_ns_ = 0;                         // when TTL checks were last refreshed
+    int64_t pause_ns_ = 0;                        // 0 while Consul is reachable
+    std::map<std::string, std::string> refused_;  // last rejection by service ID
 };
 
 }  // namespace drover::agent

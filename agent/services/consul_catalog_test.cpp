@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The catalogue against an agent of Consul in memory, which does what Consul's API says of services and
-// checks.
+// Tests ConsulCatalog against an in-memory fake of Consul's agent API.
 #include "agent/services/consul_catalog.h"
 
 #include <gtest/gtest.h>
@@ -33,7 +32,7 @@ class FakeConsul {
 
     std::string address() const { return fmt::format("127.0.0.1:{}", server_.port()); }
 
-    // "ID ADDRESS CHECK=STATUS...", by id.
+    // Formats the services as "ID ADDRESS CHECK=STATUS...", sorted by ID.
     std::string shown() {
         std::string out;
         for (const auto& [id, service] :
@@ -67,10 +66,10 @@ class FakeConsul {
     std::condition_variable changed;
     consul::AgentServices services;
     consul::AgentChecks checks;
-    std::vector<std::string> puts;  // their paths
+    std::vector<std::string> puts;  // paths of the PUT requests
     bool up = true;
-    int puts_left = INT_MAX;  // before it hangs up: after it has done what it was told
-    std::string refused;      // PUT requests that contain this
+    int puts_left = INT_MAX;  // the last allowed PUT is applied but gets no response
+    std::string refused;      // PUT requests that contain this string are rejected
 
  private:
     bool answer(http::testing::Peer& peer, const std::string& request) {
@@ -125,7 +124,7 @@ class FakeConsul {
         }
     }
 
-    http::testing::Server server_;  // last: its threads end first
+    http::testing::Server server_;  // declared last, so that its threads stop first
 };
 
 class ConsulCatalogueTest : public ::testing::Test {
@@ -139,7 +138,7 @@ class ConsulCatalogueTest : public ::testing::Test {
         io.stop();
         thread.join();
     }
-    // A new agent, in the place of one that was killed.
+    // Simulates an agent restart.
     void begin(const ServiceLogins& logins = {}) {
         agentconfig::AgentConfig config;
         config.add_consul()->set_address(consul.address());
@@ -223,7 +222,7 @@ TEST_F(ConsulCatalogueTest, ConsulRunsChecksAndIsToldWhatScriptsSay) {
     put(script);
     EXPECT_TRUE(consul.becomes("script 1 script=warning, web 1 http=critical"));
     EXPECT_TRUE(settle());
-    EXPECT_TRUE(found.empty());  // it has not asked yet
+    EXPECT_TRUE(found.empty());  // Consul has not run the check yet
     consul.set_status("critical");
     EXPECT_TRUE(finds("run-web", CheckStatus::Critical));
     consul.set_status("passing");
@@ -232,7 +231,7 @@ TEST_F(ConsulCatalogueTest, ConsulRunsChecksAndIsToldWhatScriptsSay) {
     EXPECT_FALSE(found.contains("run-script"));
 }
 
-// What Consul knows is about the task's last life.
+// Consul's old result describes the task's previous run.
 TEST_F(ConsulCatalogueTest, AServiceThatHasGoneAndComeAgainHasToPassAnew) {
     auto web = offer("web");
     add_check(*web, Check::Type::Http);
@@ -267,7 +266,7 @@ TEST_F(ConsulCatalogueTest, AConsulThatWasAwayAndHasForgottenAllIsToldAgain) {
     EXPECT_TRUE(consul.becomes("a 1 http=passing, b 1"));
 }
 
-// As many as a busy node has in an hour.
+// Removes about as many services as a busy node does in an hour.
 TEST_F(ConsulCatalogueTest, WhateverEndsWhileConsulIsAwayIsGoneAfterwards) {
     put(offer("first"));
     put(offer("last"));
@@ -320,7 +319,7 @@ TEST_F(ConsulCatalogueTest, ARefusedDeregistrationKeepsItsTokenAndIsRetriedWithT
 }
 
 TEST_F(ConsulCatalogueTest, AnAgentMayBeKilledAfterAnyCall) {
-    constexpr int kCalls = 4;  // one service goes, one comes, one changes, and loses its check
+    constexpr int kCalls = 4;  // deregister, register, update, and remove a check
     for (int calls = 1; calls <= kCalls; ++calls) {
         {
             std::lock_guard lock(consul.mutex);

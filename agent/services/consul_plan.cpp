@@ -16,7 +16,7 @@ namespace {
 
 constexpr std::string_view kCheckPrefix = "_nomad-check-";
 constexpr const char* kOwner = "drover-node";
-// Beyond interval and timeout: as long may this agent be away before a script's check becomes critical.
+// Added to a script check's TTL, so that a short agent outage does not make it critical.
 constexpr int64_t kTtlSlackNs = 31 * kSecond;
 
 consul::CheckDefinition definition_of(const ResolvedCheck& offered) {
@@ -51,7 +51,7 @@ consul::CheckDefinition definition_of(const ResolvedCheck& offered) {
     return out;
 }
 
-// "10.0.0.1:80", or without a port: the service's.
+// Parses "host:port". A missing port defaults to the service's.
 consul::TaggedAddress tagged_address(const std::string& text, int64_t port) {
     const auto parsed = parse_host_port(text);
     consul::TaggedAddress out;
@@ -70,7 +70,7 @@ std::map<std::string, std::string> map_of(const Map& map) {
     return {map.begin(), map.end()};
 }
 
-// Consul adds addresses of its own to the tagged ones.
+// Tests for a subset, because Consul adds tagged addresses of its own.
 bool same_addresses(const consul::Registration& wanted, const consul::Service& there) {
     return std::ranges::all_of(wanted.tagged_addresses(), [&](const auto& entry) {
         const auto found = there.tagged_addresses().find(entry.first);
@@ -79,7 +79,7 @@ bool same_addresses(const consul::Registration& wanted, const consul::Service& t
     });
 }
 
-// With enable_tag_override the tags are those of Consul's users, until the job has others.
+// With enable_tag_override, tags edited in Consul are kept until the job changes them.
 bool same(const consul::Registration& wanted, const consul::Service& there) {
     return wanted.name() == there.service() && wanted.address() == there.address() &&
            wanted.port() == there.port() && wanted.enable_tag_override() == there.enable_tag_override() &&
@@ -121,7 +121,7 @@ class Planner {
                            std::ranges::all_of(service.checks, [&](const auto& check) {
                                return state_.checks.all().contains(check.id);
                            });
-        if (!known) {  // with its checks, whose state Consul keeps where it has them
+        if (!known) {  // this includes the checks; existing ones keep their state
             calls_.push_back({kConsulRegister, model::json::encode(service.registration), id});
             return;
         }
@@ -134,7 +134,7 @@ class Planner {
         }
     }
 
-    // A check that the job has no more, of a service that it still has.
+    // Deregisters a check that was removed from a service that still exists.
     void drop_stranger(const std::string& id, const consul::Check& there) {
         const auto service = wanted_.services.find(there.service_id());
         if (service == wanted_.services.end() || !starts_with(id, kCheckPrefix) ||
@@ -164,7 +164,7 @@ ConsulService consul_service(const ResolvedService& offer, const std::string& ow
     service.set_name(row.service_name());
     *service.mutable_tags() = row.tags();
     *service.mutable_meta() = row.meta();
-    (*service.mutable_meta())["external-source"] = "nomad";  // Consul's pages show where it comes from
+    (*service.mutable_meta())["external-source"] = "nomad";  // shown in Consul's web UI
     (*service.mutable_meta())[kOwner] = owner;
     service.set_address(row.address());
     service.set_port(row.port());
@@ -178,7 +178,7 @@ ConsulService consul_service(const ResolvedService& offer, const std::string& ow
         const auto& offered = offer.checks[i];
         const auto& said = row.checks(static_cast<int>(i));
         auto& check = *service.add_checks() = definition_of(offered);
-        // Another definition is another check: it has to pass anew.
+        // The ID hashes the definition, so a changed check must pass again.
         const auto text = fmt::format("{} {} {}", row.id(), i, model::json::encode(check));
         check.set_check_id(fmt::format("{}{:016x}", kCheckPrefix, fnv64(text.data(), text.size())));
         const bool told = !consul_runs(offered.run);
@@ -192,7 +192,7 @@ ConsulService consul_service(const ResolvedService& offer, const std::string& ow
     }
     if (offer.mesh) {
         service.MergeFrom(*offer.mesh);
-        // Consul answers with defaults filled in, so a digest tells whether it has this very proxy.
+        // Consul returns the proxy with defaults filled in, so changes are detected by a hash.
         const auto text = model::json::encode(*offer.mesh);
         (*service.mutable_meta())["drover-mesh"] = fmt::format("{:016x}", fnv64(text.data(), text.size()));
     }
@@ -207,7 +207,7 @@ std::optional<CheckResult> consul_result(const ConsulService::Check& check, cons
                                          int64_t now_ns) {
     const auto found = state.checks.all().find(check.id);
     if (found == state.checks.all().end()) return std::nullopt;
-    // Each run says something; before the first one a check is critical, but nobody has seen it fail.
+    // Every run produces output. A critical check without output has not run yet.
     const bool ran = !found->second.output().empty();
     if (!ran && found->second.status() == check_status_text(CheckStatus::Critical)) return std::nullopt;
     CheckResult out{.id = check.run_id,

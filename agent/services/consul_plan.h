@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a Consul agent has to be told so that it knows the services of this node, and none that are gone.
-// Pure; for ConsulCatalogue. Ids, tags and metadata are Nomad's.
+// Computes the API calls that bring a Consul agent's services to the desired state. IDs, tags and metadata
+// match Nomad's. No I/O.
 #pragma once
 #include <map>
 #include <optional>
@@ -15,26 +15,25 @@ namespace drover::agent {
 
 struct ResolvedService;
 
-// Consul runs checks by HTTP, TCP and gRPC itself, so that they go on while this agent is away, and that
-// all who ask Consul see what decides here. Programs run in the task: their checks are TTL checks in
-// Consul.
+// Consul runs HTTP, TCP and gRPC checks itself, so they continue while this agent is down and both sides see
+// the same result. Script checks run in the task and are TTL checks in Consul.
 bool consul_runs(const Check& check);
 
 struct ConsulService {
     struct Check {
-        std::string id;      // Consul's
+        std::string id;      // the check's ID in Consul
         std::string run_id;  // CheckResult::id
-        bool told = false;   // Consul is told its state, which is `update`
+        bool told = false;   // the agent runs the check and sends `update`
         consul::CheckUpdate update;
     };
     consul::Registration registration;
-    std::vector<Check> checks;  // in the order of the registration's
-    bool new_tags = false;      // since Consul was told
+    std::vector<Check> checks;  // in the order of registration.checks
+    bool new_tags = false;      // register again even if Consul's copy looks current
 };
-// `owner` is this node: by it a later agent knows what this one has registered.
+// `owner` goes into the metadata, so that a restarted agent recognizes its services.
 ConsulService consul_service(const ResolvedService& offer, const std::string& owner);
 
-struct ConsulState {  // of the whole Consul agent
+struct ConsulState {  // includes the services of other owners
     consul::AgentServices services;
     consul::AgentChecks checks;
 };
@@ -42,20 +41,20 @@ struct ConsulState {  // of the whole Consul agent
 struct ConsulWanted {
     std::string owner;
     std::map<std::string, ConsulService> services;  // by id
-    std::set<std::string> removed;                  // also those that have come again since
-    bool all = false;                               // others of this owner are to go
+    std::set<std::string> removed;                  // to deregister, even if added again since
+    bool all = false;                               // also deregister this owner's unlisted services
 };
 
 constexpr const char* kConsulRegister = "/v1/agent/service/register";
-struct ConsulCall {  // a PUT
+struct ConsulCall {  // a PUT request
     std::string path;
     std::string body;
-    std::string service;  // its id
+    std::string service;  // service ID
 };
-enum class Beat { No, Yes };  // Yes: TTL checks are told again, before their time is over
+enum class Beat { No, Yes };  // whether to update unchanged TTL checks, so that they do not expire
 std::vector<ConsulCall> consul_calls(const ConsulWanted& wanted, const ConsulState& state, Beat beat);
 
-// What Consul has found; nothing while it has not run the check.
+// Returns Consul's result, or nullopt if it has not run the check yet.
 std::optional<CheckResult> consul_result(const ConsulService::Check& check, const ConsulState& state,
                                          int64_t now_ns);
 

@@ -30,8 +30,7 @@ std::shared_ptr<grpc::ChannelCredentials> credentials(const Check& check) {
 
 std::shared_ptr<grpc::Channel> dial_service(const Check& check) {
     auto arguments = ports::channel_arguments();
-    // A connection of its own for each question: gRPC would wait longer and longer before it tries a dead one
-    // again.
+    // Use a new connection for each call, to avoid gRPC's reconnect backoff.
     arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
     arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
     if (!check.tls_server_name.empty()) arguments.SetSslTargetNameOverride(check.tls_server_name);
@@ -47,7 +46,7 @@ class Question final : public GrpcHealth {
         stub_->async()->Check(&context_, &request_, &response_,
                               [this, over = over_](const grpc::Status& status) {
                                   answer(status);
-                                  over->set_value();  // this object may be gone now
+                                  over->set_value();  // this may let the destructor finish
                               });
     }
     ~Question() override {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One question to gRPC's standard health service. Apart, for the weight of gRPC's headers.
+// One call to the standard gRPC health service. This interface hides gRPC's heavy headers.
 #pragma once
 #include <functional>
 #include <memory>
@@ -11,9 +11,9 @@ namespace drover::agent {
 
 class GrpcHealth {
  public:
-    // `done` is called once, on a thread of gRPC's: Ok when the service is SERVING.
+    // Calls `done` once, on a gRPC thread, with Ok if the service is SERVING.
     static std::unique_ptr<GrpcHealth> ask(const Check& check, std::function<void(Status)> done);
-    // Ends the question and waits until `done` has returned, so never within it.
+    // Cancels the call and waits for `done` to return, so `done` must not destroy this object.
     virtual ~GrpcHealth() = default;
 };
 

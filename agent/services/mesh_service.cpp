@@ -14,7 +14,7 @@ namespace {
 constexpr const char* kSidecarSuffix = "-sidecar-proxy";
 using Settings = google::protobuf::Map<std::string, model::Value>;
 
-// Envoy's metrics say whose they are; tags that the job has set stay.
+// Tags Envoy's metrics with the allocation, unless the job sets the same tags.
 void add_stats_tags(Settings& config, const Workload& of) {
     auto& tags = *config["envoy_stats_tags"].mutable_list_value();
     for (const auto& [name, value] : std::initializer_list<std::pair<std::string, std::string>>{
@@ -82,7 +82,7 @@ Result<consul::Proxy> sidecar_proxy(const ResolvedService& behind, const std::st
 Result<ResolvedService> sidecar_offer(const model::Service& service, const Workload& of) {
     DROVER_TRY(const ResolvedService behind, resolve_service(service, of));
     const auto& wanted = service.connect().sidecar_service();
-    // It keeps the name as the job has it: the sidecar logs in to Consul as the service.
+    // Keep the job's service name in the spec, because the sidecar logs in to Consul as that service.
     model::Service own;
     own.set_name(service.name());
     own.set_provider(service.provider());
@@ -106,7 +106,7 @@ Result<ResolvedService> sidecar_offer(const model::Service& service, const Workl
     auto mesh = std::make_shared<consul::Registration>();
     mesh->set_kind("connect-proxy");
     DROVER_TRY(*mesh->mutable_proxy(), sidecar_proxy(behind, own.port_label(), of));
-    // The mesh sends nothing here while the service is ill, has not started yet, or is about to stop.
+    // The alias check keeps mesh traffic away while the service is unhealthy, starting or stopping.
     auto& alias = *mesh->add_checks();
     alias.set_check_id("service:" + offer.row.id() + ":alias");
     alias.set_name("Connect Sidecar Aliasing " + behind.row.id());
@@ -139,7 +139,7 @@ Result<consul::Proxy> gateway_proxy(const model::Service& service, const std::st
     return proxy;
 }
 
-// Other datacenters come to a mesh gateway's own port, this one to the port that was added for it.
+// Tags a mesh gateway's service port as its WAN address, and the automatically added port as its LAN address.
 Status add_mesh_addresses(ResolvedService& offer, const model::Service& service, const Workload& of) {
     const auto tag = [&](const char* name, const model::ServiceRegistration& place) {
         offer.spec.mutable_tagged_addresses()->insert(
@@ -158,7 +158,8 @@ Status add_mesh_addresses(ResolvedService& offer, const model::Service& service,
     return {};
 }
 
-// Consul refuses a key that it does not know, however empty. True: nothing is left of the value.
+// Removes empty fields, because Consul rejects unknown keys even if empty. Returns whether the value is now
+// empty.
 bool prune(model::Value& value) {
     if (value.has_list_value()) {
         for (auto& item : *value.mutable_list_value()->mutable_values()) prune(item);

@@ -1,21 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a task of Consul's mesh offers: a sidecar the service "NAME-sidecar-proxy" that stands for it, a
-// gateway or a native task the job's service itself. Pure; for the task's hook `connect`.
+// Builds the Consul registration of a service mesh task: "NAME-sidecar-proxy" for a sidecar, or the job's
+// service itself for a gateway or native task. No I/O.
 #pragma once
 #include "agent/services/resolved_service.h"
 
 namespace drover::agent {
 
-// `service` is the group's, with a connect block; `workload` has no task.
+// `service` is a group service with a connect block, and `workload.task` is null.
 Result<ResolvedService> resolve_mesh_service(const model::Service& service, const Workload& workload);
 
-// The body of PUT /v1/config that tells an ingress or terminating gateway what lies behind it; empty for
+// Returns the config entry (for PUT /v1/config) of an ingress or terminating gateway, or an empty string for
 // other services.
 std::string gateway_entry(const model::Service& service);
 
-// What the job's transparent_proxy leaves open, the node's meta says.
+// The job's transparent_proxy settings, with defaults from the node's metadata.
 struct TransparentSettings {
-    int64_t uid = 0;  // Envoy's, whose connections are left alone
+    int64_t uid = 0;  // Envoy's UID, whose traffic is not redirected
     int64_t outbound_port = 0;
 };
 Result<TransparentSettings> transparent_settings(const model::Service& service, const model::Node& node);

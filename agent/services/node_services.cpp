@@ -9,7 +9,7 @@
 
 namespace drover::agent {
 
-// Without a Consul agent to register with, the servers' table is the catalogue of "consul" too.
+// Without a Consul agent, the built-in catalog also serves the "consul" provider.
 NodeServices::NodeServices(boost::asio::io_context& io, Registry::Send send, const ConsulClient::All& clients,
                            const std::string& node_id, const ServiceLogins& logins)
     : table(std::make_shared<Registry>(io, std::move(send))), catalogs{{"nomad", table}, {"consul", table}} {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Services: what all services of this node share. One for the agent, in RunnerContext.
+// The catalogs and check results that all services on the node share.
 #pragma once
 #include <map>
 #include <memory>
@@ -13,19 +13,20 @@
 namespace drover::agent {
 
 struct NodeServices {
-    NodeServices() = default;  // tests have catalogues of their own
+    NodeServices() = default;  // for tests, which add their own catalogs
     NodeServices(boost::asio::io_context& io, Registry::Send send, const ConsulClient::All& clients,
                  const std::string& node_id, const ServiceLogins& logins);
 
-    std::shared_ptr<Registry> table;                                  // the servers'
-    std::map<std::string, std::shared_ptr<ConsulCatalog>> consuls;    // by cluster; those that are configured
-    // By provider, and "consul/CLUSTER" for other Consuls than the default: all that jobs may name.
+    std::shared_ptr<Registry> table;                                  // the built-in catalog
+    std::map<std::string, std::shared_ptr<ConsulCatalog>> consuls;    // by cluster name
+    // Keyed by provider, or by "consul/CLUSTER" for a non-default Consul cluster.
     std::map<std::string, std::shared_ptr<Catalog>> catalogs;
     CheckResults results;
 
     Catalog& catalog(const ResolvedService& offer) const;
-    std::shared_ptr<void> hold() const;  // in all of them
-    // Before an end after which nobody knows what was registered. The servers forget by themselves.
+    std::shared_ptr<void> hold() const;  // Catalog::hold() on every catalog
+    // Flushes changes to Consul before a shutdown that discards the agent's state. The servers clean up the
+    // built-in catalog themselves.
     void settle(int64_t timeout_ns) const;
 };
 

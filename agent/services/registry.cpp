@@ -13,7 +13,7 @@ constexpr const char* kComponent = "client.services";
 constexpr int64_t kBatchNs = 10 * kMillisecond;
 constexpr int64_t kRetryMinNs = 250 * kMillisecond;
 constexpr int64_t kRetryMaxNs = 15 * kSecond;
-constexpr int kPerRequestMax = 5000;  // a whole set is always one request
+constexpr int kPerRequestMax = 5000;  // a full sync is always one request
 
 }  // namespace
 

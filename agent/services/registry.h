@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Registry: keeps the servers' table of services in step with what this node offers. Changes go out in
-// batches. After the servers or the agent were away the whole set does, so that nothing stale stays. Lives on
-// a strand of its own.
+// Syncs the node's services to the servers' built-in catalog. Changes are batched. After the node registers,
+// the full set is sent, which removes stale entries. Runs on its own strand.
 #pragma once
 #include <functional>
 #include <map>
@@ -22,7 +21,7 @@ namespace drover::agent {
 
 class Registry final : public Catalog, public std::enable_shared_from_this<Registry> {
  public:
-    using Answer = std::function<void(Result<cluster::NodeUpdateServicesResponse>)>;  // from any thread
+    using Answer = std::function<void(Result<cluster::NodeUpdateServicesResponse>)>;  // thread-safe
     using Send = std::function<void(cluster::NodeUpdateServicesRequest, Answer)>;
     Registry(boost::asio::io_context& io, Send send);
 
@@ -32,8 +31,7 @@ class Registry final : public Catalog, public std::enable_shared_from_this<Regis
     std::shared_ptr<void> hold() override;
     bool runs(const Check&) const override { return false; }
 
-    // The servers know this node, and may have lost or kept anything of it. Nothing goes out before the first
-    // call.
+    // Schedules a full sync. Call it whenever the node has registered; nothing is sent before the first call.
     void renew();
 
  private:
@@ -46,13 +44,13 @@ class Registry final : public Catalog, public std::enable_shared_from_this<Regis
     Send send_;
     boost::asio::steady_timer timer_;
     std::map<std::string, std::shared_ptr<const model::ServiceRegistration>> offered_;  // by id
-    std::set<std::string> changed_;  // ids that the servers have not heard of, or not that they are gone
-    bool all_ = true;                // they may have more of this node than it offers
+    std::set<std::string> changed_;  // IDs with an unsent update or removal
+    bool all_ = true;                // the servers may have stale services of this node
     std::map<std::string, std::function<void()>> unconfirmed_;  // by id
     int holds_ = 0;
-    bool known_ = false;    // the node is, to the servers
-    bool waiting_ = false;  // for the timer, or for an answer
-    int64_t pause_ns_ = 0;  // before the next try, after a failure
+    bool known_ = false;
+    bool waiting_ = false;  // for the timer or a response
+    int64_t pause_ns_ = 0;
 };
 
 }  // namespace drover::agent

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The registry against a table in memory that does what Node.UpdateServices says.
+// Tests Registry against an in-memory fake of Node.UpdateServices.
 #include "agent/services/registry.h"
 
 #include <gtest/gtest.h>
@@ -54,7 +54,7 @@ class RegistryTest : public ::testing::Test {
         std::unique_lock lock(mutex);
         return changed.wait_for(lock, std::chrono::seconds(30), [&] { return table == wanted; });
     }
-    // Whatever was on its way has arrived: the registry tells one thing after the other.
+    // Waits for all earlier updates by sending a marker after them.
     void settle() {
         put("last", "");
         std::unique_lock lock(mutex);
@@ -90,7 +90,7 @@ TEST_F(RegistryTest, AServerThatWasAwayHearsAllThatChangedMeanwhile) {
     {
         std::lock_guard lock(mutex);
         up = false;
-        forgets_answers = true;  // the worst case: done, but nobody was told
+        forgets_answers = true;  // updates are applied, but their responses are lost
     }
     put("b", "1");
     EXPECT_TRUE(becomes({{"a", "1"}, {"b", "1"}}));

@@ -19,7 +19,7 @@ struct Place {
     uint16_t port = 0;
 };
 
-// Every text of a service and its checks may have variables.
+// Interpolates every string field, recursively.
 void fill_texts(Message& message, const std::function<std::string(std::string_view)>& fill) {
     const auto* reflection = message.GetReflection();
     std::vector<const FieldDescriptor*> fields;
@@ -58,7 +58,7 @@ std::optional<model::PortMapping> find_port(const Workload& of, const std::strin
     if (of.task == nullptr) return std::nullopt;
     const auto task = given.tasks().find(of.task->name());
     if (task == given.tasks().end()) return std::nullopt;
-    for (const auto& network : task->second.networks())  // of old job files
+    for (const auto& network : task->second.networks())  // legacy task-level networks
         for (const auto* ports : {&network.reserved_ports(), &network.dynamic_ports()})
             for (const auto& port : *ports) {
                 if (port.label() != label) continue;
@@ -86,7 +86,7 @@ Error no_port(const std::string& label) {
                       "port {:?} is neither a label of a network block nor a number from 1 to 65535", label);
 }
 
-// Outside of the allocation's own network.
+// Resolves a port label to its address on the host.
 Result<Place> on_host(const Workload& of, const std::string& label) {
     const auto& networks = of.alloc.allocated_resources().shared().networks();
     if (label.empty()) return Place{networks.empty() ? node_address(of.node) : networks[0].ip()};
@@ -96,7 +96,7 @@ Result<Place> on_host(const Workload& of, const std::string& label) {
     return no_port(label);
 }
 
-// At an address inside of it.
+// Resolves a port label inside an allocation or driver network.
 Result<Place> inside(const Workload& of, const std::string& host, const std::string& label) {
     if (label.empty()) return Place{host};
     if (const auto port = find_port(of, label)) return Place{host, inner_port(*port)};
@@ -130,7 +130,7 @@ Result<Place> find_place(const Workload& of, const std::string& mode, const std:
         const bool advertised = of.driver_network != nullptr && of.driver_network->auto_advertise();
         return mode != "host" && advertised ? in_driver_network(of, label) : on_host(of, label);
     }
-    DROVER_TRY(auto place, on_host(of, label));  // somebody leads the address to the same port
+    DROVER_TRY(auto place, on_host(of, label));  // a custom address keeps the host port
     place.host = address;
     return place;
 }
@@ -162,8 +162,8 @@ Check to_check(const model::ServiceCheck& spec) {
     return check;
 }
 
-// A check asks the host's address unless it says otherwise: that one the agent reaches in any network. A
-// service whose port is a number inside of another network is asked there.
+// A check defaults to the host address, which the agent can reach in any network mode. If the service's port
+// is a plain number, the check inherits the service's address mode.
 Result<ResolvedCheck> offer_check(const model::Service& service, const model::ServiceCheck& spec,
                                   const Workload& of) {
     ResolvedCheck out{.run = to_check(spec), .spec = spec, .service = service.name()};

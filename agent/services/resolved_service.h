@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Offer: a service of a job file as it is on this node: where it is reached, with its variables filled in,
-// and what its checks have to ask. Pure.
+// Resolves a job's service block on this node: interpolates variables and computes the addresses of the
+// service and its checks. No I/O.
 #pragma once
 #include <functional>
 #include <memory>
@@ -22,37 +22,37 @@ class Registration;
 
 namespace drover::agent {
 
-// Whose services they are.
+// The task or group that owns the services.
 struct Workload {
-    const model::Allocation& alloc;  // with its job
+    const model::Allocation& alloc;  // must include its job
     const model::TaskGroup& group;
-    const model::Task* task = nullptr;  // null: the group's own
+    const model::Task* task = nullptr;  // null for group services
     const model::Node& node;
-    const client::NetworkOverride* driver_network = nullptr;  // null: its driver has made none
-    std::function<std::string(std::string_view)> fill;        // replaces variables
+    const client::NetworkOverride* driver_network = nullptr;  // null if the driver created no network
+    std::function<std::string(std::string_view)> fill;        // interpolates variables
 };
 
 struct ResolvedCheck {
-    Check run;  // its id is the same as long as it has its place in the job
+    Check run;  // its ID is stable while the check keeps its name and position
     model::ServiceCheck spec;
-    std::string service;  // its name
+    std::string service;
 };
 
 struct ResolvedService {
-    // Of the catalogue. As it is made its checks are not in there; when the catalogue gets it they are, in
-    // the order of those below.
+    // The catalog entry. ServiceSet adds the check states, in the order of `checks`, before it registers the
+    // service.
     model::ServiceRegistration row;
-    model::Service spec;  // as the job has it, but for its checks
+    model::Service spec;  // the interpolated block, without its checks
     std::vector<ResolvedCheck> checks;
-    std::shared_ptr<const consul::Registration> mesh = {};  // what Consul is told besides, by mesh_offer.h
+    std::shared_ptr<const consul::Registration> mesh = {};  // extra Consul fields; see mesh_service.h
 };
 
-// The port of this label or number as programs inside the allocation's network see it.
+// Resolves a port label or number to the port inside the allocation's network.
 Result<uint16_t> port_in_alloc(const Workload& workload, const std::string& label);
-// An error names what the job asks for and the node cannot give: a port, an address.
+// Fails if the service refers to a port or address that the allocation lacks.
 Result<ResolvedService> resolve_service(const model::Service& service, const Workload& workload);
-// Those that can be offered; `refused` hears of the others. Gateways and native services of the mesh are left
-// out: their tasks offer them before they start.
+// Returns the services that resolve, and reports the others to `refused`. Skips mesh gateways and native
+// services, which their tasks register before starting.
 std::vector<ResolvedService> resolve_services(
     const google::protobuf::RepeatedPtrField<model::Service>& services, const Workload& workload,
     const std::function<void(const std::string&)>& refused);

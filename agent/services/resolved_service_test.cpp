@@ -111,7 +111,7 @@ TEST_F(OfferTest, ChecksAskTheHostUnlessTheySayOtherwise) {
     EXPECT_EQ(asks(), "10.0.0.7:24001");
     check.set_address_mode("alloc");
     EXPECT_EQ(asks(), "172.26.64.3:80");
-    // A number means a port inside, of which the host knows nothing.
+    // A numeric port has no host mapping, so the check uses the allocation's address.
     check.clear_address_mode();
     service.set_port_label("9000");
     EXPECT_EQ(asks(), "172.26.64.3:9000");

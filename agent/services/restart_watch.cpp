@@ -7,7 +7,7 @@
 
 namespace drover::agent {
 
-// Nomad does not ask within the first half interval, so failures are not counted there, either.
+// Nomad runs no check in the first half interval, so failures there do not count.
 RestartWatch::RestartWatch(const model::ServiceCheck& check, int64_t began_ns)
     : limit_(check.check_restart().limit()),
       allowed_ns_(check.interval() * (limit_ - 1)),

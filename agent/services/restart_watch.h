@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// RestartWatch: when a check has failed so often that its task is to begin anew, as check_restart says. Pure.
+// Decides when a failing check restarts its task, according to check_restart.
 #pragma once
 #include <cstdint>
 
@@ -13,9 +13,9 @@ namespace drover::agent {
 
 class RestartWatch {
  public:
-    RestartWatch(const model::ServiceCheck& check, int64_t began_ns);  // any clock, the same as below
+    RestartWatch(const model::ServiceCheck& check, int64_t began_ns);  // same clock as in due()
 
-    // After each run, with the check's status from then on: whether it is time.
+    // Records the status after a run, and returns whether to restart the task.
     bool due(CheckStatus status, int64_t now_ns);
 
  private:

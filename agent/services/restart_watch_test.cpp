@@ -18,7 +18,7 @@ model::ServiceCheck check(int64_t limit, int64_t grace_ns = 0, bool ignore_warni
     return out;
 }
 
-// At which of its runs, ten seconds apart and the first after five, the task would begin anew; 0: at none.
+// Returns the number of the run that triggers a restart, or 0. Runs are at 5 s, 15 s, 25 s and so on.
 size_t restart_at(const model::ServiceCheck& check, std::string_view runs) {
     constexpr int64_t kBegan = 1000 * kSecond;
     RestartWatch watch(check, kBegan);
@@ -47,7 +47,7 @@ TEST(RestartWatch, WarningsCountUnlessTheyAreIgnored) {
     EXPECT_EQ(restart_at(check(1, 0, true), "pwc"), 3u);
 }
 
-// Who has time enough to start with Nomad has it here: a service that starts is asked sooner and more often.
+// A starting service is checked more often than in Nomad, but must get as much time to start.
 TEST(RestartWatch, EarlyRunsDoNotBringItSooner) {
     RestartWatch watch(check(2), kSecond);
     for (const int64_t second : {1, 2, 4, 8, 15})

@@ -11,7 +11,7 @@
 namespace drover::agent {
 namespace {
 
-// The words of the API.
+// Returns the status name that the HTTP API uses.
 const char* shown_status(const CheckResult& result) {
     if (result.time_ns == 0) return "pending";
     return result.status == CheckStatus::Passing   ? "success"
@@ -19,7 +19,7 @@ const char* shown_status(const CheckResult& result) {
                                                    : "failure";
 }
 
-// What deployments wait for.
+// Whether the check counts as healthy for a deployment.
 bool is_healthy(const CheckResult& result, const std::string& on_update) {
     if (result.time_ns == 0 || on_update == "ignore") return false;
     return result.status <= (on_update == "ignore_warnings" ? CheckStatus::Warning : CheckStatus::Passing);
@@ -82,14 +82,14 @@ void ServiceSet::tasks_started() {
     runner_->restart_failing();
 }
 
-// A check that is as before goes on with what it knows.
+// Unchanged checks keep their state.
 void ServiceSet::put(std::vector<ResolvedService> offers, Since since) {
     std::vector<Check> runs;
     for (auto& offer : offers) {
         auto& catalog = services_.catalog(offer);
         auto& entry = entries_[offer.row.id()];
         if (!entry.offer.row.id().empty() && &services_.catalog(entry.offer) != &catalog)
-            services_.catalog(entry.offer).remove(offer.row.id());  // the job has moved it
+            services_.catalog(entry.offer).remove(offer.row.id());  // the provider or cluster changed
         if (since == Since::Before && entry.offer.row.id().empty()) entry.hold = catalog.hold();
         for (auto& check : offer.checks) {
             const auto before = checks_.find(check.run.id);
@@ -141,12 +141,13 @@ void ServiceSet::ran(const CheckResult& result, bool changed) {
     const bool restart = check.watch.due(result.status, mono_now());
     const std::string why = fmt::format("service {:?} is {}: {}", entry.offer.row.service_name(),
                                         check_status_text(result.status), check.result.output);
-    // Each of these may lead to end().
+    // Either callback may call end().
     if (healthy != was_healthy) owner_.health_changed();
     if (restart) owner_.restart(why);
 }
 
-// Not before all checks that are run here are known: until then what was told before is nearer to the truth.
+// Registers the service once all local checks have a status. Until then the previous registration is more
+// accurate.
 void ServiceSet::tell(Entry& entry) {
     auto& catalog = services_.catalog(entry.offer);
     auto offer = std::make_shared<ResolvedService>(entry.offer);

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// ServiceSet: the services of one task, or of one group, as long as it runs: known to their catalogue, and
-// checked. Used by the hooks `services` of both. Lives on the strand of its allocation.
+// Registers and health-checks the services of one running task or group. Runs on the allocation's strand.
 #pragma once
 #include <functional>
 #include <map>
@@ -22,7 +21,7 @@ struct ExecRequest;
 
 namespace drover::agent {
 
-// What services ask of the task or of the allocation that has them.
+// Callbacks into the task or allocation that owns the services.
 struct ServiceOwner {
     std::string alloc_id;
     std::string alloc_name;
@@ -30,22 +29,23 @@ struct ServiceOwner {
                                                               const sdk::ExecRequest&)>
         exec;
     std::function<void(const std::string& why)> restart;
-    std::function<void()> health_changed;                      // CheckResults::healthy() has another answer
+    // the result of CheckResults::healthy() changed
+    std::function<void()> health_changed;
     std::function<std::string(std::string_view)> redact = {};  // removes secrets; may be null
 };
 
 class ServiceSet : public std::enable_shared_from_this<ServiceSet> {
  public:
     ServiceSet(Strand strand, NodeServices& services, ServiceOwner owner);
-    // Without end() before it, what is offered stays so: the agent ends, not the task.
+    // Leaves the services registered unless end() was called, because tasks outlive the agent.
     ~ServiceSet();
 
-    enum class Since { Now, Before };  // it has just been started, or runs since before this agent
+    enum class Since { Now, Before };  // whether the task just started or was already running
     void begin(std::vector<ResolvedService> offers, Since since);
-    void change(std::vector<ResolvedService> offers);  // nothing unless it has begun
+    void change(std::vector<ResolvedService> offers);  // does nothing before begin()
     void end();
     bool begun() const { return runner_ != nullptr; }
-    // Calls `done` on the strand when the catalogues have confirmed all services; see Catalogue::confirm.
+    // Calls `done` on the strand when the catalogs have confirmed all services; see Catalog::confirm.
     void confirm(const std::function<void()>& done);
     // The tasks have started after begin(): grace periods start now, and failing checks are retried soon.
     void tasks_started();
@@ -53,15 +53,15 @@ class ServiceSet : public std::enable_shared_from_this<ServiceSet> {
  private:
     struct Entry {
         ResolvedService offer;
-        std::shared_ptr<void> hold;  // while what an earlier agent has told is the best there is
+        std::shared_ptr<void> hold;  // keeps the old registration until the checks have run
     };
     struct KnownCheck {
-        std::string service;  // the entry's id
+        std::string service;  // key in entries_
         ResolvedCheck offered;
         CheckResult result;
         RestartWatch watch;
-        int64_t healthy_since_ns = 0;  // unix, as deployments see it; 0: it is not
-        std::shared_ptr<void> script;  // that runs
+        int64_t healthy_since_ns = 0;  // unix time; 0 unless healthy for deployments
+        std::shared_ptr<void> script;  // handle of the running script
     };
     void put(std::vector<ResolvedService> offers, Since since);
     void run_script(const std::string& id, const std::function<void(Result<ScriptEnd>)>& done);
@@ -72,9 +72,9 @@ class ServiceSet : public std::enable_shared_from_this<ServiceSet> {
     const Strand strand_;
     NodeServices& services_;
     const ServiceOwner owner_;
-    std::map<std::string, Entry> entries_;  // by id of the catalogue
+    std::map<std::string, Entry> entries_;  // by service ID
     std::map<std::string, KnownCheck> checks_;
-    std::unique_ptr<CheckRunner> runner_;  // from begin() to end()
+    std::unique_ptr<CheckRunner> runner_;  // set between begin() and end()
 };
 
 }  // namespace drover::agent

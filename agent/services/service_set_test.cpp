@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What services say of themselves in their catalogue, with checks that ask real servers and programs in
-// memory.
+// Tests ServiceSet with a fake catalog, local HTTP servers and fake scripts.
 #include "agent/services/service_set.h"
 
 #include <gtest/gtest.h>
@@ -20,7 +19,7 @@ namespace {
 using http::testing::Peer;
 using http::testing::Server;
 
-// Says what it was told to, then exits; with no exit code it goes on until somebody ends it.
+// Prints `output` and exits with `code`. Without a code it runs until cancelled.
 class FakeSession final : public ports::ExecSession {
  public:
     FakeSession(boost::asio::io_context& io, std::string output, std::optional<int> code)
@@ -70,7 +69,7 @@ class ServiceSetTest : public ::testing::Test, public Catalog {
         thread.join();
     }
 
-    // ---- Catalogue: a row is "ADDRESS CHECK=STATUS..."
+    // The fake catalog records each service as "ADDRESS CHECK=STATUS...".
     void put(std::shared_ptr<const ResolvedService> service, Found found) override {
         std::string text = service->row.address();
         for (const auto& check : service->row.checks())
@@ -94,7 +93,7 @@ class ServiceSetTest : public ::testing::Test, public Catalog {
         notes[of].push_back(what);
         changed.notify_all();
     }
-    // Waits until the last thing that is known of it has this text in it.
+    // Waits until the latest note under the key `of` contains `text`.
     bool says(const std::string& of, const std::string& text) {
         std::unique_lock lock(mutex);
         return changed.wait_for(lock, std::chrono::seconds(60), [&] {
@@ -199,7 +198,7 @@ TEST_F(ServiceSetTest, AScriptSaysItByItsExitCode) {
     EXPECT_TRUE(says("stuck", "alive=critical: no end within 1s"));
 }
 
-// Nobody must be sent away from a service that was well all the time while the agent began anew.
+// An agent restart must not mark a healthy service as critical.
 TEST_F(ServiceSetTest, ARestartOfTheAgentSaysNothingBeforeItKnows) {
     std::promise<void> go;
     auto gone = go.get_future().share();
@@ -238,10 +237,10 @@ TEST_F(ServiceSetTest, ATaskWhoseCheckFailsBeginsAnew) {
     EXPECT_TRUE(says("restart", "service \"web\" is critical: "));
 }
 
-// As Consul does, whose verdict then counts here too.
+// Results of checks that Consul runs also drive health and restarts.
 TEST_F(ServiceSetTest, ACatalogueMayRunTheChecks) {
     runs_checks = true;
-    auto web = check(Check::Type::Tcp, 1);  // nobody listens there, and nobody here asks
+    auto web = check(Check::Type::Tcp, 1);  // a closed port, which the agent must not probe
     web.spec.mutable_check_restart()->set_limit(1);
     web.spec.set_interval(0);
     begin({offer("web", {web})}, ServiceSet::Since::Before);

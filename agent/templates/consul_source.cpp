@@ -18,12 +18,12 @@ using templates::DependencyData;
 
 constexpr int kAbsent = 404;
 constexpr int64_t kWaitNs = 5 * kMinute;
-constexpr int64_t kSpreadNs = kWaitNs / 16;  // that Consul adds to it, so that not all come back at once
-// Between two questions when Consul has not waited: it does not do so for all of them.
+constexpr int64_t kSpreadNs = kWaitNs / 16;  // the jitter that Consul adds to the wait time
+// Delays between requests when Consul returns without blocking, as some endpoints do.
 constexpr auto kPause = std::chrono::seconds(1);
 constexpr auto kPollPause = std::chrono::seconds(15);
 
-// One question and what it waits for. Keeps itself alive until it is answered.
+// One query to Consul. Its handlers keep it alive until it completes.
 class ConsulQuestion : public std::enable_shared_from_this<ConsulQuestion> {
  public:
     using Done = std::function<void(uint64_t, Result<DependencyData>)>;
@@ -58,7 +58,7 @@ class ConsulQuestion : public std::enable_shared_from_this<ConsulQuestion> {
     }
 
  private:
-    // `node` without a name is the one of this agent.
+    // Looks up the local Consul node's name, the default of the `node` function.
     void ask_own_name() {
         asker_.consul->call(
             strand_, {.path = "/v1/agent/self", .token = asker_.token, .canceller = canceller_},
@@ -99,7 +99,7 @@ class ConsulQuestion : public std::enable_shared_from_this<ConsulQuestion> {
     const ConsulAsker asker_;
     const Strand strand_;
     Dependency question_;
-    const uint64_t index_;  // of the answer that is known
+    const uint64_t index_;  // index of the previous response
     const Done done_;
     boost::asio::steady_timer timer_;
     const std::shared_ptr<http::Canceller> canceller_ = std::make_shared<http::Canceller>();

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What templates ask of Consul: its keys, its catalogue, the certificates of its authority. For
-// Follower.
+// Fetches template dependencies from Consul: keys, catalog entries and mesh certificates.
 #pragma once
 #include <cstdint>
 #include <functional>
@@ -18,14 +17,14 @@ namespace drover::agent {
 
 class ConsulClient;
 
-// Where the question is answered, with its query; empty: not there. Pure.
+// Returns the API path and query string for a dependency, or an empty string if Consul does not serve it.
 std::string consul_path(const templates::Dependency& question);
 
-// `done` is called on the strand, once, never inside this call; `index` is for the next question. With
-// the index of an answer it waits for a newer one.
+// fetch_from_consul() calls `done` once, asynchronously, on the strand. Passing the index of the previous
+// response makes it a blocking query.
 struct ConsulAsker {
     std::shared_ptr<const ConsulClient> consul;
-    std::string token = {};    // of who asks; empty: the agent
+    std::string token = {};    // empty selects the agent's token
     int64_t max_stale_ns = 0;  // 0: only the leader may respond
 };
 void ask_consul(ConsulAsker asker, const Strand& strand, const templates::Dependency& question,

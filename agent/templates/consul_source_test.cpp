@@ -33,7 +33,7 @@ TEST(ConsulSource, KnowsWhereEachQuestionIsAnswered) {
 
 class ConsulSourceTest : public ::testing::Test {
  protected:
-    // "index: text", "index: absent" or the error.
+    // Returns "index: text", "index: absent" or the error message.
     std::string ask(const Server& server, const Dependency& question, uint64_t index = 0) {
         agentconfig::AgentConfig config;
         config.add_consul()->set_address(fmt::format("127.0.0.1:{}", server.port()));
@@ -66,7 +66,7 @@ TEST_F(ConsulSourceTest, WaitsForANewerAnswer) {
     const Dependency key{.kind = Kind::ConsulKey, .name = "app"};
     EXPECT_EQ(ask(server, key), "7: old");
     EXPECT_EQ(ask(server, key, 7), "9: new");
-    EXPECT_EQ(ask(server, key, 20), "0: old");  // its index began anew
+    EXPECT_EQ(ask(server, key, 20), "0: old");  // Consul's index went backwards
 }
 
 TEST_F(ConsulSourceTest, TellsWhatIsNotThereFromWhatCannotBeRead) {

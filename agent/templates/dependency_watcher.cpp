@@ -29,7 +29,7 @@ void add(model::MapValue& map, const std::string& name, const std::string& text)
     (*map.mutable_fields())[name].set_string_value(text);
 }
 
-// As Consul's /v1/health/service answers it.
+// Formats the instances like Consul's /v1/health/service.
 std::string as_health(const cluster::ServiceInstancesResponse& response) {
     model::Value all;
     auto* list = all.mutable_list_value();
@@ -59,7 +59,7 @@ std::string as_health(const cluster::ServiceInstancesResponse& response) {
     return model::json::encode_value(all);
 }
 
-// As /v1/catalog/services does: the tags of each name.
+// Formats the services like Consul's /v1/catalog/services.
 std::string as_catalogue(const cluster::ServiceListResponse& response) {
     model::Value all;
     auto& names = *all.mutable_map_value()->mutable_fields();
@@ -81,8 +81,8 @@ cluster::QueryOptions query_of(const Dependency& question, uint64_t index, const
     return query;
 }
 
-// Applies the selector again, since older servers ignore it and return the task's own variables. `own`: the
-// question names one of those.
+// Applies the selector again, since older servers ignore it and return the task's own variables. `own` is
+// true if one of those was requested.
 Result<DependencyData> pick_variable(const Dependency& question, bool own,
                                      const cluster::TaskVariablesResponse& response) {
     if (question.kind == Dependency::Kind::Variables) {
@@ -269,7 +269,7 @@ void DependencyWatcher::answered(const Dependency& question, uint64_t serial, ui
         return told_(question, std::move(answer));
     }
     auto seen = fmt::format("{} {}", static_cast<int>(answer->state), answer->text);
-    const bool news = found->second.last != seen;  // others of the same table may have changed
+    const bool news = found->second.last != seen;  // changes to other rows also wake the query
     found->second.last = std::move(seen);
     ask(question, std::max<uint64_t>(index, 1));
     if (news) told_(question, std::move(answer));

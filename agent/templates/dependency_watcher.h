@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Follower: the data that templates ask for, and each change of it. The cluster is asked by calls that wait
-// for a newer answer; files are looked at. Where there is no Consul, the cluster's own services are its
-// catalogue.
+// Fetches the data that templates depend on and reports each change, using blocking queries or polling.
+// Without Consul, its service functions read the built-in catalog.
 #pragma once
 #include <functional>
 #include <map>
@@ -29,7 +28,7 @@ namespace drover::agent {
 class ConsulClient;
 class VaultSource;
 
-// For whom the cluster is asked.
+// The task on whose behalf the servers are queried.
 struct TaskIdentity {
     std::string node_id;
     std::string node_secret;
@@ -42,16 +41,16 @@ struct TaskIdentity {
 class DependencyWatcher : public std::enable_shared_from_this<DependencyWatcher> {
  public:
     using OnResult = std::function<void(const templates::Dependency&, Result<templates::DependencyData>)>;
-    // What changes when the file does; on the pool.
+    // Returns a string that changes whenever the file does. Runs on the pool.
     using FileVersion = std::function<std::string(const std::string& name)>;
 
-    // Lives on the strand; `told` is called there, never inside of a call. After an error the question is no
-    // longer followed. A variable that the task may not read stays followed: its answer is Unknown, with
-    // the reason as its text.
+    // The watcher runs on the strand and calls `on_result` there, asynchronously. An error ends the watch of
+    // that dependency. A variable that the task may not read stays watched; its result is Unknown, with the
+    // reason as text.
     struct Sources {  // each may be null
         ports::ClusterPort* cluster;
         std::shared_ptr<const ConsulClient> consul;
-        std::function<std::string()> consul_token;  // the task's; empty: it has none, the agent's is used
+        std::function<std::string()> consul_token;  // the task's token, or empty to use the agent's
         std::shared_ptr<VaultSource> vault;
         int64_t consul_max_stale_ns = 0;
     };
@@ -65,8 +64,8 @@ class DependencyWatcher : public std::enable_shared_from_this<DependencyWatcher>
  private:
     struct Followed {
         std::shared_ptr<ports::CancelToken> cancel;
-        uint64_t serial = 0;              // an answer to an earlier call is dropped
-        std::optional<std::string> last;  // what was told; of files their version
+        uint64_t serial = 0;              // responses to an earlier watch are dropped
+        std::optional<std::string> last;  // the last reported result, or a file's version
     };
 
     void ask(const templates::Dependency& question, uint64_t index);
@@ -90,7 +89,7 @@ class DependencyWatcher : public std::enable_shared_from_this<DependencyWatcher>
     const OnResult told_;
     std::map<templates::Dependency, Followed> followed_;
     uint64_t serials_ = 0;
-    boost::asio::steady_timer timer_;  // for files
+    boost::asio::steady_timer timer_;  // polls files
     bool looking_ = false;
 };
 

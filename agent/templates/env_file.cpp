@@ -13,7 +13,7 @@ Error fail(std::string_view what) {
     return make_error(Code::InvalidArgument, "{}", what);
 }
 
-// The escape behind a backslash in double quotes: those of JSON.
+// Decodes the JSON escape sequence after a backslash.
 Result<std::string> escape(std::string_view text, size_t& at) {
     constexpr std::string_view kLetters = "ntrbf\"\\/", kMeant = "\n\t\r\b\f\"\\/";
     const char c = at < text.size() ? text[at++] : '\0';
@@ -41,10 +41,10 @@ Result<std::string> escape(std::string_view text, size_t& at) {
     return out;
 }
 
-// Quoted and plain pieces beside one another are one value.
+// Concatenates adjacent quoted and unquoted parts.
 Result<std::string> read_value(std::string_view text) {
     std::string out;
-    size_t kept = 0;  // blanks behind that belong to no quotes are dropped
+    size_t kept = 0;  // length without unquoted trailing spaces
     for (size_t at = 0; at < text.size();) {
         const char c = text[at++];
         if (c == '#') break;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a template with `env = true` says: NAME=value, a line each. Pure.
+// Parses the NAME=value lines of a template with `env = true`.
 #pragma once
 #include <map>
 #include <string>
@@ -9,8 +9,8 @@
 
 namespace drover::agent {
 
-// As Nomad reads it: '#' ends a plain value anywhere, quotes never span lines, the last of a name wins. An
-// error names the line.
+// Follows Nomad's rules: an unquoted '#' starts a comment, quotes never span lines, and the last assignment
+// wins. Errors include the line number.
 Result<std::map<std::string, std::string>> read_env_file(std::string_view text);
 
 }  // namespace drover::agent

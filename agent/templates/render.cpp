@@ -23,8 +23,8 @@ Result<ConfinedPath> anywhere_on_host(const std::string& path) {
     return ConfinedPath{std::move(root), path};
 }
 
-// Where a block's destination or source lies: relative to the task's folder, also when it is absolute, unless
-// the configuration opens the machine to templates.
+// Resolves a block's source or destination relative to the task directory. Absolute paths refer to the host
+// only if the file sandbox is disabled.
 Result<ConfinedPath> place(const std::string& written, const TemplateTask& task, std::string_view what) {
     const auto path = task.host_path(written);
     if (!task.confined && starts_with(path, "/")) return anywhere_on_host(path);
@@ -35,8 +35,8 @@ Result<ConfinedPath> place(const std::string& written, const TemplateTask& task,
     return confine(task.alloc_dir, *inside, /*create=*/inside->find('/') != std::string::npos);
 }
 
-// What `file` may read: the task's own folder and the one that all share, by the host's path or by the
-// task's.
+// Resolves a path for the `file` function, which may read the task directory and the shared alloc directory.
+// Accepts both host paths and the task's view of them.
 Result<ConfinedPath> file_place(const std::string& name, const TemplateTask& task) {
     if (!task.confined) return anywhere_on_host(name);
     Result<std::string> path = make_error(Code::PermissionDenied, "'{}' is outside of sandbox", name);
@@ -98,7 +98,7 @@ class TaskSources : public templates::Sources {
     const TemplateTask& task_;
     const TemplateAnswers& answers_;
     TemplateOutput& output_;
-    size_t bytes_ = 0;  // of output_.read
+    size_t bytes_ = 0;  // size of output_.read
 };
 
 // Never sets setuid or setgid: the job chooses both the content and the owner.

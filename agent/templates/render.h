@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Renders one `template` block and writes its file, with what is known now. Blocking: for the pool.
+// Renders one `template` block from the data fetched so far, and writes its file. All calls block.
 #pragma once
 #include <functional>
 #include <map>
@@ -16,28 +16,28 @@ class Template;
 
 namespace drover::agent {
 
-// What the templates of one task see of it and of its machine.
+// The task and node context for rendering.
 struct TemplateTask {
     std::string alloc_dir;  // on the host
-    std::string name;       // of the task, and of its folder there
+    std::string name;       // name of the task and of its directory
     std::string job_namespace;
-    // A variable of the task's environment; node.*, attr.* and meta.* of the node.
+    // Looks up a task environment variable, or node.*, attr.* or meta.*.
     std::function<std::optional<std::string>(std::string_view name)> variable;
-    // ${...} in a path: there NOMAD_TASK_DIR and its like are seen from the task's folder: "local",
-    // "../alloc".
+    // Interpolates a path. NOMAD_TASK_DIR and similar variables expand relative to the task directory:
+    // "local", "../alloc".
     std::function<std::string(const std::string& text)> host_path;
-    std::vector<std::string> denied;  // functions
-    bool confined = true;             // to the allocation's directory
+    std::vector<std::string> denied;  // names of forbidden functions
+    bool confined = true;             // restricts file access to the allocation directory
 };
 
-// When the file that a template names was last changed, as a text; empty when there is none. Blocking.
+// Returns a string of the file's inode, size and modification time, or an empty one if it is missing.
 std::string file_version(const std::string& name, const TemplateTask& task);
 
 using TemplateAnswers = std::map<templates::Dependency, templates::DependencyData>;
 
 struct TemplateOutput {
     std::string text;
-    TemplateAnswers read;       // all data that it asked for, also before an error
+    TemplateAnswers read;       // all dependencies that were read, even if rendering failed
     std::string vault_token;    // if it read VAULT_TOKEN
     bool lacks_secret = false;  // it read an identity or a secret block's value that the environment lacks
     std::vector<std::string> missing;
@@ -51,7 +51,7 @@ Result<bool> write_template(const model::Template& block, const TemplateTask& ta
 // Returns the modification time of the block's file in unix ns, if it exists.
 std::optional<int64_t> template_written_at(const model::Template& block, const TemplateTask& task);
 
-// What the file of a block with `env = true` says. Errors are in Nomad's words.
+// Reads the variables from the file of a block with `env = true`. Error messages match Nomad's.
 Result<std::map<std::string, std::string>> template_environment(const model::Template& block,
                                                                 const TemplateTask& task);
 

@@ -11,9 +11,10 @@
 namespace drover::agent {
 namespace {
 
-constexpr int64_t kTellAfterNs = 3 * kSecond;  // most data is there sooner
+constexpr int64_t kTellAfterNs = 3 * kSecond;  // delay before missing data is reported
 constexpr size_t kNamesTold = 3;
-// A start that has its files waits this long for newer data, which would otherwise restart it again.
+// If the files already exist, a starting task waits this long for newer data, which would otherwise restart
+// it again.
 constexpr int64_t kRefreshWaitNs = 10 * kSecond;
 
 bool reads_vault(const templates::Dependency& question) {
@@ -45,7 +46,7 @@ std::vector<WatchAction> TemplateWatcher::step(const WatchInput& input, Tick tic
     if (!failed_) {
         std::visit([this](const auto& event) { on(event); }, input);
         if (!failed_) check_ready();
-        // What is being rendered may have changed too.
+        // Wait for running renders, so that their changes share one restart.
         if (!failed_ && act_at_ && *act_at_ <= tick_.now_ns && !rendering()) act();
         if (!failed_) arm();
     }
@@ -53,7 +54,7 @@ std::vector<WatchAction> TemplateWatcher::step(const WatchInput& input, Tick tic
 }
 
 void TemplateWatcher::on(const watch_event::Begin& event) {
-    changed_.clear();  // a new start finds the files as they are
+    changed_.clear();  // a starting task reads the current files anyway
     act_at_.reset();
     ready_ = false;
     tell_at_ = tick_.now_ns + kTellAfterNs;
@@ -110,8 +111,8 @@ void TemplateWatcher::on(const watch_event::Rendered& event) {
     if (failed_) return;
     const auto denied = [this](const auto& question) { return followed_.at(question).denied; };
     if (one.written && std::ranges::any_of(one.asked, denied)) tell_missing();  // the file stays as it is
-    // Another template may have asked the same, and been answered meanwhile. What this one heard itself is
-    // due in time.
+    // Render again if a dependency shared with another template arrived during this render, unless a render
+    // is already scheduled.
     if (!one.due_at)
         for (const auto& question : one.asked) one.again |= followed_[question].news > one.began;
     if (event.changed && (ready_ || running_)) note_change(event.which);
@@ -130,7 +131,7 @@ void TemplateWatcher::check_limits(size_t dependencies) {
         fail(within.error().message());
 }
 
-// What any template asks for, and no more.
+// Starts and stops watches to match the dependencies of all templates.
 void TemplateWatcher::follow() {
     std::set<templates::Dependency> wanted;
     for (const auto& one : all_) wanted.insert(one.asked.begin(), one.asked.end());
@@ -160,7 +161,7 @@ void TemplateWatcher::on(const watch_event::Fetched& event) {
     for (size_t i = 0; i < all_.size(); ++i) {
         auto& one = all_[i];
         if (!one.asked.contains(event.question)) continue;
-        if (!ready_ && !running_) {  // the task waits for it
+        if (!ready_ && !running_) {  // the task is waiting to start, so render at once
             render(i);
             continue;
         }
@@ -178,7 +179,7 @@ void TemplateWatcher::on(const watch_event::FetchFailed& event) {
     auto& source = found->second;
     source.error = event.error;
     ++source.attempts;
-    // A task that has its files goes on with them, however long the source is away.
+    // Once its files are written, a task survives an outage of any length.
     const bool needed = std::any_of(all_.begin(), all_.end(), [&](const One& one) {
         return !one.written && one.asked.contains(event.question);
     });
@@ -229,7 +230,7 @@ void TemplateWatcher::note_change(size_t which) {
         tick_.now_ns + (splay > 0 ? static_cast<int64_t>(tick_.random % static_cast<uint64_t>(splay)) : 0);
 }
 
-// One restart for all of them, and then no signal and no script besides.
+// Applies change_mode for all changed templates. A restart supersedes signals and scripts.
 void TemplateWatcher::act() {
     act_at_.reset();
     const auto changed = std::exchange(changed_, {});
@@ -259,7 +260,7 @@ void TemplateWatcher::on(const watch_event::TimerFired&) {
         actions_.emplace_back(watch_action::Follow{question});
     }
     if (!passed(tell_at_)) return;
-    tell_at_ = tick_.now_ns + kTellAfterNs;  // the set may change
+    tell_at_ = tick_.now_ns + kTellAfterNs;  // the missing dependencies may change
     tell_missing();
 }
 

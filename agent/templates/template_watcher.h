@@ -1,13 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// TemplateWatcher: all templates of one task as a pure machine, step(event) -> actions. Says what to render
-// and when, which data to follow, when the task may start, and what a changed file means for it.
-// hooks/templates_hook.cpp performs the actions on the allocation's strand.
+// A pure state machine for the templates of one task. It decides when to render, which dependencies to watch,
+// when the task may start and how to apply change_mode. The templates hook performs its actions.
 //
-//   Begin -> Render each -> Rendered: asks for data -> Follow -> Answered -> Render ... nothing missing ->
-//   Ready later: Answered -> wait (min, max) -> Render -> Rendered, the file is another -> splay -> Restart,
-//   Signal or script
+//   start:   Begin -> Render -> Rendered -> Follow -> Fetched -> Render ... nothing missing -> Ready
+//   change:  Fetched -> wait -> Render -> Rendered (changed) -> splay -> Restart, Signal or RunScript
 //
-// The machine stores nothing. After an agent restart, Begin names the existing files and Running the pending
+// Nothing is persisted. After an agent restart, Begin lists the existing files and Running the pending
 // changes.
 #pragma once
 #include <cstdint>
@@ -29,17 +27,17 @@ enum class TemplateChange { Noop, Restart, Signal, Script };
 struct TemplateRules {
     TemplateChange change = TemplateChange::Restart;
     std::string signal;
-    bool once = false;                  // its data is not followed
-    bool script_at_first = false;       // also once the task runs
-    int64_t splay_ns = 5 * kSecond;     // a change acts after a random part of it
-    int64_t wait_min_ns = 0;            // its data must have been at rest for so long,
-    int64_t wait_max_ns = 4 * kMinute;  // but no longer than this,
-    int64_t pause_ns = 0;               // and so long must have passed since it was rendered last
+    bool once = false;                  // stop watching after the first render
+    bool script_at_first = false;       // also run the change script when the task starts
+    int64_t splay_ns = 5 * kSecond;     // maximum random delay before change_mode applies
+    int64_t wait_min_ns = 0;            // render once the data has been stable this long
+    int64_t wait_max_ns = 4 * kMinute;  // render after this long even if the data keeps changing
+    int64_t pause_ns = 0;               // minimum time between two renders
 };
 
-// When a source does not answer.
+// The retry policy for failed fetches.
 struct TemplateRetries {
-    int64_t attempts = 12;  // 0: no end
+    int64_t attempts = 12;  // 0 means unlimited
     int64_t backoff_ns = 250 * kMillisecond;
     int64_t backoff_max_ns = kMinute;
 
@@ -50,31 +48,31 @@ struct SourceRetries {
 };
 
 namespace watch_event {
-struct Begin {                      // a start is prepared, or a task that runs was found again
-    bool force = false;             // the files are rendered again, also where their data is the same
-    std::set<size_t> written = {};  // by an earlier agent
+struct Begin {                      // the task is about to start, or was recovered
+    bool force = false;             // render again even if the data is unchanged
+    std::set<size_t> written = {};  // templates written before an agent restart
     bool new_environment = false;   // render again, but keep the files if their data is unavailable
 };
 struct Rendered {
     size_t which = 0;
     std::set<templates::Dependency> asked;
     std::vector<std::string> missing;
-    bool changed = false;  // nothing was missing, and the file has another text than before
-    std::string error;     // final
+    bool changed = false;  // rendering was complete and changed the file
+    std::string error;     // fails the task
 };
 struct Fetched {
     templates::Dependency question;
     size_t bytes = 0;
     std::string denial = {};  // why the task may not read it
 };
-struct FetchFailed {  // Follow has ended
+struct FetchFailed {  // the watch has ended
     templates::Dependency question;
     std::string error;
     Retry retry = Retry::Yes;
 };
 struct Running {                    // also when the task's driver has reconnected
     std::set<size_t> pending = {};  // changes that have not been delivered
-    bool recovered = false;         // an earlier agent started the task
+    bool recovered = false;         // the task started before an agent restart
 };
 struct VaultTokenReplaced {};
 struct Ended {};
@@ -88,17 +86,17 @@ using WatchInput = std::variant<watch_event::Begin, watch_event::Rendered, watch
 namespace watch_action {
 struct Render {
     size_t which = 0;
-};  // with all answers that are there; writes the file when nothing is missing -> Rendered
+};  // writes the file unless data is missing; yields Rendered
 struct Follow {
     templates::Dependency question;
-};  // -> Answered, each time it changes; Unanswered
+};  // yields Fetched for each change, or FetchFailed
 struct Forget {
     templates::Dependency question;
 };
 struct Ready {};  // all files are written
 struct EmitEvent {
     std::string what;
-};  // what the task waits for
+};  // a task event, such as the list of missing dependencies
 struct Restart {};
 struct Signal {
     std::string signal;
@@ -111,7 +109,7 @@ struct Fail {
 };
 struct ArmTimer {
     int64_t at_ns = 0;
-};  // replaces the one before -> TimerFired
+};  // replaces the previous timer; yields TimerFired
 }  // namespace watch_action
 
 using WatchAction =
@@ -123,7 +121,7 @@ class TemplateWatcher {
  public:
     struct Tick {
         int64_t now_ns = 0;   // monotonic
-        uint64_t random = 0;  // fresh bits
+        uint64_t random = 0;  // a new random value for each step
     };
 
     TemplateWatcher(std::vector<TemplateRules> rules, SourceRetries retries);
@@ -134,18 +132,18 @@ class TemplateWatcher {
     struct One {
         TemplateRules rules;
         bool rendering = false;
-        bool again = false;                 // data came while it was rendered
-        uint64_t began = 0;                 // which news it was rendered with,
-        int64_t began_at = 0;               // and when
+        bool again = false;                 // data arrived during rendering
+        uint64_t began = 0;                 // sequence_ when rendering began
+        int64_t began_at = 0;
         bool written = false;               // the file exists
-        std::optional<int64_t> changed_at;  // its data, for the first time since it was rendered
+        std::optional<int64_t> changed_at;  // first data change since the last render
         std::optional<int64_t> due_at;
         std::set<templates::Dependency> asked;
         std::vector<std::string> missing;
     };
     struct Source {
-        uint64_t news = 0;     // when it answered last; 0: not yet
-        int64_t attempts = 0;  // in vain, one after the other
+        uint64_t news = 0;     // sequence_ at its last result, or 0
+        int64_t attempts = 0;  // consecutive failures
         std::string error;
         std::optional<int64_t> again_at;
         size_t bytes = 0;
@@ -177,10 +175,10 @@ class TemplateWatcher {
     const SourceRetries retries_;
     std::vector<One> all_;
     std::map<templates::Dependency, Source> followed_;
-    uint64_t news_ = 0;  // answers so far
+    uint64_t news_ = 0;  // counts the results received
     bool begun_ = false, running_ = false, ready_ = false, failed_ = false;
-    std::set<size_t> changed_;              // files that the task has not been told of
-    std::optional<int64_t> act_at_;         // when it will be
+    std::set<size_t> changed_;              // changed templates whose change_mode is still to be applied
+    std::optional<int64_t> act_at_;         // when to apply change_mode
     std::optional<int64_t> refresh_until_;  // after this, a start uses the files as they are
     std::optional<int64_t> tell_at_;
     std::string told_;

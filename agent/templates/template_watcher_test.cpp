@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// When templates are rendered, when the task may start, and what it is told of a change.
+// Tests when templates render, when the task may start, and how changes reach it.
 #include "agent/templates/template_watcher.h"
 
 #include <gtest/gtest.h>
@@ -16,7 +16,7 @@ using templates::Dependency;
 const Dependency kKey{.kind = Dependency::Kind::ConsulKey, .name = "key"};
 const Dependency kVariable{.kind = Dependency::Kind::Variable, .name = "app"};
 
-// Shows actions as words, and lets time pass.
+// Drives a TemplateWatcher on a fake clock and formats its actions as text.
 class Watch {
  public:
     explicit Watch(std::vector<TemplateRules> rules, TemplateRetries retries = {})
@@ -50,7 +50,7 @@ class Watch {
         return timer_ <= now_ ? (*this)(watch_event::TimerFired{}) : "";
     }
 
-    // Started, with all templates written; each asks for the key.
+    // Starts the task with `count` written templates that all depend on kKey.
     void start(size_t count) {
         (*this)(watch_event::Begin{});
         for (size_t i = 0; i < count; ++i)
@@ -58,7 +58,7 @@ class Watch {
         (*this)(watch_event::Running{});
     }
 
-    // The key has changed, and with it so many files; what comes of the last one.
+    // Changes kKey and renders `count` templates. Returns the actions after the last render.
     std::string change_all(size_t count) {
         (*this)(watch_event::Fetched{kKey});
         std::string out;
@@ -165,7 +165,7 @@ TEST(TemplateWatcher, AfterAQuietWhileAChangeIsQuickAndAStreamOfThemIsNot) {
     EXPECT_EQ(watch(watch_event::Fetched{kKey}), "");
     EXPECT_EQ(watch.after(kMillisecond), "render 0");
     int renders = 0;
-    watch(watch_event::Fetched{kKey});  // while it is being written
+    watch(watch_event::Fetched{kKey});  // arrives during the render
     EXPECT_EQ(watch.change(0), "restart");
     for (int i = 0; i < 100; ++i) {
         if (watch.after(kSecond / 5) == "render 0") ++renders, watch.change(0);

@@ -86,7 +86,7 @@ class FileUpdater {
     uint32_t index() const { return static_cast<uint32_t>(update_.which); }
     bool has_digests() const { return stored_.digests().contains(index()); }
 
-    // An existing file outlasts errors that only an outage or an agent restart has exposed.
+    // Keeps an existing file if the error appeared only because of an outage or an agent restart.
     void fail(const std::string& error) {
         const bool incomplete = std::ranges::any_of(output_.read, [](const auto& entry) {
             return entry.second.state == DependencyData::State::Unknown;

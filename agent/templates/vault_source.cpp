@@ -18,7 +18,7 @@ using templates::DependencyData;
 constexpr int kNone = 404;
 constexpr int64_t kLookForMissingNs = 5 * kSecond;
 
-// What tells one question from another, in the agent's memory.
+// Returns the dependency's key in the SecretStore.
 std::string key_of(const Dependency& question) {
     return fmt::format("{} {} {}", static_cast<int>(question.kind), question.name,
                        join(question.parameters, "\n"));
@@ -113,7 +113,7 @@ void VaultSource::call(const Dependency& question, IntegrationClient::Request re
     });
 }
 
-// ---- waiting for news
+// ---- renewal and polling
 
 void VaultSource::wait(const Dependency& question) {
     auto& asked = asked_.at(question);
@@ -153,7 +153,7 @@ void VaultSource::retry(const Dependency& question, Asked& asked) {
 
 void VaultSource::read(const Dependency& question, Asked& asked) {
     if (question.kind == Dependency::Kind::VaultCertificate)
-        asked.mount = Mount{"", false};  // no such engine is divided
+        asked.mount = Mount{"", false};  // PKI is never a KV engine
     if (asked.mount)
         return call(question, vault_request(question, asked.mount->path, asked.mount->divided),
                     &VaultSource::found);

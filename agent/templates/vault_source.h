@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// VaultSource: what the templates and secret blocks of one task ask of Vault, in the task's name. Credentials
-// that Vault makes for whoever asks are the same ones as long as their lease can be renewed, also for the
-// next agent. Lives on the task's strand.
+// Fetches Vault secrets for one task's templates and secret blocks, using the task's token. Dynamic
+// credentials are reused while their lease is renewable, even across agent restarts. Runs on the task's
+// strand.
 #pragma once
 #include <cstdint>
 #include <functional>
@@ -27,13 +27,13 @@ class VaultSource : public std::enable_shared_from_this<VaultSource> {
         std::shared_ptr<const VaultClient> vault;
         std::shared_ptr<Tokens> tokens;
         Tokens::Owner owner;
-        int64_t poll_interval_ns = 0;  // at what has no lease and may change all the same
+        int64_t poll_interval_ns = 0;  // for secrets without a lease
         bool read_once = false;  // for secret blocks: no polled response is reused, and LeaseRenewer renews
     };
     static std::shared_ptr<VaultSource> create(const Strand& strand, Task task);
 
-    // `done` is called on the strand, once, never inside this call, unless the question is forgotten before;
-    // `index` is for the next question. With the index of an answer it waits until there may be another one.
+    // Calls `done` once, asynchronously, on the strand, unless forget() comes first. Given the index of the
+    // previous result, waits until the secret may have changed.
     using Done = std::function<void(uint64_t index, Result<templates::DependencyData>)>;
     void ask(const templates::Dependency& question, uint64_t index, Done done);
     void forget(const templates::Dependency& question) { asked_.erase(question); }
@@ -41,13 +41,13 @@ class VaultSource : public std::enable_shared_from_this<VaultSource> {
  private:
     struct Mount {
         std::string path;  // "secret/"
-        bool divided;      // KV version 2: secrets are below data/, their names below metadata/
+        bool divided;      // secrets are under data/ and listed under metadata/
         bool key_value = false;
     };
     struct Asked {
         explicit Asked(const Strand& strand) : timer(strand) {}
         boost::asio::steady_timer timer;
-        Done done;  // null: nobody waits for it
+        Done done;  // null if no caller is waiting
         uint64_t serial = 0;
         uint64_t index = 0;
         int64_t look_at = 0;  // unix ns
@@ -57,7 +57,7 @@ class VaultSource : public std::enable_shared_from_this<VaultSource> {
     };
     VaultSource(const Strand& strand, Task task) : strand_(strand), task_(std::move(task)) {}
 
-    // Wraps `then` in a callback that does nothing once the question is forgotten or has a newer request.
+    // Wraps `then` in a callback that does nothing after forget() or a newer request for the dependency.
     template <class T>
     std::function<void(Result<T>)> guarded(const templates::Dependency& question,
                                            void (VaultSource::*then)(const templates::Dependency&, Asked&,
@@ -78,13 +78,13 @@ class VaultSource : public std::enable_shared_from_this<VaultSource> {
     const Strand strand_;
     const Task task_;
     std::map<templates::Dependency, Asked> asked_;
-    uint64_t serials_ = 0;  // unique also when a question is forgotten and asked again
+    uint64_t serials_ = 0;  // never reused, even after forget()
 };
 
 // Hands the stored Vault responses to `questions` over to the LeaseRenewer. Any thread.
 void renew_unwatched(const TaskStore& store, const std::set<templates::Dependency>& questions);
 
-// The call that asks it, where the secrets engine at `mount` has its parts divided or not. Pure.
+// Builds the request for a dependency on the secrets engine at `mount`.
 IntegrationClient::Request vault_request(const templates::Dependency& question, const std::string& mount,
                                          bool divided);
 

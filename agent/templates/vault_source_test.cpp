@@ -18,7 +18,7 @@ std::string asked(const Dependency& question, const std::string& mount, bool div
                        request.body);
 }
 
-// The path may be written with or without the part that version 2 of the key-value engine puts into it.
+// A KV v2 path works with or without its data/ segment.
 TEST(VaultSource, KnowsWhereEachQuestionIsAnswered) {
     EXPECT_EQ(asked({.kind = Kind::VaultSecret, .name = "kv/a b?version=2"}, "kv/", false),
               "GET /v1/kv/a%20b?version=2");

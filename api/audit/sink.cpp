@@ -14,7 +14,7 @@
 namespace drover::api {
 namespace {
 
-// Behind what an agent could not finish.
+// Terminates a partial line left by a crash.
 Status end_last_line(const std::string& path, RotatingFile& file) {
     const UniqueFd reader(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
     const auto size = ::lseek(reader.get(), 0, SEEK_END);
@@ -105,12 +105,12 @@ Status AuditSink::put(std::string_view lines) {
     return options_.socket ? send(lines) : file_.append(lines);
 }
 
-// That a reader has gone is only seen when something is sent. The next one may be there already.
+// A closed connection shows only when sending, so reconnect and retry once.
 Status AuditSink::send(std::string_view lines) {
     if (socket_) {
         const auto sent = send_all(lines);
         if (sent) return {};
-        socket_.reset();  // perhaps behind half a line: its reader must see an end
+        socket_.reset();  // a partial line may have been sent, so the reader must see EOF
         if (sent.error().code() == Code::DeadlineExceeded) return sent;
     }
     DROVER_TRY(socket_, connect_to(options_.file.path));
@@ -138,7 +138,7 @@ Status AuditSink::send_all(std::string_view lines) const {
     return {};
 }
 
-// Once when it begins to fail, and once when it is over.
+// Logs the first failure and the recovery.
 void AuditSink::tell(const Status& written, size_t lines) {
     if (!written) {
         if (lost_ == 0)

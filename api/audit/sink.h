@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// AuditSink: where the lines of the audit trail go, a file or a unix socket. One thread writes them, many at
-// once when many wait, so that who serves requests never waits for a disk or for whoever reads the socket.
+// Writes the audit log to a file or Unix socket. A dedicated thread writes in batches, so request threads
+// never block on I/O.
 //
-// A line is in a file whole or not at all, also on a full disk. A line that the agent was killed at may lack
-// its end; the next agent begins a new one behind it. A socket has a line when the kernel has taken it; one
-// that was lost on the way is sent again to the next reader, so a reader may see some twice.
+// A file gets whole lines only, even on a full disk. If a crash truncates a line, the next start terminates
+// it. On a socket, a line counts as written once the kernel accepts it. A failed batch is resent after
+// reconnecting, so readers may see duplicates.
 #pragma once
 #include <condition_variable>
 #include <functional>
@@ -21,20 +21,20 @@ namespace drover::api {
 class AuditSink {
  public:
     struct Options {
-        std::string name;  // for the log
+        std::string name;  // sink name for log messages
         RotatingFile::Options file;
-        bool socket = false;  // `file.path` is one that somebody listens on
+        bool socket = false;  // `file.path` is a listening Unix socket
         int64_t reader_timeout_ns = 1'000'000'000;
     };
     using Done = std::function<void(const Status& written)>;
 
-    // A file must be there from the start on; who reads a socket may come later.
+    // Fails if the file cannot be opened. A socket is connected on first use.
     static Result<std::unique_ptr<AuditSink>> open(Options options);
-    ~AuditSink();  // when all that it was given is written
-    // Thread-safe. `done`, which must be quick, is called on the sink's thread, or at once when too many
-    // lines wait.
+    ~AuditSink();  // flushes the queue
+    // Thread-safe. Calls `done`, which must not block, on the sink's thread, or immediately if the queue is
+    // full.
     void write(std::string line, Done done);
-    // A file that a rotation has renamed is made anew.
+    // Reopens the file after external log rotation.
     void reopen();
 
  private:
@@ -48,7 +48,7 @@ class AuditSink {
     const Options options_;
     RotatingFile file_;
     UniqueFd socket_;
-    size_t lost_ = 0;  // lines, since it has last worked
+    size_t lost_ = 0;  // lines lost since the last successful write
 
     std::mutex mutex_;
     std::condition_variable changed_;
@@ -58,7 +58,7 @@ class AuditSink {
     };
     std::vector<Line> waiting_;
     bool reopen_ = false, stopped_ = false;
-    std::thread thread_;  // last: it uses all the others
+    std::thread thread_;  // declared last, because it uses the other members
 };
 
 }  // namespace drover::api

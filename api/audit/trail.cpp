@@ -18,7 +18,7 @@ namespace {
 using google::protobuf::FieldDescriptor;
 
 constexpr std::string_view kReceived = "OperationReceived", kComplete = "OperationComplete";
-constexpr int64_t kWhoNs = 30 * kSecond;  // that an owner of a secret is remembered: only the name can change
+constexpr int64_t kWhoNs = 30 * kSecond;  // caching is safe, since only a token's name can change
 constexpr size_t kWhoMax = 16'384;
 
 std::string text_in(const google::protobuf::Message& message, const char* name) {
@@ -38,7 +38,7 @@ std::string text_in_part(const google::protobuf::Message& message, const char* p
     return inner ? text_in(*inner, name) : "";
 }
 
-// By the names that requests have for it; never by one that a secret has.
+// Finds the ID or name of the request's target object. None of these fields holds a secret.
 std::string object_in(const google::protobuf::Message& request) {
     for (const char* name : {"job_id", "alloc_id", "eval_id", "deployment_id", "node_id", "service_name",
                              "path", "name", "key_id"})
@@ -55,7 +55,7 @@ std::string object_in(const google::protobuf::Message& request) {
     return "";
 }
 
-// As the servers choose it, when they judge the caller.
+// Picks the namespace in the same order as the servers' authorization.
 std::string namespace_in(const google::protobuf::Message& request) {
     for (const auto& [part, name] : {std::pair{"job", "namespace"},
                                      {"query", "namespace"},
@@ -88,7 +88,7 @@ bool fits(const std::vector<std::string>& patterns, std::string_view text) {
 
 }  // namespace
 
-// ---- one request
+// ---- AuditRecord
 
 AuditRecord::AuditRecord(AuditTrail& trail, const Exchange& exchange, std::string_view right, bool changes,
                          const std::shared_ptr<ExchangeSink>& strand)
@@ -129,8 +129,8 @@ void AuditRecord::find_who(const std::string& secret, const std::string& region,
                 self->accessor_ = found->token().accessor_id();
                 self->name_ = found->has_token() ? found->token().name() : found->bearer();
             }
-            // Without access control there is nobody to know. Who has a wrong secret is asked for again: it
-            // may be made.
+            // InvalidArgument means that ACLs are disabled. An unknown token is not cached, since it may be
+            // created later.
             if (found || found.error().code() == Code::InvalidArgument) {
                 const std::lock_guard lock(self->trail_.mutex_);
                 if (self->trail_.known_.size() >= kWhoMax) self->trail_.known_.clear();
@@ -197,7 +197,7 @@ void AuditRecord::received(Then then) {
 
 void AuditRecord::complete(int status, Then then) {
     if (!refused_ || !wanted(kComplete)) return then(refused_);
-    // What was done is answered as it is: the trail has that it was asked for.
+    // A change that was already logged as received keeps its real response, even if this entry is lost.
     const bool must = trail_.enforced_ && !received_;
     trail_.sink_->write(line(kComplete, status), [must, then = std::move(then)](const Status& written) {
         then(must ? written : Status());
@@ -226,7 +226,7 @@ std::string AuditRecord::line(std::string_view stage, int status) const {
     return event.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n";
 }
 
-// ---- all of them
+// ---- AuditTrail
 
 Result<std::unique_ptr<AuditTrail>> AuditTrail::open(const agentconfig::Audit& config,
                                                      const std::string& data_dir, std::string agent) {

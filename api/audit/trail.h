@@ -26,26 +26,25 @@ class Exchange;
 class ExchangeSink;
 class AuditTrail;
 
-// One request's. It is the cluster for who handles the request: a change that goes there is written down on
-// its way.
+// The audit record of one request. It wraps the handler's ClusterPort to log each write before forwarding it.
 class AuditRecord final : public ports::ClusterPort, public std::enable_shared_from_this<AuditRecord> {
  public:
     using Then = std::function<void(const Status& written)>;
 
-    // Of what is answered here, `right` is what it takes; what the cluster is asked says that itself.
+    // `right` is the capability that a local route requires. For RPCs it comes from the method's policy.
     AuditRecord(AuditTrail& trail, const Exchange& exchange, std::string_view right, bool changes,
                 const std::shared_ptr<ExchangeSink>& strand);
-    // Calls `then` when it is known whose secret the request has.
+    // Resolves the token to its accessor ID and name, then calls `then`.
     void find_who(const std::string& secret, const std::string& region, std::function<void()> then);
     bool changes() const { return changes_; }
     const std::string& id() const { return id_; }
     void in_namespace(const std::string& name) {
         if (!name.empty()) namespace_ = name;
     }
-    // Before a change is made. `then` runs on the session's strand.
+    // Logs OperationReceived before a change is made. `then` runs on the session's strand.
     void received(Then then);
-    // Before the request is answered. An error is to be the answer instead. `then` runs on any thread, and is
-    // quick.
+    // Logs OperationComplete. An error passed to `then` must replace the response. `then` runs on any thread
+    // and must not block.
     void complete(int status, Then then);
 
     void call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
@@ -60,7 +59,7 @@ class AuditRecord final : public ports::ClusterPort, public std::enable_shared_f
 
     AuditTrail& trail_;
     ports::ClusterPort& cluster_;
-    const std::weak_ptr<ExchangeSink> strand_;  // there as long as somebody waits for an answer
+    const std::weak_ptr<ExchangeSink> strand_;  // expires when the client is gone
     const std::string id_, request_id_, operation_, endpoint_, remote_;
     const bool changes_;
     const int64_t began_ns_;
@@ -71,7 +70,7 @@ class AuditRecord final : public ports::ClusterPort, public std::enable_shared_f
 
 class AuditTrail {
  public:
-    // `agent`: its address, for those who collect the lines of many.
+    // `agent` is the address that identifies this agent in each entry.
     static Result<std::unique_ptr<AuditTrail>> open(const agentconfig::Audit& config,
                                                     const std::string& data_dir, std::string agent);
     void reopen() { sink_->reopen(); }
@@ -93,7 +92,7 @@ class AuditTrail {
     std::vector<Filter> filters_;
     std::unique_ptr<AuditSink> sink_;
     std::mutex mutex_;
-    std::unordered_map<std::string, Who> known_;  // by secret and region
+    std::unordered_map<std::string, Who> known_;  // cache, keyed by region and secret
 };
 
 }  // namespace drover::api

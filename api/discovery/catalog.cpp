@@ -29,7 +29,7 @@ Node node_of(const model::NodeListStub& stub) {
     return node;
 }
 
-// Of an instance whose node registered a moment ago, or is forgotten already.
+// Builds a placeholder for a node that is not yet, or no longer, in the node list.
 Node unknown_node(const model::ServiceRegistration& service) {
     Node node;
     node.id = node.name = service.node_id();
@@ -50,7 +50,7 @@ Catalog::Catalog(Services services, const Nodes& nodes, const Catalog* before, c
     index_ = std::max({index_, source_->meta().index(), nodes->meta().index()});
     const bool anew = before != nullptr && source_->meta().index() < before->source_->meta().index();
     if (anew) before = nullptr;
-    // Nodes and services are read apart: what comes late may carry an index that was passed already.
+    // Nodes and services are read separately, so a late response may have an old index. Advance it anyway.
     if (before != nullptr) index_ = std::max(index_, before->index_ + 1);
     for (const auto& stub : nodes->nodes()) {
         const auto node = keep(node_of(stub), before);
@@ -66,7 +66,7 @@ Catalog::Catalog(Services services, const Nodes& nodes, const Catalog* before, c
     date_services(before);
 }
 
-// The same object as before when nothing of it has changed: so a change is seen by its address.
+// Reuses the previous snapshot's object for an unchanged node, so that pointer comparison detects changes.
 NodePtr Catalog::keep(Node node, const Catalog* before) {
     auto& kept = nodes_by_id_[node.id];
     if (before != nullptr)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Catalogue: every registered instance of every service, and the nodes, as the cluster told them at one
-// moment. A value that is never changed, so that many threads read it without a lock. Made by Follower; pure.
+// An immutable snapshot of the cluster's services and nodes, which threads can read without locking.
+// CatalogCache builds it.
 #pragma once
 #include <cstdint>
 #include <map>
@@ -24,22 +24,22 @@ struct Node {
     std::string name;
     std::string address;
     std::string datacenter;
-    std::map<std::string, std::string> meta;  // its class and pool
-    bool ready = true;                        // else nothing that runs there counts as healthy
+    std::map<std::string, std::string> meta;  // node_class and node_pool
+    bool ready = true;                        // if false, all instances on the node are critical
     uint64_t create_index = 0;
     friend bool operator==(const Node&, const Node&) = default;
 };
 using NodePtr = std::shared_ptr<const Node>;
 
 struct Instance {
-    const model::ServiceRegistration* service;  // the catalogue's
+    const model::ServiceRegistration* service;  // owned by the Catalog
     NodePtr node;
     // "passing", "warning" or "critical": the worst of its checks and its node.
     std::string_view status() const;
 };
 
 struct Service {
-    uint64_t index = 0;  // of its last change
+    uint64_t index = 0;  // index of the last change
     std::vector<Instance> instances;
 };
 
@@ -57,12 +57,12 @@ class Catalog {
  public:
     using Services = std::shared_ptr<const cluster::ServiceInstancesResponse>;
     using Nodes = std::shared_ptr<const cluster::NodeListResponse>;
-    // `before`: what was known until now, which tells what has changed; null at first.
+    // `before` is the previous snapshot, or null. It is used to detect which services changed.
     Catalog(Services services, const Nodes& nodes, const Catalog* before, const SearchPath& path = {});
 
-    // Grows with every change; smaller than before only when the cluster began anew.
+    // Increases with every change, and decreases only if the cluster's state was reset.
     uint64_t index() const { return index_; }
-    // The same for one service alone; also for one that is not there, so that one can wait for it.
+    // Returns the index of one service. A missing service has one too, so that a query can wait for it.
     uint64_t index_of(const std::string& ns, std::string_view service) const;
 
     // An empty `ns` selects the unqualified names. All instances of a Service belong to one namespace.
@@ -79,7 +79,7 @@ class Catalog {
 
     Services source_;
     uint64_t index_ = 1;
-    uint64_t gone_index_ = 1;                             // when a service last ceased to be
+    uint64_t gone_index_ = 1;                             // index at which a service was last removed
     std::map<std::string, ServicesByName> by_namespace_;  // "" holds the unqualified names
     std::multimap<std::string, NodePtr> nodes_;
     std::map<std::string, NodePtr, std::less<>> nodes_by_id_;

@@ -16,7 +16,7 @@ namespace drover::discovery {
 namespace asio = boost::asio;
 using boost::system::error_code;
 
-// All but what the mutex guards belongs to the strand.
+// Members that the mutex does not guard are accessed only on the strand.
 class Follower::Impl {
  public:
     Impl(asio::io_context& io, ports::ClusterPort& cluster, std::string token, SearchPath path)
@@ -43,7 +43,7 @@ class Follower::Impl {
  private:
     using Strand = asio::strand<asio::io_context::executor_type>;
 
-    // One of the two lists that a catalogue is made of, and the blocking read that follows it.
+    // The state of the blocking query for either services or nodes.
     template <class Request, class Response>
     struct Source {
         explicit Source(const Strand& strand) : pause(strand) {}
@@ -51,7 +51,7 @@ class Follower::Impl {
         using Answer = Response;
         static constexpr const char* kMethod =
             std::is_same_v<Request, cluster::NodeListRequest> ? "Node.List" : "Service.Instances";
-        uint64_t min_index = 0;  // 0: at once, whatever was known
+        uint64_t min_index = 0;  // 0 reads without blocking
         std::shared_ptr<const Response> latest;
         std::shared_ptr<ports::CancelToken> cancel;
         asio::steady_timer pause;
@@ -77,14 +77,14 @@ class Follower::Impl {
     Strand strand_;
     Source<cluster::ServiceInstancesRequest, cluster::ServiceInstancesResponse> services_;
     Source<cluster::NodeListRequest, cluster::NodeListResponse> nodes_;
-    std::map<uint64_t, Waiter> waiters_;  // as many as the HTTP server has connections
+    std::map<uint64_t, Waiter> waiters_;  // bounded by the HTTP server's connection limit
     uint64_t last_waiter_ = 0;
     bool stopping_ = false;
-    bool away_ = false;  // the log has it
+    bool away_ = false;  // an outage has been logged
 
     mutable std::mutex mutex_;
     std::condition_variable returned_;
-    int calls_ = 0;  // of the cluster, under way
+    int calls_ = 0;  // RPCs in flight
     CataloguePtr current_;
 };
 
@@ -110,7 +110,7 @@ void Follower::Impl::read(S& source) {
             });
             std::lock_guard lock(mutex_);
             --calls_;
-            returned_.notify_all();  // stop() may go on from here
+            returned_.notify_all();  // stop() may now return
         },
         source.cancel);
 }
@@ -122,7 +122,7 @@ void Follower::Impl::take(S& source, Result<typename S::Answer> answer) {
         if (!std::exchange(away_, true))
             log::warn("discovery", "the cluster does not answer: going on with what is known of its services",
                       {{"error", answer.error().message()}});
-        source.min_index = 0;  // who comes back may have begun anew
+        source.min_index = 0;  // the cluster may come back with a lower index
         return read_after(source, kRetryNs);
     }
     if (std::exchange(away_, false)) log::info("discovery", "following the cluster's services again");
@@ -166,7 +166,7 @@ void Follower::Impl::publish() {
 
 void Follower::Impl::answer(uint64_t waiter) {
     const auto it = waiters_.find(waiter);
-    if (it == waiters_.end()) return;  // its time was over in the moment in which it was answered
+    if (it == waiters_.end()) return;  // the timeout raced with a change
     const auto done = std::move(it->second.what.done);
     waiters_.erase(it);
     done(now());
@@ -180,7 +180,7 @@ void Follower::Impl::wait(Follower::Wait wait) {
 }
 
 void Follower::Impl::add_waiter(Follower::Wait wait) {
-    // It may have come in between.
+    // The catalog may have changed since wait() checked.
     if (const auto known = now(); known && wait.index_of(*known) > wait.min_index) return wait.done(known);
     const uint64_t id = ++last_waiter_;
     const auto cancel = wait.cancel;

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Follower: keeps a copy of the cluster's catalogue by blocking reads, so that a question costs no RPC and is
-// answered while no server is there. Who wants to hear of the next change waits here, not at the server.
-// Thread-safe.
+// Caches the cluster's catalog using blocking queries, so that lookups need no RPC and survive a server
+// outage. Clients' blocking queries wait here instead of on a server. Thread-safe.
 #pragma once
 #include <cstdint>
 #include <functional>
@@ -23,20 +22,21 @@ using CataloguePtr = std::shared_ptr<const Catalog>;
 
 class Follower {
  public:
-    // Both must outlive it. Threads run `io` until stop() has returned, and no longer when it is destroyed.
+    // `io` and `cluster` must outlive the cache. `io` must run until stop() returns, and be stopped before
+    // the cache is destroyed.
     Follower(boost::asio::io_context& io, ports::ClusterPort& cluster, std::string token, SearchPath path);
     ~Follower();
-    void stop();  // asks nobody any more, and forgets who waits; nobody may come or cancel after it
+    void stop();  // cancels the RPCs and drops all waiters; do not add or cancel waits afterwards
 
-    CataloguePtr now() const;  // null until the cluster has answered once
+    CataloguePtr now() const;  // null until the first successful read
 
     struct Wait {
-        uint64_t min_index = 0;                              // 0: what is known will do
-        std::function<uint64_t(const Catalog&)> index_of;    // of what is waited for
+        uint64_t min_index = 0;                              // 0 accepts the current catalog
+        std::function<uint64_t(const Catalog&)> index_of;    // returns the index of the watched data
         int64_t wait_ns = 0;
         std::shared_ptr<ports::CancelToken> cancel;
-        // Called once, on any thread, unless `cancel` fires: with the first catalogue whose index is above
-        // min_index, or what there is when the time is over (null: nothing yet). It must not block.
+        // Called once on any thread, unless cancelled, and must not block. Receives the first catalog whose
+        // index exceeds min_index or, on timeout, the current one, which may be null.
         std::function<void(CataloguePtr)> done;
     };
     void wait(Wait wait);

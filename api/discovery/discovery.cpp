@@ -15,7 +15,7 @@
 namespace drover::discovery {
 namespace {
 
-constexpr int kThreads = 2;  // one may read a new catalogue while the other answers
+constexpr int kThreads = 2;  // one can build a new catalog while the other serves
 
 std::string answer_dns(const Follower& follower, std::string_view bytes, dns::Transport transport) {
     thread_local std::minstd_rand random(std::random_device{}());
@@ -53,7 +53,7 @@ class Discovery::Impl {
             api::HttpOptions options;
             options.cluster = &cluster;
             options.limits.connections_per_client_max =
-                0;  // each watched service is one, mostly from this machine
+                0;  // clients open one connection per watched service
             options.handler = [this, loopback_only = !http_->beyond_this_machine()](const auto& exchange) {
                 if (loopback_only && !api::check_browser_host(exchange->request, {}))
                     return exchange->fail(403, "browsers must use localhost or an IP address");
@@ -71,7 +71,7 @@ class Discovery::Impl {
             });
     }
 
-    // Who waits first, then whom they wait for.
+    // Stop the HTTP server first, since its requests wait on the cache.
     ~Impl() {
         if (http_) http_->stop();
         if (follower_) follower_->stop();
@@ -79,7 +79,7 @@ class Discovery::Impl {
         for (auto& thread : threads_) thread.join();
     }
 
-    // Destroyed last: all but the HTTP server belongs to it.
+    // Destroyed last, because the cache and the DNS server use it.
     boost::asio::io_context io_{kThreads};
     boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work_ =
         boost::asio::make_work_guard(io_);

@@ -17,20 +17,20 @@ class ClusterPort;
 
 namespace drover::discovery {
 
-struct Addresses {  // what has none is not served; port 0: a free one
+struct Addresses {  // an unset address disables that listener; port 0 picks a free port
     std::optional<HostPort> consul_api;
     std::optional<HostPort> dns;
 };
 
 class Discovery {
  public:
-    // Takes the addresses, and answers nobody yet. The error names the one that cannot be had.
+    // Binds the addresses without serving yet. An error names the address that failed.
     static Result<std::unique_ptr<Discovery>> listen(const Addresses& addresses);
-    // Once. `cluster` must outlive it; `token` is what it is asked with.
+    // Starts serving; call it once. `cluster` is queried with `token` and must outlive this object.
     void serve(ports::ClusterPort& cluster, std::string token, consul_api::Self self, SearchPath path = {});
     ~Discovery();
 
-    uint16_t consul_port() const;  // 0: not served
+    uint16_t consul_port() const;  // 0 if disabled
     uint16_t dns_port() const;
 
  private:

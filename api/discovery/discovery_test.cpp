@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Discovery from outside: its ports, with a cluster behind them that changes, goes away and comes back.
+// Tests the DNS and Consul API ports against a fake cluster.
 #include "api/discovery/discovery.h"
 
 #include <gtest/gtest.h>
@@ -139,7 +139,7 @@ TEST_F(DiscoveryTest, WhoWaitsForAServiceHearsOfItAlone) {
                               [&] { return get(fmt::format("/v1/health/service/web?index={}", index)); });
     auto for_new = std::async(std::launch::async,
                               [&] { return get(fmt::format("/v1/health/service/new?index={}", none)); });
-    // Something else changes, which everybody else sees.
+    // A change to another service wakes only queries for the whole catalog.
     cluster_.set_services({service("web", "a", "192.0.2.1", 8001),
                            service("web", "b", "192.0.2.2", 8002, {}, "critical"),
                            service("db", "c", "192.0.2.3", 5432, {}, "critical")});
@@ -152,7 +152,7 @@ TEST_F(DiscoveryTest, WhoWaitsForAServiceHearsOfItAlone) {
     EXPECT_EQ(answer.find("8002"), std::string::npos);
     const auto found = for_new.get();
     EXPECT_HAS(found, "\"Port\":9");
-    // When the time is over, it answers as it is.
+    // On timeout, the query returns the current state.
     EXPECT_EQ(index_of(get(fmt::format("/v1/health/service/web?index={}&wait=1ms", index_of(answer)))),
               index_of(answer));
 }
@@ -186,14 +186,14 @@ TEST_F(DiscoveryTest, ATakenAddressIsNamed) {
     EXPECT_HAS(second.error().message(), fmt::format("127.0.0.1:{} for DNS", port));
 }
 
-// Of web.service.consul, A, as it is sent.
+// Returns an A query for web.service.consul in wire format.
 std::string question() {
     return std::string("\x12\x34\x01\0\0\x01\0\0\0\0\0\0\3web\7service\6consul\0\0\1\0\1", 36);
 }
 
 TEST_F(DiscoveryTest, SpeaksDnsByPacketsAndConnections) {
     serve();
-    get("/v1/catalog/services");  // the catalogue is there
+    get("/v1/catalog/services");  // waits until the catalog is loaded
     const UniqueFd packets(::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0));
     sockaddr_in address{};
     address.sin_family = AF_INET;

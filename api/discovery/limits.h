@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The bounds of service discovery, in one place.
+// Limits and timeouts of service discovery.
 #pragma once
 #include <cstddef>
 #include <cstdint>
@@ -8,24 +8,24 @@
 
 namespace drover::discovery {
 
-constexpr int kRowsMax = 100'000;  // instances, and nodes, that are kept
+constexpr int kRowsMax = 100'000;  // maximum number of cached instances, and of nodes
 
-// After a change the catalogue is read anew, but no more often than this for each of its instances: a large
-// one that never rests costs a share of a core, and is up to a second old.
+// The delay between two reads of the catalog grows with its size. This bounds the CPU cost of a large,
+// constantly changing catalog, which may be up to a second stale.
 constexpr int64_t kReadGapNsPerInstance = 50 * kMicrosecond;
 constexpr int64_t kReadGapNsMax = kSecond;
-constexpr int64_t kRetryNs = kSecond;  // after the cluster could not be asked
+constexpr int64_t kRetryNs = kSecond;  // delay after a failed RPC
 
-constexpr int64_t kWaitNsDefault = 5 * kMinute;  // of a blocking query that does not say
+constexpr int64_t kWaitNsDefault = 5 * kMinute;  // for blocking queries without a `wait` parameter
 constexpr int64_t kWaitNsMax = 10 * kMinute;
-constexpr int64_t kFirstWaitNs = 10 * kSecond;  // for a catalogue that was never read yet
+constexpr int64_t kFirstWaitNs = 10 * kSecond;  // how long a request waits for the first catalog
 
-constexpr size_t kUdpBytesMax = 8192;   // of an answer, when the question allows that much
-constexpr size_t kUdpBytesPlain = 512;  // when it says nothing
+constexpr size_t kUdpBytesMax = 8192;   // maximum response size with EDNS
+constexpr size_t kUdpBytesPlain = 512;  // maximum response size without EDNS
 constexpr size_t kTcpBytesMax = 65'535;
 constexpr size_t kTcpConnectionsMax = 256;
 constexpr int64_t kTcpIdleNs = 10 * kSecond;
-constexpr int kUdpBatch = 64;  // questions in a row before others have their turn
+constexpr int kUdpBatch = 64;  // packets handled before yielding the thread
 constexpr uint32_t kTtlSeconds = 1;
 
 static_assert(kUdpBytesPlain < kUdpBytesMax && kUdpBytesMax < kTcpBytesMax);

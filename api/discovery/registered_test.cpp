@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// From a node that registers an instance to who looks for it, with a real server in between.
+// Tests that a service registered with a real server appears in discovery.
 #include "api/discovery/discovery.h"
 #include "api/testing/http_fixture.h"
 #include "server-lite/testing/server_fixture.h"

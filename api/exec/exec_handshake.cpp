@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// What answers the second request, here or on another agent, begins with a 101 and reads the handshake
-// itself. So it gets one end of a socket pair: its 101 is taken off the other end, which is tunnelled to the
-// client from there on.
+// The handler of the second request, local or remote, sends its own 101 and expects the handshake message. It
+// therefore gets one end of a socket pair. Its 101 is consumed from the other end, which is then tunneled to
+// the client.
 #include "api/exec/exec_handshake.h"
 
 #include <fcntl.h>
@@ -26,7 +26,7 @@ using drover::http::Connection;
 using drover::http::Socket;
 using drover::http::Stream;
 
-// All of its state lives on the session's strand.
+// Runs on the session's strand.
 class TokenWait final : public Upgrade, public ExchangeSink, public std::enable_shared_from_this<TokenWait> {
  public:
     TokenWait(ExchangePtr exchange, std::function<void(const ExchangePtr&)> ask)
@@ -36,7 +36,7 @@ class TokenWait final : public Upgrade, public ExchangeSink, public std::enable_
         ended_ = std::move(ended);
         timer_.emplace(stream.get_executor());
         ws_.emplace(std::move(stream));
-        if (!read_ahead.empty()) return close();  // data before the protocol was agreed on
+        if (!read_ahead.empty()) return close();  // the client sent data before the upgrade
         close_in(exchange_->services.options.limits.handshake_timeout_ms);
         accept_websocket(*ws_, exchange_->request, [self = shared_from_this()](error_code error) {
             error ? self->close() : self->read_first();
@@ -75,7 +75,7 @@ class TokenWait final : public Upgrade, public ExchangeSink, public std::enable_
         });
     }
 
-    // Not by Beast, which would keep what it has read of later frames.
+    // Reads the first frame by hand, because Beast would buffer bytes of later frames.
     void read_first() {
         if (!ended_) return;
         const auto frame = read_handshake_frame(first_);
@@ -116,7 +116,7 @@ class TokenWait final : public Upgrade, public ExchangeSink, public std::enable_
                                });
     }
 
-    // After a 101 nothing comes before the handshake has.
+    // No data can follow the 101, because the handler waits for the handshake message.
     void answered(size_t head) {
         if (!ended_) return;
         constexpr size_t kBefore = 9, kStatus = 3;  // "HTTP/1.1 101"
@@ -142,15 +142,15 @@ class TokenWait final : public Upgrade, public ExchangeSink, public std::enable_
                          [self = shared_from_this()](error_code) { self->close(); });
     }
 
-    const ExchangePtr exchange_;  // the first; held: counts as under way
+    const ExchangePtr exchange_;  // the original request; holding it keeps it counted as active
     const std::function<void(const ExchangePtr&)> ask_;
     std::function<void()> ended_;
     std::optional<asio::steady_timer> timer_;
-    std::optional<WebSocket> ws_;  // until the tunnel has the client
-    std::optional<Stream> near_;   // our end of the pair, likewise
-    std::string first_;            // the client's first frame, as it came
+    std::optional<WebSocket> ws_;  // reset when the tunnel takes over
+    std::optional<Stream> near_;   // our end of the socket pair, until the tunnel takes over
+    std::string first_;            // raw bytes of the client's first frame
     std::string answer_;
-    std::shared_ptr<ports::CancelToken> cancel_;  // of the second request
+    std::shared_ptr<ports::CancelToken> cancel_;  // cancels the second request
     std::shared_ptr<Upgrade> answerer_;
     std::shared_ptr<Upgrade> tunnel_;
 };

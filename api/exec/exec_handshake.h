@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// An exec whose token comes in its first message (ws_handshake=true), as pages written for Nomad send it. The
-// WebSocket is agreed to before anybody is known. Then the request is asked anew with that token, and is
-// judged, written down and passed on like any other; a refusal reaches the client as a close frame. For the
-// router.
+// Handles exec requests that send their token in the first WebSocket message (ws_handshake=true), as Nomad's
+// browser clients do. The upgrade is accepted unauthenticated. The request is then dispatched again with the
+// token, and is authorized, audited and forwarded as usual. A rejection becomes a close frame.
 #pragma once
 #include <functional>
 
@@ -12,7 +11,7 @@ namespace drover::api {
 
 bool token_comes_later(const Request& request);
 
-// `ask` gets the request with its token, on the session's strand.
+// Calls `dispatch` on the session's strand with the request and its token.
 void await_token(const ExchangePtr& exchange, std::function<void(const ExchangePtr&)> ask);
 
 }  // namespace drover::api

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How the server's WebSockets begin and end. For exec_socket.cpp and exec_handshake.cpp only: it brings
-// Beast.
+// Accepts and closes server-side WebSockets. Include it sparingly, since it pulls in Beast.
 #pragma once
 #include <functional>
 #include <string>
@@ -14,7 +13,7 @@ namespace drover::api {
 
 using WebSocket = boost::beast::websocket::stream<drover::http::Stream>;
 
-// Answers the request by 101, or by 400 where it lacks something.
+// Responds with 101, or with 400 if the upgrade request is invalid.
 inline void accept_websocket(WebSocket& socket, const Request& request,
                              std::function<void(boost::system::error_code)> done) {
     namespace beast = boost::beast;
@@ -27,10 +26,10 @@ inline void accept_websocket(WebSocket& socket, const Request& request,
             beast::websocket::stream_base::decorator([](beast::websocket::response_type& response) {
                 response.set(beast::http::field::sec_websocket_protocol, std::string(kExecProtocol));
             }));
-    socket.async_accept(asked, std::move(done));  // which has built its answer when it returns
+    socket.async_accept(asked, std::move(done));  // does not use the request after returning
 }
 
-// With as many whole characters of the text as a close frame takes.
+// Truncates the text at a UTF-8 boundary to fit a close frame.
 inline boost::beast::websocket::close_reason reason_to_close(bool callers_fault, std::string text) {
     using Why = boost::beast::websocket::close_code;
     constexpr size_t kReasonBytesMax = 123;  // RFC 6455

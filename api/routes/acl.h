@@ -1,20 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the routes below /v1/acl share.
+// Helpers for the /v1/acl routes.
 #pragma once
 #include "api/server/context.h"
 #include "proto/cluster/access.pb.h"
 
 namespace drover::api {
 
-// What is wrong with a request is 400 here, where the rest of the API has 500.
+// ACL routes report an invalid request as 400, where the rest of the API uses 500.
 inline void refuse_access(const ExchangePtr& exchange, const Error& error) {
     switch (error.code()) {
         case Code::InvalidArgument:
         case Code::FailedPrecondition:
             return exchange->fail(400, error.message());
-        case Code::Unauthenticated:  // of a login
+        case Code::Unauthenticated:  // a login was rejected
             return exchange->fail(401, error.message());
-        case Code::Aborted:  // its provider cannot be asked
+        case Code::Aborted:  // the identity provider is unreachable
             return exchange->fail(502, error.message());
         default:
             exchange->fail(error);
@@ -43,7 +43,7 @@ void list_access(const ExchangePtr& exchange, std::string_view method,
         });
 }
 
-// One row by its name or id; `what` is not found.
+// Responds with one object by name or ID. `what` is the message for a 404.
 template <class Response, class Row>
 void get_access(const ExchangePtr& exchange, std::string_view method, const std::string& name,
                 std::string_view what, bool (Response::*has)() const, const Row& (Response::*row)() const) {
@@ -70,7 +70,7 @@ inline void remove_access(const ExchangePtr& exchange, std::string_view method) 
     ask_access<cluster::WriteMeta>(exchange, method, std::move(request), answer_done);
 }
 
-// Of calls that answer with the row they have written.
+// Calls a write RPC and responds with the object that it returns.
 template <class Response, class Row, class Request>
 void write_access(const ExchangePtr& exchange, std::string_view method, Request request,
                   const Row& (Response::*row)() const) {

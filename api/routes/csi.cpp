@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Volumes of storage plugins, their snapshots, and the plugins.
+// Routes for CSI volumes, snapshots and plugins.
 #include "api/routes/csi.h"
 
 #include "api/server/context.h"
@@ -10,7 +10,7 @@
 namespace drover::api {
 namespace {
 
-// "name=value,name=value"
+// Parses the X-Nomad-CSI-Secrets header: "name=value,name=value".
 bool read_csi_secrets(const ExchangePtr& exchange, google::protobuf::Map<std::string, std::string>& out) {
     const auto header = exchange->request.header("x-nomad-csi-secrets");
     if (header.empty()) return true;

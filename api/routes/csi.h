@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The handlers of csi.cpp for paths that it shares with others: they are chosen by ?type=csi.
+// CSI handlers for shared paths, selected by ?type=csi.
 #pragma once
 #include "api/server/exchange.h"
 

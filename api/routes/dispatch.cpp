@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// /v1/job/**/dispatch and /v1/job/**/periodic/force: jobs that others are the pattern of.
+// Routes that launch instances of parameterized and periodic jobs.
 #include "api/routes/dispatch.h"
 
 #include "api/server/context.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Handlers for the table of routes in jobs.cpp.
+// Handlers for the route table in jobs.cpp.
 #pragma once
 #include "api/server/exchange.h"
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// /v1/event/stream: what changes in the cluster, a line of JSON for each log entry.
+// /v1/event/stream: cluster events, as one JSON line per Raft log entry.
 #include "api/server/context.h"
 #include "api/server/router.h"
 #include "base/clock.h"
@@ -10,15 +10,15 @@ namespace {
 
 constexpr int64_t kHeartbeat = 30 * kSecond;
 
-// One client that follows. It asks the cluster for the next events when the last ones are with the client, so
-// it costs no thread, and one that is slow has nobody wait for it. Held by whoever will call it next.
+// One subscriber. It requests more events only after sending the previous ones, so it needs no thread and a
+// slow client delays no one else. Its pending callback keeps it alive.
 class Follower : public std::enable_shared_from_this<Follower> {
  public:
     Follower(ExchangePtr exchange, cluster::EventListRequest request)
         : exchange_(std::move(exchange)), request_(std::move(request)) {}
 
     void ask() {
-        // The first answer comes at once: a bad question is refused before anything is sent.
+        // The first query does not block, so that an invalid request fails before streaming starts.
         const int64_t wait = body_ ? written_at_ + kHeartbeat - mono_now() : 0;
         request_.mutable_query()->set_max_wait_ns(std::max<int64_t>(1, wait));
         ports::call<cluster::EventListResponse>(
@@ -51,7 +51,7 @@ class Follower : public std::enable_shared_from_this<Follower> {
         });
     }
 
-    // What comes after the first line can only be said as text: no JSON, so that no client takes it for an
+    // Once streaming has started, an error is sent as plain text, so that clients cannot mistake it for an
     // event.
     void end(const Error& error) {
         if (!body_)
@@ -64,7 +64,7 @@ class Follower : public std::enable_shared_from_this<Follower> {
 
     const ExchangePtr exchange_;
     cluster::EventListRequest request_;
-    std::shared_ptr<BodyStream> body_;  // once there is an answer
+    std::shared_ptr<BodyStream> body_;  // null until the first RPC succeeds
     int64_t written_at_ = 0;
 };
 
@@ -72,7 +72,7 @@ void stream_events(const ExchangePtr& exchange) {
     cluster::EventListRequest request;
     if (!read_query(exchange, *request.mutable_query())) return;
     for (auto& topic : exchange->request.params("topic")) request.add_topics(std::move(topic));
-    // The index is that of the first entry to be told, not of the last one that is known.
+    // The `index` parameter is inclusive, but min_index is exclusive.
     if (const auto index = request.query().min_index(); index > 0)
         request.mutable_query()->set_min_index(index - 1);
     std::make_shared<Follower>(exchange, std::move(request))->ask();

@@ -36,11 +36,11 @@ bool read_exec(const ExchangePtr& exchange, ports::ExecRequest& request) {
     return false;
 }
 
-// What concerns the allocation as a whole, and needs the parameter `name`.
+// Reads the required parameter `name` of a request that applies to the whole allocation.
 bool read_reach(const ExchangePtr& exchange, std::string_view name, std::string& value) {
     value = exchange->request.param_or(name, "");
     if (!exchange->request.same_origin()) exchange->fail(403, "request origin not allowed by this server");
-    // The caller's rights were judged for that task alone, and another of the group may need alloc-node-exec.
+    // With a task parameter, authorization covered only that task, but another may need alloc-node-exec.
     else if (exchange->request.param("task"))
         exchange->fail(400, "found a task parameter; this is asked of the whole allocation, without one");
     else if (value.empty())

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The routes that run a program inside a task, over a WebSocket: any command, or an action of the task's job.
-// And those that speak the same way: a connection to a port of an allocation, a file for its directory.
+// WebSocket routes that use the exec protocol: commands and job actions in a task, port forwarding and file
+// upload.
 #pragma once
 #include "api/server/exchange.h"
 

@@ -18,7 +18,7 @@ ports::MetricLabels labels_of(const Figure& figure, const std::string& host) {
     return ports::with_label({figure.labels().begin(), figure.labels().end()}, "host", host);
 }
 
-// "x" of the counter "x.sum"; empty for one that is no part of a summary or histogram.
+// Returns "x" for the counter "x.sum", or an empty string unless it belongs to a summary or histogram.
 std::string whole_of(const Figure& counter) {
     const auto& name = counter.name();
     const bool part = name.ends_with(".sum") || name.ends_with(".count") || name.ends_with(".bucket");
@@ -60,7 +60,7 @@ std::string metrics_json(const cluster::MetricsResponse& metrics, const std::str
         if (std::isfinite(gauge.value()) && gauge.labels().count("quantile") == 0)
             append_figure(gauges, gauge.name(), labels_of(gauge, host),
                           fmt::format("\"Value\":{}", gauge.value()));
-    double sum = 0;  // comes before its count
+    double sum = 0;  // each .sum precedes its .count
     for (const auto& counter : metrics.counters()) {
         const double value = counter.value();
         if (const auto whole = whole_of(counter); whole.empty())
@@ -84,7 +84,7 @@ std::string metrics_json(const cluster::MetricsResponse& metrics, const std::str
         counters, gauges, samples, when);
 }
 
-// The lines of one name must stand together, under its type.
+// Prometheus requires the samples of a metric family to be grouped under its TYPE line.
 std::string metrics_text(const cluster::MetricsResponse& metrics, const std::string& host) {
     struct Family {
         std::string_view type;

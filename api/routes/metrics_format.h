@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Figures as the two texts of /v1/metrics. lib/ports/metrics.h says how summaries and histograms are told
-// from gauges and counters. Pure.
+// Formats /v1/metrics as JSON or Prometheus text. lib/ports/metrics.h describes how summaries and histograms
+// are encoded.
 #pragma once
 #include <cstdint>
 #include <string>
@@ -11,7 +11,7 @@ class MetricsResponse;
 
 namespace drover::api {
 
-// Each figure gets the label `host`.
+// Both add the label `host` to every metric.
 std::string metrics_json(const cluster::MetricsResponse& metrics, const std::string& host, int64_t unix_ns);
 std::string metrics_text(const cluster::MetricsResponse& metrics, const std::string& host);
 

@@ -6,8 +6,8 @@
 namespace drover::api {
 namespace {
 
-// One region after the other, the request's own first: what is wrong with a job is mostly said there, before
-// any region has it.
+// Calls each region in turn, starting with the request's own, so that an invalid job usually fails before any
+// region has it.
 template <class Response, class Request>
 class Tour : public std::enable_shared_from_this<Tour<Response, Request>> {
  public:
@@ -24,7 +24,7 @@ class Tour : public std::enable_shared_from_this<Tour<Response, Request>> {
         auto request = request_;
         request.mutable_write()->set_region(regions_[at]);
         if constexpr (requires { request.enforce_index(); })
-            if (at > 0) request.clear_enforce_index();  // each region has indexes of its own
+            if (at > 0) request.clear_enforce_index();  // indexes differ between regions
         ports::call<Response>(exchange_->cluster(), method_, std::move(request),
                               [self = this->shared_from_this(), at](Result<Response> said) {
                                   if (!said) return self->fail(at, said.error());

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// /v1/namespaces, /v1/namespace, and the quotas of what their jobs may use: /v1/quotas, /v1/quota,
-// /v1/quota-usages.
+// Routes for namespaces, quotas and quota usage.
 #include "api/server/context.h"
 #include "api/server/router.h"
 #include "proto/cluster/namespaces.pb.h"
@@ -16,7 +15,7 @@ void list_named(const ExchangePtr& exchange, std::string_view method,
     answer_list<Response>(exchange, method, std::move(request), items);
 }
 
-// The one of a list that the path names.
+// Responds with the list item whose name is in the path.
 template <class Response, class Item>
 void get_named(const ExchangePtr& exchange, std::string_view method, std::string_view missing,
                const google::protobuf::RepeatedPtrField<Item>& (Response::*items)() const) {
@@ -32,7 +31,7 @@ void get_named(const ExchangePtr& exchange, std::string_view method, std::string
                   });
 }
 
-// The body's name, which the path may say too.
+// Checks that the name in the body matches the one in the path, if any.
 bool check_path_name(const ExchangePtr& exchange, const std::string& name) {
     if (exchange->args.empty() || exchange->args[0] == name) return true;
     exchange->fail(

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// /v1/operator/raft/*, autopilot/* and snapshot: the servers of a cluster, and copies of its state.
+// /v1/operator routes for Raft peers, autopilot and snapshots.
 #include <unistd.h>
 
 #include "api/server/body_pump.h"
@@ -14,7 +14,7 @@ namespace {
 
 constexpr size_t kUploadPieceBytes = 1u << 20;
 constexpr size_t kDataKeyBytes = 32;
-constexpr int kUploadTries = 3;  // each at the leader that there is by then
+constexpr int kUploadTries = 3;  // the upload restarts if the leader changes
 
 void raft_configuration(const ExchangePtr& exchange) {
     cluster::ListRequest request;
@@ -103,7 +103,7 @@ bool read_data_key(const ExchangePtr& exchange, std::string& key) {
     return false;
 }
 
-// Piece after piece from the server that has made the file.
+// Streams the snapshot in chunks from the server that created it.
 void save_snapshot(const ExchangePtr& exchange) {
     cluster::ListRequest request;
     if (!read_query(exchange, *request.mutable_query())) return;
@@ -137,7 +137,7 @@ void save_snapshot(const ExchangePtr& exchange) {
     ask<cluster::SaveResponse>(exchange, "Operator.SaveWithKeys", std::move(with_keys), send);
 }
 
-// All of the file to the leader, which then makes it the state. NotFound: another server leads by now.
+// Uploads the snapshot to the leader and restores it. Returns NotFound if the leader changed.
 Result<cluster::WriteMeta> upload(const Exchange& exchange, cluster::RestoreRequest restore) {
     auto& cluster = exchange.cluster();
     cluster::WritePieceRequest piece;
@@ -171,7 +171,7 @@ void restore_snapshot(const ExchangePtr& exchange) {
             return;
         request.set_force(force);
         read_write(exchange, *request.mutable_write());
-        request.mutable_write()->set_request_id(new_uuid());  // the same each time: it is done once
+        request.mutable_write()->set_request_id(new_uuid());  // shared by all attempts, for deduplication
         Result<cluster::WriteMeta> done = Error(Code::Unavailable, "");
         for (int i = 0; i < kUploadTries; ++i) {
             request.set_id(new_uuid());

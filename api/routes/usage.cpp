@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// /v1/client/allocation/:id/stats/stream: what /stats answers, a line of JSON each second, for live graphs.
-// It takes a thread of the stream pool for as long as somebody watches.
+// /v1/client/allocation/:id/stats/stream: the /stats response as one JSON line per second, for live graphs.
+// Each client occupies a thread of the stream pool.
 #include <condition_variable>
 #include <mutex>
 
@@ -12,7 +12,7 @@
 namespace drover::api {
 namespace {
 
-// The time between two samples, cut short when the client has gone.
+// Sleeps between samples, and wakes early when the client disconnects.
 class SamplePause {
  public:
     bool wait() {

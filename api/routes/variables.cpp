@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// /v1/vars, /v1/var/*, and the keyring that seals them: /v1/operator/keyring/*.
+// Routes for variables and for the keyring that encrypts them.
 #include "api/server/context.h"
 #include "api/server/router.h"
 #include "base/strings.h"
@@ -36,8 +36,7 @@ void get_variable(const ExchangePtr& exchange) {
                                       });
 }
 
-// Clients tell by these statuses whether to try again: 409 with the variable that is in the way, 400 for what
-// will never be taken.
+// Clients decide by status whether to retry: 409 returns the conflicting variable, and 400 is permanent.
 void write(const ExchangePtr& exchange, VariableWriteRequest request) {
     const auto action = request.action();
     ports::call<cluster::VariableWriteResponse>(
@@ -71,7 +70,7 @@ bool read_check_index(const ExchangePtr& exchange, VariableWriteRequest& request
     return index.has_value();
 }
 
-// As read_body(), but what was found instead is not repeated: it may be the secret.
+// Like read_body(), but errors omit the offending value, which may be a secret.
 bool read_variable(const ExchangePtr& exchange, model::Variable& variable) {
     const auto& body = exchange->request.body;
     if (trim(body).empty()) return read_body(exchange, variable);

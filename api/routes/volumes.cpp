@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// /v1/volumes and /v1/volume/host: host volumes that are made while the cluster runs, and claims on them.
+// Routes for dynamic host volumes and their claims.
 #include "api/routes/csi.h"
 #include "api/server/context.h"
 #include "api/server/router.h"

@@ -11,7 +11,8 @@
 namespace drover::api {
 namespace {
 
-// The editor and the terminal write style elements, which is what the nonce is for. Scripts get none.
+// Builds the Content-Security-Policy. The nonce allows the style elements that the editor and terminal
+// create; it does not cover scripts.
 std::string page_policy(const std::map<std::string, std::string>& configured, std::string_view nonce) {
     constexpr std::pair<const char*, const char*> kDefaults[] = {
         {"default-src", "'none'"}, {"script-src", "'self'"},     {"style-src", "'self'"},
@@ -37,7 +38,7 @@ std::string page_file_type(std::string_view name) {
     return "text/plain; charset=utf-8";
 }
 
-// For the rare client that takes no gzip.
+// Decompresses a file for clients that do not accept gzip.
 std::optional<std::string> unpack_page_file(std::string_view packed) {
     constexpr int kGzipOnly = MAX_WBITS + 16;
     z_stream stream{};
@@ -98,7 +99,7 @@ void lead_to_page(const ExchangePtr& exchange) {
     exchange->reply(std::move(response));
 }
 
-// Any other path is a place in the page, which finds its way there by itself.
+// Paths that match no file get index.html, for client-side routing.
 void answer_for_page(const ExchangePtr& exchange) {
     const auto& request = exchange->request;
     if (request.method != "GET" && request.method != "HEAD") return exchange->fail(405, "Invalid method");

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The page at /ui: files that the program carries, for everybody and without a token. What the page shows it
-// asks /v1 for, like any other client.
+// Serves the embedded web UI at /ui. The files need no token; the UI fetches its data from /v1 like any other
+// client.
 #pragma once
 #include <memory>
 #include <string_view>
@@ -9,14 +9,14 @@ namespace drover::api {
 
 class Exchange;
 
-// "index.html" is plain text, in which kPageNonce stands for the nonce. All others are gzipped.
+// All files are gzipped except index.html, in which kPageNonce is replaced by the CSP nonce.
 struct PageFile {
-    std::string_view name;  // below /ui/; those in assets/ have a hash of their content in it
+    std::string_view name;  // relative to /ui/; names in assets/ include a content hash
     std::string_view bytes;
 };
 inline constexpr std::string_view kPageNonce = "{nonce}";
 
-// Answers a request for / or /ui. False: it is for something else, or there is no page.
+// Handles a request for / or /ui. Returns false for other paths, or if the UI is unavailable.
 bool serve_page(const std::shared_ptr<Exchange>& exchange);
 
 }  // namespace drover::api

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whom an agent asks whether a caller may have what it answers by itself, and what a task needs at its own
-// socket.
+// Tests the authorization of agent-local routes and of the Task API socket.
 #include "api/testing/http_fixture.h"
 #include "base/files.h"
 #include "ports/task_sockets.h"

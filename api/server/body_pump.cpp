@@ -6,7 +6,7 @@
 namespace drover::api {
 namespace {
 
-// Its state belongs to the session's strand; `next_` to whoever reads, while reading_.
+// Runs on the session's strand, except that a reader thread owns `next_` while `reading_` is set.
 class BodyPump : public std::enable_shared_from_this<BodyPump> {
  public:
     BodyPump(ExchangePtr exchange, std::shared_ptr<BodyStream> body, NextPiece next)
@@ -54,7 +54,7 @@ class BodyPump : public std::enable_shared_from_this<BodyPump> {
         });
     }
 
-    // What is read from may hold this object: it goes now.
+    // Releases the source, which may hold a reference back to this object.
     void end() {
         ended_ = true;
         if (!reading_) next_ = nullptr;
@@ -64,7 +64,7 @@ class BodyPump : public std::enable_shared_from_this<BodyPump> {
     const std::shared_ptr<BodyStream> body_;
     NextPiece next_;
     bool reading_ = false;
-    bool more_ = false;  // came while reading_
+    bool more_ = false;  // more data was announced during a read
     bool ended_ = false;
 };
 

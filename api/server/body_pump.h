@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Bodies that come piece by piece and may take for ever: a followed log, a file whose reader pauses. Each
-// holds a thread only while a piece is read, so thousands can be open. Used by routes.
+// Streams long-lived response bodies, such as followed logs. A stream holds a thread only while it reads a
+// chunk, so thousands can be open.
 #pragma once
 #include <functional>
 #include <optional>
@@ -13,13 +13,13 @@ namespace drover::api {
 struct Piece {
     std::string bytes;
     bool last = false;
-    bool cut = false;  // there is more, and it cannot be had: nobody shall take what was sent for the whole
+    bool cut = false;  // reading failed: abort the response, so that it does not look complete
 };
-// Called by one thread at a time, which it may block for as long as a disk does. Nothing: there is none now,
-// and `more` will be called, once.
+// Returns the next chunk and may block on disk I/O. Calls never overlap. If no data is ready, returns nullopt
+// and later calls `more` once.
 using NextPiece = std::function<std::optional<Piece>(std::function<void()> more)>;
 
-// Answers with all that `next` gives, and lets go of it after the last piece, or when the client has left.
+// Streams the chunks from `next`, and destroys it after the last one or when the client disconnects.
 void send_pieces(const ExchangePtr& exchange, std::string content_type, NextPiece next,
                  std::vector<std::pair<std::string, std::string>> headers = {});
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Deadline: when a connection is cut off. It moves several times with each request, and the timer only when
-// it would fire too late: once it fires, it sees whether there is time left. For the session, on its strand.
+// A connection's timeout. The deadline moves several times per request, so the timer is reset only if it
+// would fire too late, and rechecks the deadline when it fires. Used on the session's strand.
 #pragma once
 #include <chrono>
 #include <functional>
@@ -15,7 +15,7 @@ class Deadline {
  public:
     explicit Deadline(const boost::asio::any_io_executor& on) : timer_(on) {}
 
-    // Before anything else: `late` is called when the time is over, for as long as there is an owner.
+    // Must be called first. `late` runs when the deadline passes, if `owner` is still alive.
     void belongs_to(std::weak_ptr<void> owner, std::function<void()> late) {
         owner_ = std::move(owner);
         late_ = std::move(late);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The server by TLS, with drover's own client at the other end; tests/e2e/https_test.py has curl and openssl.
+// Tests the HTTPS server with drover's own client. tests/e2e/https_test.py covers curl and openssl.
 #include <gtest/gtest.h>
 #include <sys/stat.h>
 
@@ -70,7 +70,7 @@ TEST_F(HttpsTest, AnswersWhoSpeaksTlsAndTellsOthersTo) {
     secure();
     start();
     EXPECT_HAS(ask_by(stranger()), "\"ID\":\"web\"");
-    EXPECT_HAS(ask_by({}), "!Get \"https://127.0.0.1:");  // an authority that nobody has named
+    EXPECT_HAS(ask_by({}), "!Get \"https://127.0.0.1:");  // the CA is not trusted
     const auto told = get("/v1/jobs");
     EXPECT_HAS(told, "HTTP/1.1 400 ");
     EXPECT_HAS(told, "Client sent an HTTP request to an HTTPS server");
@@ -89,7 +89,7 @@ TEST_F(HttpsTest, LongAnswersAndManyRequestsOfOneConnection) {
         ASSERT_TRUE(plugins) << plugins.error().message();
         EXPECT_EQ(plugins->body.size(), node_.plugins.size());
     }
-    // Two requests in one record: the socket tells of the first only.
+    // Two requests in one TLS record: the second is buffered, so the socket does not signal it.
     auto line = client.dial(url());
     ASSERT_TRUE(line) << line.error().message();
     drover::http::Connection& connection = *line;
@@ -142,9 +142,9 @@ TEST_F(HttpsTest, ANewCertificateIsForNewConnections) {
     ASSERT_TRUE(early.call({.url = url("/v1/jobs")}, kMinute));
     show({"new.example"});
     ASSERT_TRUE(identity_->reload(files_));
-    const auto again = early.call({.url = url("/v1/jobs")}, kMinute);  // on the connection that it has
+    const auto again = early.call({.url = url("/v1/jobs")}, kMinute);  // reuses its connection
     EXPECT_TRUE(again) << again.error().message();
-    EXPECT_HAS(ask_by(stranger()), "new.example");  // an error that names whom the certificate is for
+    EXPECT_HAS(ask_by(stranger()), "new.example");  // the error lists the certificate's names
     auto by_name = stranger();
     by_name.server_name = "new.example";
     EXPECT_HAS(ask_by(by_name), "\"ID\":\"web\"");
@@ -158,7 +158,7 @@ TEST_F(HttpsTest, WhoSaysNothingIsCutOff) {
 }
 
 TEST_F(HttpsTest, AgentsKnowOneAnotherByTheirRoles) {
-    show({"client.global.nomad"});  // and no address
+    show({"client.global.nomad"});  // the certificate has no IP address
     ASSERT_TRUE(identity_->reload(files_));
     secure({.verify_clients = true});
     std::vector<std::string> names = {"server.global.nomad", "client.global.nomad"};
@@ -190,7 +190,7 @@ TEST_F(HttpsTest, AgentsKnowOneAnotherByTheirRoles) {
                             R"({"Signal":"SIGUSR1","Task":"server"})"));
     EXPECT_EQ(node_.last_call, "signal server SIGUSR1");
     names = {"client.eu.nomad"};
-    EXPECT_HAS(logs(), "client.global.nomad");  // it is none of that region
+    EXPECT_HAS(logs(), "client.global.nomad");  // the certificate is for another region
 }
 
 TEST_F(HttpServerTest, WhoAsksTooOftenIsToldTheLimit) {

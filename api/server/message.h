@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Between the bytes of a connection and plain values (request.h): what Beast has read becomes a Request, and
-// a Response the head that is sent. For the session alone.
+// Converts Beast's parsed request to a Request, and serializes response headers.
 #pragma once
 #include <string>
 
@@ -13,7 +12,7 @@ namespace drover::api {
 
 using Message = boost::beast::http::request<RequestBody>;
 
-// Without what parse_target() finds out.
+// Leaves the path segments and query parameters to parse_target().
 Request to_request(Message message);
 
 // How a client knows where the body ends.
@@ -22,7 +21,7 @@ struct Framing {
     Body body = Body::Here;
     bool http10 = false;
     bool keep_alive = false;
-    bool head_only = false;  // it asked by HEAD
+    bool head_only = false;  // the request's method was HEAD
 };
 std::string head_of(const Response& response, const Framing& framing);
 

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Rates: whether somebody asks more often than is allowed. Who keeps to it may ask that many times at once,
-// or evenly. Thread-safe, and quick: it is asked for each request.
+// Limits each client's request rate, and allows bursts of one second's quota. Thread-safe.
 #pragma once
 #include <cstdint>
 #include <mutex>
@@ -14,23 +13,22 @@ namespace drover::api {
 
 class Rates {
  public:
-    explicit Rates(int64_t per_second_max) : per_second_max_(per_second_max) {}  // 0: no limit
+    explicit Rates(int64_t per_second_max) : per_second_max_(per_second_max) {}  // 0 means unlimited
 
-    // `who`: an address, or a secret; neither is kept.
+    // `client` is an address or a token. Only its hash is stored.
     bool allows(std::string_view who, int64_t now_ns);
     int64_t per_second_max() const { return per_second_max_; }
 
  private:
     const int64_t per_second_max_;
     std::mutex mutex_;
-    // Until when somebody's requests would take if they came evenly. Who is not here, or in the past, has a
-    // second's ahead.
+    // Each client's theoretical arrival time (GCRA). A missing or past entry allows a full burst.
     std::unordered_map<size_t, int64_t> busy_until_;
     size_t tidy_at_ = 1024;
 };
 
-// Nothing, or what the client is told. Each other machine has a limit, and each secret, wherever it is used;
-// who is on this machine and has none may be a proxy, and speak for many.
+// Returns the error message if a limit is exceeded, or else an empty string. Each remote address and each
+// token has a limit. Loopback addresses have none, because a local proxy may serve many clients.
 std::string too_often(const Request& request, Rates& rates, int64_t now_ns);
 
 }  // namespace drover::api

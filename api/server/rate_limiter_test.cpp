@@ -20,7 +20,7 @@ TEST(Rates, WhoAsksTooOftenWaitsAndNobodyElseDoes) {
     EXPECT_EQ(asks(rates, "10.0.0.1", 250, now), 100);
     EXPECT_EQ(asks(rates, "10.0.0.2", 250, now), 100);
     EXPECT_EQ(asks(rates, "10.0.0.1", 250, now + kSecond / 10), 10);
-    EXPECT_EQ(asks(rates, "10.0.0.1", 250, now + 10 * kSecond), 100);  // a rest is not saved up
+    EXPECT_EQ(asks(rates, "10.0.0.1", 250, now + 10 * kSecond), 100);  // idle time does not enlarge the burst
     for (int64_t i = 0; i < 1000; ++i) EXPECT_TRUE(rates.allows("10.0.0.3", now + i * kSecond / 100));
 }
 

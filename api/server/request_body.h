@@ -15,14 +15,14 @@
 
 namespace drover::api {
 
-// One without a name, so that nothing is left of it. `dir` empty: that of temporary files.
+// Creates an unlinked file in `dir`, or in the system's temporary directory if `dir` is empty.
 Result<UniqueFd> make_body_file(const std::string& dir);
 
 struct RequestBody {
-    struct value_type {  // the name that Beast asks for
+    struct value_type {  // Beast requires this name
         std::string text;
         std::shared_ptr<UniqueFd> file;
-        std::string error;  // why the file does not take more
+        std::string error;  // set if writing to the file failed
     };
 
     class reader {

@@ -12,9 +12,9 @@ using boost::system::error_code;
 using drover::http::Stream;
 using Done = std::function<void(Greeted)>;
 
-constexpr char kHandshake = 0x16;  // with which TLS begins
+constexpr char kHandshake = 0x16;  // the first byte of a TLS connection
 
-// Also when the session has ended it after the wait was over.
+// The session may also close the stream between the wait completing and its handler running.
 bool is_over(const Stream& stream, error_code error) {
     return error || stream.fd() < 0;
 }

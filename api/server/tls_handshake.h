@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What comes before the first request where TLS is expected, the handshake, and after the last answer. For
-// the session, on its strand.
+// The server side of the TLS handshake, and lingering close. Used on the session's strand.
 #pragma once
 #include <functional>
 #include <memory>
@@ -11,17 +10,17 @@
 namespace drover::api {
 
 enum class Greeted {
-    Yes,      // the stream is ciphered from here on
-    InPlain,  // the client speaks, but no TLS; nothing of that is read
-    Refused,  // one side refuses the other: what it is told by that must still reach it
+    Yes,      // the stream is now encrypted
+    InPlain,  // the client sent plaintext, which is still unread
+    Refused,  // the handshake failed; the TLS alert must still reach the client
     Gone,
 };
 
-// `stream` must be there until `done` is called, once.
+// Calls `done` once. `stream` must stay alive until then.
 void greet(drover::http::Stream& stream, std::shared_ptr<drover::http::TlsContext> tls,
            const std::string& remote, std::function<void(Greeted)> done);
 
-// Drops what still comes, as it is on the wire, until there is nothing more; `done` is called once.
+// Discards raw input until the peer closes the connection, then calls `done`.
 void await_end(drover::http::Stream& stream, std::function<void()> done);
 
 }  // namespace drover::api

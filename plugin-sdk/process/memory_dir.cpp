@@ -33,7 +33,7 @@ Result<bool> mount_memory_dir(const std::string& path) {
 
 Status unmount_memory_dir(const std::string& path) {
     if (!has_own_file_system(path) || ::umount2(path.c_str(), MNT_DETACH | UMOUNT_NOFOLLOW) == 0) return {};
-    if (errno == EINVAL || errno == ENOENT) return {};  // another thread was first
+    if (errno == EINVAL || errno == ENOENT) return {};  // another thread unmounted it first
     return Error::from_errno("unmount " + path);
 }
 

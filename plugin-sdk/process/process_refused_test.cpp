@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: tasks run where a container's profile refuses newer system calls. Method: a filter like those
-// profiles' on the thread that starts the plugin's host, which everything inherits that comes from there.
+// Tests that tasks run when a container's seccomp profile denies newer system calls. The filter is installed
+// on the thread that starts the process host, so all descendants inherit it.
 #include <sys/syscall.h>
 
 #include "plugin-sdk/process/process_fixture.h"
@@ -15,14 +15,14 @@ class RefusedCalls : public ProcessTaskTest, public ::testing::WithParamInterfac
         ProcessTaskTest::SetUp();
         if (IsSkipped()) return;
         std::thread([this] {
-            // libcs take another way than clone3 for ENOSYS alone, so that is what profiles say.
+            // Profiles return ENOSYS for clone3, because libc falls back to clone only on that error.
             EXPECT_TRUE(refuse_calls({{SYS_clone3, ENOSYS},
                                       {SYS_pidfd_open, GetParam()},
                                       {SYS_pidfd_send_signal, GetParam()},
                                       {SYS_openat2, GetParam()},
                                       {SYS_close_range, GetParam()}}));
             reopen();
-            // The process that forks the shims comes with the first task, from the thread that starts it.
+            // Starting the first task spawns the process that forks shims, so do it on this thread.
             EXPECT_EQ(end_of(start(shell("exit 3"))).exit_code, 3);
         }).join();
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Each task has a record on disk, written before anybody else knows of the task, after it was handed over,
-// and when it has ended: the next instance of the plugin finds it by the task's id, and tells the same end.
+// Each task has a record on disk, written before submission, after submission and on exit. A restarted plugin
+// finds it by task ID and reports the same exit result.
 #include "drover/remote_driver.h"
 
 #include <unistd.h>
@@ -22,10 +22,10 @@ namespace {
 constexpr int32_t kRecordVersion = 1;
 constexpr uint64_t kRecordBytesMax = 1 << 20;
 constexpr int64_t kKillNs = kMinute;                // how long a killed task may take to end
-constexpr int64_t kLookSoonNs = 20 * kMillisecond;  // while somebody waits for its end
+constexpr int64_t kLookSoonNs = 20 * kMillisecond;  // first polling delay while waiting for an exit
 
 struct Record {
-    std::string task_id, task_name, remote_id;  // remote_id is empty until the task was handed over
+    std::string task_id, task_name, remote_id;  // remote_id is empty until the task is submitted
     int64_t started_unix_ns = 0, completed_unix_ns = 0;
     int32_t exit_code = 0, signal = 0;
     bool oom_killed = false;
@@ -55,14 +55,14 @@ const Schema<Record>& record_schema() {
 struct RemoteDriver::Task {
     Record record;
     std::vector<ExitCallback> waiting;
-    bool unreachable = false;  // said once
+    bool unreachable = false;  // a polling failure has been logged
     bool ended() const { return record.completed_unix_ns != 0; }
 };
 
 struct RemoteDriver::Table {
     std::mutex mutex;
     std::condition_variable changed;
-    std::map<std::string, TaskPtr> tasks;  // null: being started
+    std::map<std::string, TaskPtr> tasks;  // null while the task is starting
     std::string state_dir;                 // as configured
     std::thread watch;
     bool watching = false;
@@ -86,7 +86,7 @@ void RemoteDriver::configure(const std::string& state_dir) {
 std::string RemoteDriver::state_dir() const {
     std::lock_guard lock(table_->mutex);
     if (!table_->state_dir.empty()) return table_->state_dir;
-    // Tasks of other drivers have directories beside it; none begins with a dot.
+    // The leading dot avoids a clash with other drivers' task directories.
     if (!context().task_state_dir.empty()) return context().task_state_dir + "/." + name();
     return "/var/lib/drover-plugins/" + name();
 }
@@ -100,7 +100,7 @@ Status RemoteDriver::save(const Task& task) const {
     return write_file_durable(record_file(task.record.task_id), record_schema().encode(task.record));
 }
 
-// Null: no instance of this plugin has heard of it.
+// Returns null if the task has no record.
 Result<RemoteDriver::TaskPtr> RemoteDriver::load(const std::string& task_id) const {
     const std::string path = record_file(task_id);
     if (!path_exists(path)) return TaskPtr();
@@ -124,7 +124,7 @@ void RemoteDriver::add(const TaskPtr& task) {
     table_->tasks[task->record.task_id] = task;
     table_->changed.notify_all();
     if (task->ended() || table_->watching) return;
-    if (table_->watch.joinable()) table_->watch.join();  // it has let go of the table
+    if (table_->watch.joinable()) table_->watch.join();  // the old thread no longer needs the lock
     table_->watching = true;
     table_->watch = std::thread([this] { watch(); });
 }
@@ -170,7 +170,7 @@ void RemoteDriver::look_at(const TaskPtr& task) {
         record.signal = now->exit.signal;
         record.oom_killed = now->exit.oom_killed;
         record.error = now->exit.error;
-        // On disk before it is told: after a crash it must be told the same.
+        // Store the result before reporting it, so that it is the same after a crash.
         if (Status saved = save({.record = record}); !saved)
             log::warn(name(), "cannot store a task's end",
                       {{"task", record.task_id}, {"error", saved.error().message()}});
@@ -214,8 +214,7 @@ Result<StartedTask> RemoteDriver::start_task(const TaskConfig& config) {
 }
 
 Result<StartedTask> RemoteDriver::start(const TaskConfig& config) {
-    // A host whose plugin died during StartTask asks its successor again: what the first one handed over is
-    // the answer.
+    // The host repeats StartTask if the plugin crashed during it. Reuse the task if it was already submitted.
     DROVER_TRY(TaskPtr task, load(config.id));
     const bool again = task != nullptr;
     if (!again)
@@ -229,7 +228,8 @@ Result<StartedTask> RemoteDriver::start(const TaskConfig& config) {
             if (!there) ::unlink(record_file(config.id).c_str());
         }
         if (!there)
-            return std::move(there).error();  // unless submit() refused it, it may run: the record stays
+            // if find() failed, the task may be running, so its record stays
+            return std::move(there).error();
         record.remote_id = std::move(*there);
         record.started_unix_ns = unix_now();
         if (Status saved = save(*task); !saved) {
@@ -252,8 +252,7 @@ Result<StartedTask> RemoteDriver::start(const TaskConfig& config) {
 Status RemoteDriver::recover_task(const TaskHandle& handle) {
     const std::string& id = handle.config.id;
     {
-        // Of a start under way the host that asked for it has died, and the next one wants to know what comes
-        // of it.
+        // Wait for a start that was in progress when the previous host died.
         std::unique_lock lock(table_->mutex);
         table_->changed.wait(lock, [&] {
             const auto it = table_->tasks.find(id);
@@ -270,7 +269,7 @@ Status RemoteDriver::recover_task(const TaskHandle& handle) {
         task->record.started_unix_ns = unix_now();
         DROVER_CHECK(save(*task));
     }
-    // Known here and gone there, as after a reboot: the host starts it anew.
+    // If the external system lost the task, as after a reboot, the host starts it again.
     if (!task->ended())
         if (auto now = look(task->record.remote_id); !now && now.error().code() == Code::NotFound)
             return task_not_found(id);
@@ -315,7 +314,7 @@ Status RemoteDriver::signal_task(const std::string& task_id, const std::string& 
 
 Status RemoteDriver::destroy_task(const std::string& task_id, Force force) {
     auto task = known(task_id);
-    if (!task) {  // what a crash has left
+    if (!task) {  // a crash may have left a record
         DROVER_TRY(task, load(task_id));
         if (!*task) return {};
         if ((*task)->record.remote_id.empty()) {

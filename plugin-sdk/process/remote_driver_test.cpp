@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Tasks whose queue cannot be reached for a while: none is forgotten, none runs twice, no end is made up.
+// Tests that an outage of the external queue neither loses, duplicates nor ends tasks.
 #include "drover/remote_driver.h"
 
 #include <gtest/gtest.h>
@@ -14,14 +14,14 @@
 namespace drover::sdk {
 namespace {
 
-// Knows its jobs by the ids of their tasks, and outlives whoever asks it.
+// A fake external queue, keyed by task ID, that outlives the drivers.
 struct Queue {
     std::mutex mutex;
     bool reachable = true;
     int submitted = 0, refused = 0;
     std::map<std::string, RemoteStatus> jobs;
 
-    // The job, null if there is none.
+    // Returns the job, or null if it is unknown.
     Result<RemoteStatus*> ask(const std::string& job) {
         if (!reachable) {
             ++refused;
@@ -40,7 +40,7 @@ class QueueDriver final : public RemoteDriver {
     Capabilities capabilities() const override { return {}; }
     HclSpec task_config_schema() const override { return {}; }
     Fingerprint fingerprint() override { return {}; }
-    std::string crashed;  // a copy of what a plugin leaves that is killed as soon as a task is handed over
+    std::string crashed;  // if set, submit() copies the state directory here to simulate a crash
 
  private:
     Result<std::string> submit(const TaskConfig& config) override {

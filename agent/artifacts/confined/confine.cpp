@@ -21,15 +21,15 @@ namespace {
 
 constexpr uid_t kNobody = 65534;
 
-// Rights that came after the headers of Debian 12, with the versions that have them.
-constexpr uint64_t kTruncate = 1u << 14;  // 3
+// LANDLOCK_ACCESS_FS_TRUNCATE, which Debian 12's headers lack.
+constexpr uint64_t kTruncate = 1u << 14;  // since Landlock ABI 3
 constexpr uint64_t kReading =
     LANDLOCK_ACCESS_FS_EXECUTE | LANDLOCK_ACCESS_FS_READ_FILE | LANDLOCK_ACCESS_FS_READ_DIR;
 constexpr uint64_t kWriting = LANDLOCK_ACCESS_FS_WRITE_FILE | LANDLOCK_ACCESS_FS_REMOVE_DIR |
                               LANDLOCK_ACCESS_FS_REMOVE_FILE | LANDLOCK_ACCESS_FS_MAKE_DIR |
                               LANDLOCK_ACCESS_FS_MAKE_REG | LANDLOCK_ACCESS_FS_MAKE_SYM |
                               LANDLOCK_ACCESS_FS_REFER;
-// Never allowed anywhere.
+// Creating special files is denied everywhere.
 constexpr uint64_t kSpecial = LANDLOCK_ACCESS_FS_MAKE_CHAR | LANDLOCK_ACCESS_FS_MAKE_BLOCK |
                               LANDLOCK_ACCESS_FS_MAKE_FIFO | LANDLOCK_ACCESS_FS_MAKE_SOCK;
 
@@ -42,7 +42,7 @@ bool allow(int rules, int place, uint64_t access) {
 
 bool write_only_below(int dir, Reads reads) {
     const long version = ::syscall(SYS_landlock_create_ruleset, nullptr, 0, LANDLOCK_CREATE_RULESET_VERSION);
-    if (version < 2) return true;  // the first one allows no renaming from directory to directory
+    if (version < 2) return true;  // ABI 1 forbids all renames across directories
     const uint64_t writing = version >= 3 ? kWriting | kTruncate : kWriting;
     landlock_ruleset_attr attributes{};
     attributes.handled_access_fs = kReading | writing | kSpecial;

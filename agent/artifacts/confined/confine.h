@@ -1,19 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// How drover-confined gives up its rights, before it touches anything that came from outside.
+// The sandbox that drover-confined enters before it reads untrusted input.
 #pragma once
 #include <cstdint>
 
 namespace drover::confined {
 
-enum class Reads { OnlyItsDirectory, Everything };  // the latter as far as its user may
+enum class Reads { OnlyItsDirectory, Everything };  // file permissions still apply
 
-// From now on this process writes below the descriptor `dir` alone (where the kernel has Landlock; elsewhere
-// wherever its user may), gains no rights from what it executes, and ends with who started it. False with
-// errno.
+// Restricts writes to the directory `dir` (if the kernel has Landlock), sets no_new_privs, and makes the
+// process die with its parent. Returns false and sets errno on failure.
 bool confine(int dir, Reads reads);
 
-// Programs like ssh refuse to run as a user without a name. In a namespace of its own this process is
-// nobody, and nothing else changes. Where that is refused all stays as it is.
+// Maps the current user to `nobody` in a new user namespace, because ssh refuses to run without a passwd
+// entry. Does nothing if user namespaces are unavailable.
 void appear_as_nobody();
 
 }  // namespace drover::confined

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// drover-confined: handles what came from outside, with the right to write into one directory. That is
-// descriptor 3, and where it works.
-//   drover-confined unpack FORMAT NAME BYTES_MAX FILES_MAX   the archive is descriptor 0; see unpack.h
-//   drover-confined run PROGRAM [ARG...]                     becomes that program
-// Started by agent/artifacts (run_confined.cpp), as a user that nobody else is. Says on descriptor 2 what
-// went wrong.
+// drover-confined processes untrusted artifacts. It may write only to its working directory, which is passed
+// as descriptor 3.
+//
+//   drover-confined unpack FORMAT NAME BYTES_MAX FILES_MAX   unpacks stdin; see unpack.h
+//   drover-confined run PROGRAM [ARG...]                     executes the program
+//
+// run_confined() starts it as a dedicated user. Errors go to stderr.
 #include <fcntl.h>
 #include <sys/resource.h>
 #include <unistd.h>
@@ -18,7 +19,7 @@
 #include "base/strings.h"
 
 #ifdef DROVER_SANITIZED
-// Looking for leaks takes rights that this program has given up.
+// LeakSanitizer cannot work inside the sandbox.
 extern "C" const char* __asan_default_options() {
     return "detect_leaks=0";
 }
@@ -28,7 +29,7 @@ namespace drover::confined {
 namespace {
 
 constexpr int kDirectory = 3;
-[[maybe_unused]] constexpr rlim_t kUnpackMemory = 2u << 30;  // compressors want up to a gigabyte
+[[maybe_unused]] constexpr rlim_t kUnpackMemory = 2u << 30;  // decompression can need up to 1 GB
 
 int fail(const std::string& why) {
     std::fprintf(stderr, "%s\n", why.c_str());

@@ -17,8 +17,7 @@ namespace drover::confined {
 namespace {
 
 constexpr size_t kBlockBytes = 128u << 10;
-// A few kilobytes may say "a terabyte of zeros". Sparse images of disks are 1,000 times as large as their
-// archive.
+// Guards against decompression bombs. The ratio allows for sparse disk images, which compress 1,000-fold.
 constexpr uint64_t kAnyRatioBytes = 1u << 30;
 constexpr uint64_t kRatioMax = 10'000;
 // An entry's path creates the directories that the archive does not list.
@@ -34,7 +33,7 @@ Error said_by(archive* by, std::string_view doing) {
 }
 
 Status open_archive(archive* in, int fd, const std::string& format) {
-    // Not "all": some of those are other programs.
+    // archive_read_support_filter_all() would enable filters that run external programs.
     archive_read_support_filter_gzip(in);
     archive_read_support_filter_bzip2(in);
     archive_read_support_filter_xz(in);
@@ -57,7 +56,7 @@ std::string entry_name(std::string_view path) {
                        path.size() > kShownBytes ? "..." : "");
 }
 
-// As it is to be written; what begins with a '/' goes below the directory, as tar(1) has it.
+// Validates an entry's path and, like tar(1), makes an absolute one relative.
 Result<std::string> inside(const char* path) {
     if (path == nullptr) return make_error(Code::DataLoss, "an entry has a name that cannot be read");
     std::string_view rest = path;
@@ -93,7 +92,7 @@ Status prepare(archive_entry* entry, const Unpack& what) {
                 Code::PermissionDenied,
                 "entry \"{}\" is a device, pipe or socket: only files, directories and links are unpacked",
                 visible(path));
-        // Without setuid and setgid; and directories are entered later, by who takes them from here.
+        // Clear setuid and setgid. Keep directories accessible, so that the agent can move their content.
         const unsigned perm = archive_entry_perm(entry) & 0777u;
         archive_entry_set_perm(entry, type == AE_IFDIR ? perm | 0700u : perm);
     }
@@ -147,7 +146,7 @@ class Amount {
 
     const Unpack& what_;
     uint64_t packed_ = 1, written_ = 0, files_ = 0;
-    uint64_t length_ = 0, earlier_lengths_ = 0;  // of the current entry, and of all before it
+    uint64_t length_ = 0, earlier_lengths_ = 0;  // size of the current entry, and total of earlier ones
     std::set<std::string> directories_;
 };
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Unpacks what somebody else packed, by libarchive.
+// Unpacks untrusted archives with libarchive.
 #pragma once
 #include <cstdint>
 #include <string>
@@ -9,14 +9,14 @@
 namespace drover::confined {
 
 struct Unpack {
-    std::string format;      // "tar" or "zip", or "raw": one file that is only compressed
-    std::string name;        // of that one
-    uint64_t bytes_max = 0;  // of all files together; 0: no limit, as the next
+    std::string format;      // "tar", "zip", or "raw" for a single compressed file
+    std::string name;        // output file name for "raw"
+    uint64_t bytes_max = 0;  // total unpacked size; 0 disables either limit
     uint64_t files_max = 0;
 };
 
-// From the descriptor into the current directory. Only files, directories and links; nothing is written
-// through a link. An entry that exceeds a limit is refused at its header. An error names the entry.
+// Unpacks into the current directory. Accepts only files, directories and links, and never writes through a
+// link. An entry that exceeds a limit is refused at its header. Errors name the entry.
 Status unpack(int archive, const Unpack& what);
 
 }  // namespace drover::confined

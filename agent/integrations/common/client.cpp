@@ -73,7 +73,7 @@ void IntegrationClient::call(const Strand& strand, Request request,
     // The canceller has to outlive the request.
     auto finish = [done = std::move(done), who = options_, away = away_, was_away = away_->load(),
                    canceller = request.canceller](Result<http::Response> answer) {
-        // A request from before the last transition says nothing about the current state.
+        // Ignore a request that began before the last outage started or ended: its result is outdated.
         if (*away == was_away) note(*who, *away, answer);
         if (answer && answer->status >= 300 && answer->status != 404) answer = refusal(*who, *answer);
         done(std::move(answer));

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Neighbour: a program beside drover that is asked by HTTP and may be away for long: Consul, Vault. One for
-// the process and each such program; any thread. It says in the log when that ceases to answer, and when it
-// answers again, so its users do not.
+// The HTTP client underlying ConsulClient and VaultClient. It logs the start and end of an outage, so callers
+// need not. Thread-safe.
 #pragma once
 #include <atomic>
 #include <cstdint>
@@ -19,16 +18,17 @@ namespace drover::agent {
 class IntegrationClient {
  public:
     struct Options {
-        std::string name;        // as errors and the log call it: "Consul"
-        std::string component;   // of the log
-        std::string while_away;  // what the log says of that time
+        std::string name;        // for errors and the log: "Consul"
+        std::string component;   // log component
+        std::string while_away;  // appended to the log message about an outage
         std::string url;         // without the path
         http::ClientOptions http = {};
-        http::Headers headers = {};  // of every request
+        http::Headers headers = {};  // sent with every request
         std::string token_header;
-        std::string token = {};  // of who asks without one of its own
+        std::string token = {};  // default for requests without a token
         int64_t timeout_ns = 0;
-        std::string (*error_of)(const std::string& body) = nullptr;  // null: the body is the text
+        // extracts the message; null uses the whole body
+        std::string (*error_of)(const std::string& body) = nullptr;
     };
     explicit IntegrationClient(Options options);
 
@@ -36,15 +36,14 @@ class IntegrationClient {
         std::string method = "GET";
         std::string path;  // "/v1/...", with its query
         std::string body = {};
-        std::string token = {};  // empty: the agent's own
+        std::string token = {};  // empty selects the agent's token
         http::Headers headers = {};
-        int64_t wait_ns = 0;                              // that the answer may take longer than usual
-        std::shared_ptr<http::Canceller> canceller = {};  // ends it early
+        int64_t wait_ns = 0;                              // added to the timeout, for blocking queries
+        std::shared_ptr<http::Canceller> canceller = {};
     };
-    // `done` is called on the strand, once, never inside this call. Its answer has a status below 300, or 404
-    // when there is no such thing; others are errors with the words of who answered: InvalidArgument,
-    // PermissionDenied, Unavailable, Internal. The rest is as http::Client has it.
-    // Follows the redirects of a standby (request_policy.h).
+    // Calls `done` once, asynchronously, on the strand. Statuses below 300 and 404 are responses; others
+    // become errors with the server's message (see classify_response()). Follows a standby server's
+    // redirects.
     void call(const Strand& strand, Request request, std::function<void(Result<http::Response>)> done) const;
 
     const std::string& component() const { return options_->component; }
@@ -55,7 +54,7 @@ class IntegrationClient {
     const std::shared_ptr<std::atomic<bool>> away_ = std::make_shared<std::atomic<bool>>(false);
 };
 
-// It has answered, and does not want what was asked.
+// Whether the server was reachable but rejected the request.
 bool is_refusal(Code code);
 
 }  // namespace drover::agent

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// NeighbourWatch: asks a Neighbour who it is, until it has answered, and again from time to time: it may be
-// another version by then. What it says are attributes of the node, by which jobs that need it are placed.
+// Polls Consul or Vault for its version and features. They become node attributes, which constrain the
+// placement of jobs that need it.
 #pragma once
 #include <functional>
 #include <map>
@@ -22,13 +22,13 @@ class IntegrationFingerprinter : public std::enable_shared_from_this<Integration
         std::shared_ptr<const IntegrationClient> client;
         std::string path;
         std::function<Result<Attributes>(const std::string& body)> read;
-        std::string consequence;  // what the log says when the answer cannot be used
+        std::string consequence;  // logged when the response is unusable
     };
-    // `changed` is called later, after the first answer and after each one that is another.
+    // Called asynchronously whenever the attributes change.
     using Changed = std::function<void()>;
     static std::shared_ptr<IntegrationFingerprinter> start(boost::asio::io_context& io, Probe question,
                                                            Changed changed);
-    Attributes attributes() const;  // any thread
+    Attributes attributes() const;  // thread-safe
 
  private:
     IntegrationFingerprinter(boost::asio::io_context& io, Probe question, Changed changed);
@@ -41,7 +41,7 @@ class IntegrationFingerprinter : public std::enable_shared_from_this<Integration
     boost::asio::steady_timer timer_;
     mutable std::mutex mutex_;
     Attributes known_;
-    bool told_ = false;  // that it is none
+    bool told_ = false;  // an unusable response has been logged
 };
 
 }  // namespace drover::agent

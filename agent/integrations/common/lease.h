@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How long something is good that Vault or Consul has given, and when to see to it. Pure.
+// Expiry and renewal times of Vault and Consul leases.
 #pragma once
 #include <algorithm>
 #include <cstdint>
@@ -9,7 +9,7 @@
 
 namespace drover::agent {
 
-// Of a number that somebody else has sent.
+// Converts an untrusted number of seconds to nanoseconds without overflow.
 inline int64_t seconds(int64_t number) {
     constexpr int64_t kMost = int64_t{100} * 365 * 24 * 3600;  // a century
     return std::clamp<int64_t>(number, 0, kMost) * kSecond;
@@ -22,14 +22,13 @@ inline bool is_over(const client::Lease& lease, int64_t now) {
     return end_of(lease) <= now;
 }
 
-// What can be renewed is at half of its time, so that there is as much again to try in vain; what cannot is
-// replaced when a tenth is left.
+// A renewable lease is renewed halfway, which leaves time for retries. Others are replaced after 90%.
 inline int64_t renewal_time(const client::Lease& lease) {
     if (lease.length() == 0) return INT64_MAX;
     return lease.since() + (lease.renewable() ? lease.length() / 2 : lease.length() / 10 * 9);
 }
 
-// Whether renewals lead nowhere any more: whatever gives it has a longest time, and that is nearly over.
+// Whether the lease is so close to its maximum TTL that further renewals are pointless.
 inline bool is_worn_out(const client::Lease& renewed, int64_t first_length) {
     // Vault counts whole seconds, and 0 here means "less than one", not "unlimited".
     return renewed.length() < std::min(first_length, std::max(first_length / 10, 3 * kSecond));

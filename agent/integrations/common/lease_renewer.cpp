@@ -52,8 +52,9 @@ void LeaseRenewer::renewed(const Key& key, const client::Lease& before, const Re
     const auto update = [&](auto& credentials, const std::string& name) {
         const auto found = credentials.find(name);
         if (found == credentials.end() || found->second.lease().since() != before.since())
-            return;  // replaced
-        // A lease that is revoked or worn out counts as expired, so that the next start requests a new one.
+            return;  // replaced meanwhile
+        // A lease that is revoked or near its maximum TTL counts as expired, so that the next start requests
+        // a new one.
         const bool usable = result && !is_worn_out(*result, found->second.first_length());
         *found->second.mutable_lease() = usable ? *result : make_lease(before.since(), 1, false);
     };

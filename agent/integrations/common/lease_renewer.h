@@ -19,11 +19,11 @@ class LeaseRenewer : public std::enable_shared_from_this<LeaseRenewer> {
     LeaseRenewer(const Strand& strand, Tokens& tokens, Tokens::Owner owner)
         : strand_(strand), tokens_(tokens), owner_(std::move(owner)), timer_(strand) {}
 
-    // Renews each unattended lease when it is due, until none is renewable.
+    // Renews each lease marked `unattended` when it is due, until none is renewable.
     void run();
 
  private:
-    using Key = std::optional<std::string>;  // of a held secret; none: the token
+    using Key = std::optional<std::string>;  // a stored secret's key, or nullopt for the token
     struct Failed {
         RetryBackoff backoff;
         int64_t retry_at = 0;  // unix ns

@@ -14,7 +14,7 @@ namespace {
 constexpr int64_t kBackoffMinNs = kSecond, kBackoffMaxNs = 30 * kSecond;
 constexpr int kRedirectsMax = 3;
 
-// Both programs report an election with status 500, like the failure of a single request.
+// Consul and Vault report a leader election as a generic status 500, so check the message.
 bool reports_election(const std::string& body) {
     constexpr const char* kMessages[] = {"No cluster leader", "No known Consul servers", "node not active"};
     return std::ranges::any_of(kMessages, [&](const char* text) { return body.find(text) != body.npos; });

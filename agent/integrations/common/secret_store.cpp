@@ -15,7 +15,7 @@
 namespace drover::agent {
 namespace {
 
-constexpr int64_t kSizeMb = 256;  // only what is used takes memory
+constexpr int64_t kSizeMb = 256;  // a tmpfs allocates memory only as needed
 constexpr uint64_t kFileBytesMax = 64u << 20;
 constexpr std::string_view kUnfinished = ".new";
 
@@ -45,7 +45,7 @@ SecretStore::SecretStore(std::string root, std::string inside)
     for (const auto& [owner, secrets] : all_)
         redactor_->set(owner.first, owner.second, values_to_redact(secrets));
     mounted_ = !all_.empty();
-    // The agent before may have been killed ahead of its first file, or just after it removed the last.
+    // A crash may have left an empty tmpfs mounted.
     if (!mounted_) static_cast<void>(unmount_memory(root_, inside_));
 }
 
@@ -81,7 +81,7 @@ void SecretStore::change(const Owner& owner, const std::function<void(client::Ta
         if (!existed) return;
         ::unlink(path_of(owner).c_str());
         if (!all_.empty()) return;
-        static_cast<void>(unmount_memory(root_, inside_));  // another agent does it otherwise
+        static_cast<void>(unmount_memory(root_, inside_));  // on failure, the next agent start unmounts it
         mounted_ = false;
         return;
     }
@@ -90,7 +90,7 @@ void SecretStore::change(const Owner& owner, const std::function<void(client::Ta
                   {{"alloc_id", owner.first}, {"task", owner.second}, {"error", written.error().message()}});
 }
 
-// Names may be longer than those of files.
+// Hashes the task name, which may be too long for a file name.
 std::string SecretStore::path_of(const Owner& owner) const {
     const auto& [alloc, task] = owner;
     return fmt::format("{}/{}/{}.{:016x}", root_, inside_, alloc, fnv64(task.data(), task.size()));

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// SecretKeep: what tasks have from Vault and Consul, so that the next agent goes on with it after a kill:
-// tokens are renewed and given back, credentials stay good. It is in memory, in a file system of its own as
-// long as there is something, and gone with a reboot, as the tasks are. Where the agent may not mount it is
-// on the disk, as the tasks' secrets are. Any thread; nothing here waits.
+// Stores the tasks' Vault and Consul credentials, so that a restarted agent can renew and revoke them. The
+// files are on a tmpfs that is mounted while any exist, or on disk if the agent may not mount. Thread-safe.
 #pragma once
 #include <functional>
 #include <map>
@@ -21,16 +19,16 @@ class SecretStore {
  public:
     using Owner = std::pair<std::string, std::string>;  // allocation, task
 
-    // Reads what an agent before this one has left in `root`/`inside`.
+    // Loads the records in `root`/`inside`.
     SecretStore(std::string root, std::string inside);
 
     client::TaskSecrets of(const Owner& owner) const;
     std::map<Owner, client::TaskSecrets> all() const;
     using Filter = std::function<bool(const client::TaskSecrets&)>;
     std::vector<Owner> owners(const Filter& filter) const;
-    // One without anything is forgotten.
+    // Edits a record and stores it. A record that becomes empty is deleted.
     void change(const Owner& owner, const std::function<void(client::TaskSecrets&)>& change);
-    // Knows the secret values of all records.
+    // Returns a redactor for the secret values of all records.
     std::shared_ptr<const Redactor> redactor() const { return redactor_; }
 
  private:

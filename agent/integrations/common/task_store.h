@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A handle to one task's record in the SecretKeep. Any thread; a change is stored when the call returns.
+// A handle to one task's record in the SecretStore. Thread-safe; a change is stored when the call returns.
 #pragma once
 #include <functional>
 #include <memory>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// TokenIssuer: a neighbour that gives tasks tokens for who they are.
+// The interface for exchanging a workload identity for a Vault or Consul token.
 #pragma once
 #include <functional>
 #include <string>
@@ -15,16 +15,17 @@ class Token;
 
 namespace drover::agent {
 
-// Any thread. `done` is called on the strand, once, never inside the call. Errors are a Neighbour's.
+// Thread-safe. Each method calls `done` once, asynchronously, on the strand. Errors are those of
+// IntegrationClient::call().
 class TokenIssuer {
  public:
     virtual ~TokenIssuer() = default;
 
     struct Login {
-        std::string identity;  // signed by the servers: which task of which job this is
-        std::string role;      // what the issuer has to say about it; of Consul: its auth method
+        std::string identity;  // the signed workload identity (a JWT)
+        std::string role;      // Vault role or Consul auth method
         std::string space;     // the issuer's namespace
-        std::string purpose;   // for the issuer's own records
+        std::string purpose;   // recorded in the token's metadata
     };
     using Done = std::function<void(Result<client::Token>)>;
     virtual void login(const Strand& strand, const Login& login, Done done) const = 0;
@@ -33,7 +34,7 @@ class TokenIssuer {
     using LeaseDone = std::function<void(Result<client::Lease>)>;
     virtual void renew_secret(const Strand& strand, const client::Token& token,
                               const client::HeldAnswer& secret, LeaseDone done) const;
-    // Nobody can use it after that. Fine when it has ended already.
+    // Succeeds also if the token is already invalid.
     virtual void revoke(const Strand& strand, const client::Token& token,
                         std::function<void(Status)> done) const = 0;
 };

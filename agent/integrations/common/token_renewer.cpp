@@ -8,7 +8,7 @@
 namespace drover::agent {
 namespace {
 
-constexpr int64_t kTimerMaxNs = 24 * kHour;  // the clock may be set meanwhile
+constexpr int64_t kTimerMaxNs = 24 * kHour;  // recheck daily, in case the wall clock was changed
 
 }  // namespace
 
@@ -44,7 +44,8 @@ void TokenRenewer::cancel() {
     said_.clear();
 }
 
-// On the strand, unless something else was begun since. Servers may answer when the agent is gone.
+// Returns a callback that runs `then` on the strand, unless a newer request has started. It is safe to call
+// after the agent has shut down.
 template <class T>
 std::function<void(Result<T>)> TokenRenewer::back(void (TokenRenewer::*then)(Result<T>)) {
     return [weak = weak_from_this(), way = way_back_, serial = ++serial_, then](Result<T> value) {
@@ -72,19 +73,19 @@ void TokenRenewer::ask(Result<std::string> identity) {
                    owner = plan_.owner](Result<client::Token> token) {
                       const auto self = weak.lock();
                       if (self && self->serial_ == serial) return self->answered(std::move(token));
-                      if (token) tokens->revoke(owner, std::move(*token));  // nobody waits for it any more
+                      if (token) tokens->revoke(owner, std::move(*token));  // the login was cancelled
                   });
 }
 
 void TokenRenewer::renew() {
     const auto issuer = plan_.tokens->issuer(plan_.issuer);
-    if (!issuer) return log_in();  // which says so
+    if (!issuer) return log_in();  // log_in() reports the missing issuer
     issuer->renew(strand_, *token_, back(&TokenRenewer::renewed));
 }
 
 void TokenRenewer::renewed(Result<client::Token> token) {
     if (token && !is_worn_out(token->lease(), token->first_length())) return keep(std::move(*token));
-    // It may have been revoked, or has had all the time that it gets.
+    // The token was revoked or has reached its maximum TTL.
     if (token || is_revoked(token.error().code())) return log_in();
     failed(token.error());
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// TokenLife: one token of one task, from the login on: renewed as long as that is possible, then replaced by
-// another. While its issuer is away the task waits for its first token; one that runs goes on with what it
-// has. Lives on the strand of its allocation; its end is no end for the token (Tokens::end).
+// Maintains one token of one task: logs in, renews the token as long as possible, then replaces it. During an
+// outage a starting task waits and a running task keeps its token. Runs on the allocation's strand.
+// Destruction does not revoke the token; Tokens::end() does.
 #pragma once
 #include <functional>
 #include <memory>
@@ -22,23 +22,23 @@ class TokenRenewer : public std::enable_shared_from_this<TokenRenewer> {
     struct Options {
         std::shared_ptr<Tokens> tokens;
         Tokens::Owner owner;
-        std::string use;                           // in Tokens
-        std::string issuer;                        // of Tokens
+        std::string use;                           // the token's key; see Tokens::find()
+        std::string issuer;                        // key in Tokens::Issuers
         TokenIssuer::Login login;                  // without the identity
-        std::function<void(Identity done)> prove;  // a fresh one, on any thread
-        bool may_expire = false;                   // then it is neither renewed nor replaced
-        bool retry_rejected = false;               // who is refused asks again
+        std::function<void(Identity done)> prove;  // fetches a fresh workload identity; `done` is thread-safe
+        bool may_expire = false;                   // neither renew nor replace the token
+        bool retry_rejected = false;               // retry even if the first login is rejected
     };
     struct Callbacks {
-        std::function<void(const client::Token&)> given;  // the first one, and each that replaces one
+        std::function<void(const client::Token&)> given;  // called for the first token and each replacement
         std::function<void(const std::string& why)>
-            waits;                           // for the first one; again when the reason is another
-        std::function<void(Error)> refused;  // the first one: nothing more happens until begin()
+            waits;                           // the first login is being retried; once per new reason
+        std::function<void(Error)> refused;  // the first login failed for good; begin() starts over
     };
     TokenRenewer(Strand strand, Options plan, Callbacks told);
     ~TokenRenewer() { way_back_->close(); }
 
-    // With the token that the task has already, where it is still good.
+    // Reuses the task's stored token if it has not expired, and logs in otherwise.
     void begin();
     // For a task that is already running: keeps its token until the issuer rejects it, and never gives up.
     void resume();
@@ -62,10 +62,10 @@ class TokenRenewer : public std::enable_shared_from_this<TokenRenewer> {
     const Callbacks told_;
     boost::asio::steady_timer timer_;
     std::optional<client::Token> token_;
-    uint64_t serial_ = 0;  // answers to what was asked before are dropped
+    uint64_t serial_ = 0;  // identifies the current request; older responses are dropped
     RetryBackoff backoff_;
     bool resumed_ = false;
-    std::string said_;  // why it waits
+    std::string said_;  // avoids reporting the same error twice
 };
 
 }  // namespace drover::agent

@@ -13,7 +13,7 @@
 namespace drover::agent {
 namespace {
 
-// Gives "t-1", "t-2"... to who comes with an identity; knows what is still good.
+// Issues the tokens "t-1", "t-2" and so on, and tracks which are valid.
 class FakeIssuer final : public TokenIssuer {
  public:
     void login(const Strand& strand, const Login& login, Done done) const override {
@@ -37,7 +37,7 @@ class FakeIssuer final : public TokenIssuer {
                [done, status = error.code() == Code::Unknown ? Status() : Status(error)] { done(status); });
     }
 
-    Error error;  // of all that is asked; none: it is well
+    Error error;  // if set, every call fails with it
     int64_t lease_ns = kHour;
     mutable std::set<std::string> good;
     mutable int count = 0, renewals = 0;
@@ -66,7 +66,7 @@ class TokenLifeTest : public testing::Test {
         ASSERT_TRUE(unmount_below(dir_));
         ASSERT_TRUE(remove_tree(dir_));
     }
-    // An agent after another one that was killed.
+    // Simulates an agent restart.
     void boot() {
         life_.reset();
         tokens_ = std::make_shared<Tokens>(io_, dir_, Tokens::Issuers{{"vault/default", issuer_}});
@@ -108,7 +108,7 @@ class TokenLifeTest : public testing::Test {
 TEST_F(TokenLifeTest, ATokenIsKeptGoodAndReplacedWhenItIsLost) {
     ASSERT_TRUE(heard({"t-1"}));
     issuer_->lease_ns = 100 * kMillisecond;
-    boot();  // the same one is still good
+    boot();  // the stored token is still valid
     ASSERT_TRUE(heard({"t-1", "t-1"}));
     tokens_->put(owner_, "vault", [&] {
         auto token = *tokens_->find(owner_, "vault");
@@ -165,12 +165,12 @@ TEST_F(TokenLifeTest, TheNextAgentRemovesWhatAKilledOneLeftHalfDone) {
     ASSERT_EQ(names.size(), 1U);
     const auto file = join_path(folder, names[0]);
 
-    // Killed while it wrote a newer token: the one before stays.
+    // A crash during a write keeps the previous record.
     ASSERT_TRUE(write_file(file + ".new", "half a secret", 0600));
     EXPECT_EQ(SecretStore(dir_, "tokens").all().size(), 1U);
     EXPECT_EQ(list_dir(folder).value(), names);
 
-    // Killed after it had removed the last one, before the unmount.
+    // A crash between removing the last record and unmounting.
     ASSERT_TRUE(remove_tree(file));
     EXPECT_TRUE(SecretStore(dir_, "tokens").all().empty());
     EXPECT_TRUE(mounts_below(dir_)->empty());
@@ -186,7 +186,7 @@ TEST_F(TokenLifeTest, AReplacementIsPendingAndDropsOnlyTheLeasesOfThatToken) {
         client::Token token;
         token.set_secret(secret);
         tokens_->put(owner_, use, token);
-        return SecretStore(dir_, "tokens").of(owner_);  // as the next agent reads it
+        return SecretStore(dir_, "tokens").of(owner_);  // reloaded, as after a restart
     };
     EXPECT_TRUE(put("consul", "c-1").pending().empty());
     EXPECT_EQ(put("consul", "c-2").held().size(), 2U);

@@ -71,7 +71,7 @@ void Tokens::renew_unattended(const Owner& owner) {
     });
 }
 
-// ---- the end
+// ---- revocation
 
 void Tokens::revoke(const Owner& owner, client::Token token) {
     keep_.change(owner, [&](client::TaskSecrets& secrets) { *secrets.add_over() = std::move(token); });

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Tokens: those that the tasks of this node have from Vault and Consul. One for the agent; any thread. How a
-// token lives is TokenLife's matter; here is where everybody finds it who asks in the task's name, and who
-// gives it back in the end, however long Vault is away then, and whichever agent it takes.
+// Holds the Vault and Consul tokens of all tasks on the node, and revokes them when a task ends. Revocation
+// is retried across outages and agent restarts. TokenRenewer obtains and renews them. Thread-safe.
 #pragma once
 #include <future>
 #include <map>
@@ -27,18 +26,17 @@ class Tokens : public std::enable_shared_from_this<Tokens> {
     using Owner = SecretStore::Owner;
     using Issuers = std::map<std::string, std::shared_ptr<const TokenIssuer>>;  // "vault/default"
 
-    // `state_dir`: the client's.
     Tokens(boost::asio::io_context& io, const std::string& state_dir, Issuers issuers);
 
-    // Null: the configuration has none of that name.
+    // Returns null if no such issuer is configured.
     std::shared_ptr<const TokenIssuer> issuer(const std::string& name) const;
 
     static constexpr const char* kVault = "vault";
-    // `use`: "vault", "consul", or a service.
+    // `use` distinguishes the tokens of one owner, such as "vault" and "consul".
     std::optional<client::Token> find(const Owner& owner, const std::string& use) const;
     // A token that replaces another one is recorded as a pending change under `use`.
     void put(const Owner& owner, const std::string& use, client::Token token);
-    // `told` hears on the strand, while what is given here lives, that this one was replaced by another.
+    // Calls `callback` on the strand whenever the token is replaced, until the returned handle is destroyed.
     std::shared_ptr<void> on_replaced(const Owner& owner, const std::string& use, const Strand& strand,
                                       std::function<void()> told);
     SecretStore& secrets() { return keep_; }
@@ -46,19 +44,19 @@ class Tokens : public std::enable_shared_from_this<Tokens> {
     // Starts renewing the tokens and secrets of `owner` that are marked as unattended.
     void renew_unattended(const Owner& owner);
 
-    // Services have tokens of their own, as if they were tasks of this name and their id.
+    // A service's token is stored under a pseudo task name: this prefix and the service ID.
     static constexpr std::string_view kService = "service/";
     static bool is_service(const Owner& owner) { return owner.second.starts_with(kService); }
 
-    void revoke(const Owner& owner, client::Token token);  // one that it does not need
-    // The task needs none any more. They are given back now or as soon as somebody answers.
+    void revoke(const Owner& owner, client::Token token);  // queues an unused token for revocation
+    // Drops the task's secrets and queues its tokens for revocation.
     void end(const Owner& owner);
-    void end_alloc(const std::string& alloc);  // ends all its tasks
+    void end_alloc(const std::string& alloc);  // calls end() for each of its tasks
     // At agent start: ends the tasks of unknown allocations, and resumes the unattended renewals of the
     // others.
     void end_unknown(const std::function<bool(const std::string& alloc)>& is_known);
-    // For an end after which nobody knows of them: waits until all is given back that can be, and forgets the
-    // rest. Not on a thread of the io_context.
+    // For a shutdown that discards the agent's state: tries to revoke all tokens within the timeout, then
+    // deletes all records. Must not be called on an io_context thread.
     void end_all(int64_t timeout_ns);
 
  private:
@@ -75,7 +73,7 @@ class Tokens : public std::enable_shared_from_this<Tokens> {
     const Strand strand_;
     const Issuers issuers_;
     SecretStore keep_;
-    std::map<Owner, std::shared_ptr<LeaseRenewer>> renewers_;  // on the strand
+    std::map<Owner, std::shared_ptr<LeaseRenewer>> renewers_;  // accessed only on the strand
 
     mutable std::mutex mutex_;
     struct Listener {
@@ -84,7 +82,7 @@ class Tokens : public std::enable_shared_from_this<Tokens> {
     };
     std::multimap<std::pair<Owner, std::string>, std::weak_ptr<Listener>> listeners_;
 
-    // Of the round that is under way.
+    // State of the current revocation pass.
     std::vector<Over> left_;
     bool looking_ = false, again_ = false, failed_ = false;
     RetryBackoff backoff_;

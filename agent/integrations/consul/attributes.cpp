@@ -8,7 +8,7 @@
 namespace drover::agent {
 namespace {
 
-// Where an allocation with a network of its own reaches Consul's name server; empty when it cannot.
+// Returns an address of Consul's DNS server that an isolated network can reach, or an empty string.
 std::string dns_address(const consul::AgentSelf::DebugConfig& config) {
     constexpr std::string_view kUdp = "udp://";
     for (const auto& listed : config.dns_addrs()) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a Consul agent says of itself, as attributes of the node. Pure.
+// Derives node attributes from a Consul agent's configuration.
 #pragma once
 #include <map>
 #include <string>
@@ -8,7 +8,7 @@
 
 namespace drover::agent {
 
-// `self` is what /v1/agent/self answers. Names are Nomad's.
+// Parses the response of /v1/agent/self. Attribute names match Nomad's.
 Result<std::map<std::string, std::string>> consul_attributes(const std::string& self,
                                                              const std::string& cluster = "default");
 // "consul.version" for the default cluster, "consul.CLUSTER.version" for others.

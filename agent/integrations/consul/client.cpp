@@ -22,7 +22,7 @@ constexpr int64_t kArrivalNs = 5 * kSecond;
 constexpr auto kArrivalPause = std::chrono::milliseconds(100);
 constexpr const char* kDefaultMethod = "nomad-workloads";
 
-// As Consul's own programs have it, so that a token need not stand in a file.
+// Falls back to the Consul CLI's environment variables, so that tokens need not be in a file.
 std::string or_environment(const std::string& configured, const std::string& name) {
     const char* value = configured.empty() ? std::getenv(name.c_str()) : nullptr;
     return value != nullptr ? value : configured;
@@ -48,7 +48,7 @@ Result<std::shared_ptr<const ConsulClient>> ConsulClient::create(const agentconf
     if (found == config.consul().end()) return std::shared_ptr<const ConsulClient>();
     const auto& block = *found;
     const std::string suffix =
-        cluster == "default" ? "" : "_" + cluster;  // the default's token stays its own
+        cluster == "default" ? "" : "_" + cluster;  // other clusters must not get the default token
     Options options{.name = cluster == "default" ? "Consul" : fmt::format("Consul {:?}", cluster),
                     .component = "client.consul",
                     .while_away = "tasks go on, and it will be told of their services when it does",
@@ -77,11 +77,11 @@ Result<std::shared_ptr<const ConsulClient>> ConsulClient::create(const agentconf
     return std::shared_ptr<const ConsulClient>(new ConsulClient(options, block, cluster));
 }
 
-// ---- tokens of tasks
+// ---- task tokens
 
 namespace {
 
-// What was made a moment ago may not have reached the agent that is asked. Keeps itself alive until it has.
+// Polls until a new token has replicated to the local Consul agent. Its handlers keep it alive.
 class Arrival : public std::enable_shared_from_this<Arrival> {
  public:
     Arrival(const ConsulClient& consul, const Strand& strand, client::Token token, TokenIssuer::Done done)
@@ -147,7 +147,7 @@ void ConsulClient::revoke(const Strand& strand, const client::Token& token,
                           std::function<void(Status)> done) const {
     call(strand, {.method = "POST", .path = "/v1/acl/logout", .token = token.secret()},
          [done = std::move(done)](const Result<http::Response>& answer) {
-             // Refused: Consul does not know it any more.
+             // PermissionDenied means that the token is already invalid.
              const bool gone = answer || answer.error().code() == Code::PermissionDenied;
              done(gone ? Status() : Status(answer.error()));
          });

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// ConsulClient: questions to the Consul agent of this node, as the configuration names it.
+// HTTP client for the Consul agent that a `consul` block configures.
 #pragma once
 #include <functional>
 #include <map>
@@ -18,24 +18,23 @@ namespace drover::agent {
 
 class ConsulClient final : public IntegrationClient, public TokenIssuer {
  public:
-    // Null: the configuration has no `consul` block of that name. Without the default one, drover is the
-    // catalogue itself. InvalidArgument: what the block says cannot be used.
+    // Returns null if the cluster has no `consul` block, and InvalidArgument if the block is invalid.
     static Result<std::shared_ptr<const ConsulClient>> create(const agentconfig::AgentConfig& config,
                                                               const std::string& cluster = "default");
     using All = std::map<std::string, std::shared_ptr<const ConsulClient>>;  // by cluster
     static Result<All> create_all(const agentconfig::AgentConfig& config);
 
     const std::string& cluster() const { return cluster_; }
-    std::string issuer() const { return "consul/" + cluster_; }  // its name in Tokens
+    std::string issuer() const { return "consul/" + cluster_; }  // key in Tokens::Issuers
     const agentconfig::Consul& block() const { return *block_; }
     // Without a path: "http://127.0.0.1:8500", or "unix:///run/consul.sock".
     const std::string& address() const { return address_; }
 
-    // Whether tasks log in; else all is asked in the agent's own name.
+    // Whether tasks log in with their workload identity. Otherwise requests use the agent's token.
     bool has_logins() const { return has_logins_; }
-    // Where services do; empty: they do not.
+    // The auth method for services, or empty if services do not log in.
     const std::string& service_method() const { return service_method_; }
-    // Who comes with no role does so as a task.
+    // Uses the auth method for tasks if `login.role` is empty.
     void login(const Strand& strand, const Login& login, Done done) const override;
     void renew(const Strand& strand, const client::Token& token, Done done) const override;
     void revoke(const Strand& strand, const client::Token& token,
@@ -48,7 +47,7 @@ class ConsulClient final : public IntegrationClient, public TokenIssuer {
     const bool has_logins_;
 };
 
-// Null when there is none of this name; a job that names no cluster means the default.
+// Returns null if the cluster is not configured. An empty name selects the default cluster.
 std::shared_ptr<const ConsulClient> find_consul(const ConsulClient::All& all, const std::string& cluster);
 
 }  // namespace drover::agent

@@ -14,7 +14,7 @@ namespace {
 using http::testing::Peer;
 using http::testing::Server;
 
-// "200 body", or the error.
+// Returns the status and body, or the error message.
 std::string ask(const agentconfig::Consul& block, const std::string& path) {
     agentconfig::AgentConfig config;
     *config.add_consul() = block;

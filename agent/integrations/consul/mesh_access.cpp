@@ -31,7 +31,7 @@ const std::string& grpc_authority(const ConsulClient& consul) {
     return consul.block().grpc_ca_file().empty() ? consul.block().ca_file() : consul.block().grpc_ca_file();
 }
 
-// Of Consul's two ports for gRPC, the one with TLS where there is an authority to check it by.
+// Prefers Consul's gRPC TLS port if a CA is configured to verify it.
 bool grpc_speaks_tls(const ConsulClient& consul, const model::Node& node) {
     const auto& block = consul.block();
     if (!block.grpc_ca_file().empty() || block.grpc_address().starts_with("https://")) return true;
@@ -78,7 +78,7 @@ Result<MeshAccess> envoy_bootstrap(const ConsulClient& consul, const model::Node
                                      "-admin-bind=" + start.admin,
                                      "-address=" + start.ready};
     if (!start.gateway.empty()) command.push_back("-gateway=" + start.gateway);
-    // Not as arguments, which every user of the machine can read.
+    // Pass credentials in the environment, since any local user can read arguments.
     const auto& block = consul.block();
     std::vector<std::string> environment;
     for (const auto& [name, value] : std::initializer_list<std::pair<const char*, std::string>>{

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// How a task of the mesh gets to this node's Consul agent: Envoy by a bootstrap file that the program
-// `consul` writes, a native task by its environment.
+// Configures service mesh tasks to reach the node's Consul agent: a bootstrap file for Envoy, and environment
+// variables for Connect-native tasks.
 #pragma once
 #include <map>
 #include <string>
@@ -13,28 +13,28 @@ class Node;
 
 namespace drover::agent {
 
-// Where the agent reaches Consul's two ports: "host:port" or "unix:///path".
+// Return Consul's HTTP and gRPC addresses as "host:port" or "unix:///path".
 std::string consul_http_target(const ConsulClient& consul);
 std::string consul_grpc_target(const ConsulClient& consul, const model::Node& node);
 
-// What the task is given.
+// The environment variables and files that the task receives.
 struct MeshAccess {
     std::map<std::string, std::string> env;
-    std::map<std::string, std::string> files;  // texts by their names in secrets/
+    std::map<std::string, std::string> files;  // content by file name in secrets/
 };
 
 struct EnvoyStart {
     std::string proxy_id;
     std::string gateway;       // "ingress", "terminating", "mesh"; empty for a sidecar
-    std::string grpc;          // where Envoy reaches Consul, in the form of a target
-    std::string admin, ready;  // host:port that Envoy listens at
-    std::string token;         // of the service; the agent's own never gets to a task
+    std::string grpc;          // Consul's gRPC address as Envoy sees it
+    std::string admin, ready;  // Envoy's listen addresses, as host:port
+    std::string token;         // the service's token; tasks never get the agent's
 };
-// Blocks.
+// Runs `consul connect envoy -bootstrap`. Blocks.
 Result<MeshAccess> envoy_bootstrap(const ConsulClient& consul, const model::Node& node,
                                    const EnvoyStart& start);
 
-// `target`: where the task reaches Consul; `secrets`: its folder as it sees it. Blocks.
+// `target` is Consul's address and `secrets` the secrets directory, both as the task sees them. Blocks.
 Result<MeshAccess> native_access(const ConsulClient& consul, const std::string& target,
                                  const std::string& secrets);
 

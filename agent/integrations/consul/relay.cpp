@@ -19,7 +19,7 @@ using boost::system::error_code;
 using AnyStream = boost::asio::generic::stream_protocol;
 using LocalStream = boost::asio::local::stream_protocol;
 
-constexpr size_t kRelayedMax = 200;  // of one task; Consul itself takes as many from one address
+constexpr size_t kRelayedMax = 200;  // per task; equals Consul's connection limit per address
 constexpr auto kAcceptPause = std::chrono::seconds(1);
 
 // One connection. Its handlers keep it alive.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Leads the connections of a socket in a task's secrets/ to the Consul agent, which an allocation with a
-// network of its own cannot reach otherwise. Bytes pass unchanged, TLS too. Connections end with the agent;
-// Envoy goes on with what it knows, and connects again.
+// Relays connections from a Unix socket in a task's secrets/ to the Consul agent, which is otherwise
+// unreachable from an isolated network. TLS passes through. When the agent restarts, Envoy keeps its
+// configuration and reconnects.
 #pragma once
 #include <functional>
 #include <memory>
@@ -12,8 +12,8 @@
 
 namespace drover::agent {
 
-// `target` is asked on the strand for each connection: "host:port" or "unix:///path". The socket takes
-// connections as long as the result is held, which is to be dropped on the strand.
+// Accepts connections until the returned handle is destroyed, which must happen on the strand. `target` is
+// called there for each connection, and returns "host:port" or "unix:///path".
 std::shared_ptr<void> relay_to_consul(const Strand& strand, UniqueFd listening,
                                       std::function<std::string()> target);
 

@@ -18,7 +18,7 @@ constexpr const char* kDefaultCluster = "default";
 constexpr const char* kDefaultAddress = "https://vault.service.consul:8200";
 constexpr const char* kDefaultMethod = "jwt-nomad";
 
-// {"errors": ["permission denied"]}; some come with a heading and a star before each.
+// Joins the messages of {"errors": [...]} into one line.
 std::string said_errors(const std::string& body) {
     vault::Answer said;
     if (!model::json::decode(body, said)) return body;
@@ -26,7 +26,7 @@ std::string said_errors(const std::string& body) {
                        "");
 }
 
-// Not a rejection: a proxy in front of Vault may have sent it.
+// Retryable, because a proxy in front of Vault may have sent the response.
 Error malformed(const Error& why) {
     return {Code::Internal, "malformed response from Vault: " + why.message(), Retry::Yes};
 }
@@ -160,7 +160,7 @@ void VaultClient::revoke(const Strand& strand, const client::Token& token,
           .token = token.secret(),
           .headers = in_space(token.space())},
          [done = std::move(done)](const Result<http::Response>& answer) {
-             // Refused: it is not one of Vault's any more.
+             // PermissionDenied means that the token is already invalid.
              const bool gone = answer || answer.error().code() == Code::PermissionDenied;
              done(gone ? Status() : Status(answer.error()));
          });

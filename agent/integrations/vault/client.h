@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// VaultClient: questions to one Vault (or OpenBao), as a `vault` block of the configuration names it.
+// HTTP client for the Vault (or OpenBao) cluster that a `vault` block configures.
 #pragma once
 #include <map>
 #include <memory>
@@ -17,7 +17,8 @@ namespace drover::agent {
 
 class VaultClient final : public IntegrationClient, public TokenIssuer {
  public:
-    // Those that are enabled, by the names that jobs have for them. InvalidArgument: a block cannot be used.
+    // Creates a client for each enabled block, keyed by cluster name. Returns InvalidArgument for an invalid
+    // block.
     using All = std::map<std::string, std::shared_ptr<const VaultClient>>;
     static Result<All> create(const agentconfig::AgentConfig& config);
 
@@ -28,14 +29,14 @@ class VaultClient final : public IntegrationClient, public TokenIssuer {
     void revoke(const Strand& strand, const client::Token& token,
                 std::function<void(Status)> done) const override;
 
-    // The namespace's header; none for the one at the top.
+    // Returns the X-Vault-Namespace header, or none for the root namespace.
     static http::Headers in_space(const std::string& space);
 
  private:
     struct Own {
-        std::string name;         // of the cluster: "default"
+        std::string name;         // cluster name
         std::string login_path;   // "/v1/auth/jwt-nomad/login"
-        std::string role, space;  // of tasks that name none
+        std::string role, space;  // default role and Vault namespace
     };
     VaultClient(Options options, Own own) : IntegrationClient(std::move(options)), own_(std::move(own)) {}
     void ask_token(const Strand& strand, Request request, client::Token known, Done done) const;
@@ -43,7 +44,7 @@ class VaultClient final : public IntegrationClient, public TokenIssuer {
     const Own own_;
 };
 
-// What it says at /v1/sys/seal-status, as attributes of the node with Nomad's names. Pure.
+// Derives node attributes from the response of /v1/sys/seal-status. Their names match Nomad's.
 Result<std::map<std::string, std::string>> vault_attributes(const std::string& cluster,
                                                             const std::string& said);
 

@@ -27,12 +27,12 @@ std::string requested_namespace(const api::Request& request) {
     return request.param_or("ns", request.header("x-consul-namespace"));
 }
 
-// One question to the catalogue, as its parameters narrow it.
+// A catalog request and its filter parameters.
 struct Query {
     const Self& self;
     const Catalog& catalog;
     const api::Request& request;
-    std::string of;  // the last part of the path: a service, a node, a state
+    std::string of;  // the last path segment: a service, node or state
     std::string ns;
     std::string datacenter;
     std::vector<std::pair<std::string, std::string>> node_meta;
@@ -44,7 +44,7 @@ struct Query {
                    return found != node.meta.end() && found->second == wanted.second;
                });
     }
-    // Of the service that is asked for.
+    // Returns the matching instances of the requested service.
     std::vector<const Instance*> instances() const {
         std::vector<const Instance*> out;
         const auto* service = catalog.find(ns, of);
@@ -68,7 +68,7 @@ struct Query {
                 if (instance.node->id == node.id) out.push_back(&instance);
         return out;
     }
-    // By name or id; null when there is none.
+    // Finds the requested node by name or ID, or returns null.
     const Node* node() const {
         for (const auto& [name, node] : catalog.nodes())
             if ((name == to_lower(of) || node->id == of) && takes(*node)) return node.get();
@@ -76,15 +76,15 @@ struct Query {
     }
 };
 
-using Body = Result<std::string>;  // JSON; an error is 400
+using Body = Result<std::string>;  // JSON; an error becomes status 400
 
-// Those that `filter` takes.
+// Returns the items that match the `filter` parameter.
 template <class Message>
 Result<std::vector<Message>> filtered(const Query& query, std::vector<Message> items) {
     static const Filter::View kViews[] = {{Message::descriptor(), ""}};
     DROVER_TRY(auto filter, Filter::parse(query.request.param_or("filter", ""), kViews));
     std::erase_if(items, [&](const Message& item) {
-        // The item lives on; nobody deletes it here.
+        // A non-owning shared_ptr.
         return !filter.matches(
             [&](size_t) { return std::shared_ptr<const Message>(std::shared_ptr<void>(), &item); });
     });
@@ -114,7 +114,7 @@ Body catalog_nodes(const Query& query) {
     return list(query, std::move(nodes));
 }
 
-// Every name with the tags of its instances.
+// Maps each service name to the tags of its instances.
 Body catalog_services(const Query& query) {
     std::vector<consul::CatalogService> services;
     for (const auto& [name, service] : query.catalog.services(query.ns))
@@ -242,9 +242,9 @@ Body agent_self(const Query& query) {
 }
 
 struct Route {
-    std::string_view path;  // below /v1; what follows a last '/' is Query::of
+    std::string_view path;  // under /v1; a trailing '/' is followed by Query::subject
     Body (*answer)(const Query&);
-    bool of_service = false;  // waits for changes of that service alone
+    bool of_service = false;  // blocking queries watch only the named service
 };
 
 constexpr Route kRoutes[] = {
@@ -340,7 +340,7 @@ void Api::handle(const ExchangePtr& exchange) {
     };
     wait.cancel = exchange->cancel;
     wait.done = [this, exchange, route, of](const CataloguePtr& catalog) {
-        // Writing a long list is the work of the threads of this server, not of who brings the news.
+        // Serialize on the HTTP server's threads, so that a long list does not delay the cache.
         const auto respond = [this, exchange, route, of, catalog] {
             answer(exchange, *route, of, self_, catalog);
         };

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The reads of Consul's HTTP API that others use to find services, answered from the catalogue: an
-// api::HttpServer gives every request to handle(). Thread-safe; must outlive the server.
+// Serves the service discovery endpoints of Consul's HTTP API from the catalog. Thread-safe. Must outlive the
+// api::HttpServer that calls handle().
 #pragma once
 #include <functional>
 #include <memory>
@@ -16,7 +16,7 @@ class Follower;
 
 namespace drover::discovery::consul_api {
 
-// What /v1/agent/self says.
+// The data for /v1/agent/self.
 struct Self {
     std::string node_id;
     std::string node_name;

@@ -63,7 +63,7 @@ consul::CatalogService view_catalogue_service(const Instance& instance) {
     return out;
 }
 
-// Under the name that Consul gives to it, which some programs look for.
+// Uses Consul's ID and name for the node check, because some clients look for them.
 consul::Check view_node_check(const Node& node) {
     consul::Check check;
     check.set_node(node.name);

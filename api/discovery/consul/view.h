@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The catalogue's nodes and instances as Consul's API shows them. Pure.
+// Converts the catalog's nodes and instances to Consul's API types.
 #pragma once
 #include <vector>
 
@@ -12,7 +12,7 @@ consul::Node view_node(const Node& node);
 consul::Service view_service(const Instance& instance);
 consul::CatalogService view_catalogue_service(const Instance& instance);
 consul::Check view_node_check(const Node& node);
-std::vector<consul::Check> view_checks(const Instance& instance);  // its own, without the node's
+std::vector<consul::Check> view_checks(const Instance& instance);  // excludes the node's check
 consul::ServiceEntry view_entry(const Instance& instance);
 
 }  // namespace drover::discovery::consul_api

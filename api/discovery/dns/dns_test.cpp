@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Questions as the C library writes them, and answers as it reads them.
+// Tests DNS resolution, using libresolv to build queries and parse responses.
 #include <arpa/nameser.h>
 #include <gtest/gtest.h>
 #include <resolv.h>
@@ -97,7 +97,7 @@ class DnsTest : public ::testing::Test {
 #pragma GCC diagnostic ignored "-Wdeprecated-declarations"  // for programs; as a second reader it serves well
             EXPECT_GT(::ns_sprintrr(&message, &record, nullptr, nullptr, text.data(), text.size()), 0);
 #pragma GCC diagnostic pop
-            std::string line;  // its blanks are tabs and several
+            std::string line;  // with normalized whitespace
             for (const auto& word : split(replace_all(text.data(), "\t", " "), ' '))
                 if (!word.empty() && word != "1S" && word != "IN") line += (line.empty() ? "" : " ") + word;
             out.push_back(line);
@@ -119,7 +119,7 @@ class DnsNamespaceTest : public DnsTest {
                      in_namespace("Blue", service("db", "d", "192.0.2.4", 1)),
                      in_namespace("Blue", service("queue", "e", "192.0.2.5", 1))};
     }
-    // The only address of the name, or the response code.
+    // Returns the name's only address, or the response code.
     std::string address(const std::string& name) {
         const auto reply = ask(name + ".consul", ns_t_a);
         EXPECT_LE(reply.answers.size(), 1U) << name;
@@ -198,7 +198,7 @@ TEST_F(DnsTest, SrvTellsPortsAndComesWithAddresses) {
     EXPECT_EQ(join(reply.additional, "\n"),
               "20010db8000000000000000000000004.addr.consul. AAAA 2001:db8::4\n"
               "c0000201.addr.consul. A 192.0.2.1\nc0000202.addr.consul. A 192.0.2.2");
-    // Who got no additional records asks for them.
+    // SRV targets also resolve on their own.
     EXPECT_EQ(answers("c0000201.addr.consul"), "c0000201.addr.consul. A 192.0.2.1");
     EXPECT_EQ(answers("c000020.addr.consul"), "NXDOMAIN");
     EXPECT_EQ(answers("db.service.consul", ns_t_srv), "db.service.consul. SRV 1 1 5432 db.example.com.");
@@ -221,7 +221,7 @@ TEST_F(DnsTest, WhatIsNotThereComesWithTheZone) {
         EXPECT_TRUE(reply.authority[0].starts_with("consul. SOA ns.consul. hostmaster.consul."))
             << reply.authority[0];
     }
-    const auto no_mail = ask("web.service.consul", ns_t_mx);  // it is there, but has none
+    const auto no_mail = ask("web.service.consul", ns_t_mx);  // the name exists but has no MX record
     EXPECT_EQ(no_mail.code, "NOERROR");
     EXPECT_EQ(no_mail.answers.size() + no_mail.authority.size(), 1u);
     EXPECT_EQ(ask("consul", ns_t_soa).answers.size(), 1u);
@@ -243,7 +243,7 @@ TEST_F(DnsTest, WhatDoesNotFitIsCutAndMarked) {
     const auto large = ask("web.service.consul", ns_t_a, 4096);
     EXPECT_FALSE(large.cut);
     EXPECT_EQ(large.answers.size(), 200u);
-    // Additional records are a courtesy: without them the answer is whole.
+    // Omitting additional records does not count as truncation.
     const auto ports = ask("web.service.consul", ns_t_srv, 7000);
     EXPECT_FALSE(ports.cut);
     EXPECT_EQ(ports.answers.size(), 200u);
@@ -271,7 +271,7 @@ TEST_F(DnsTest, BrokenQuestionsAreToldSo) {
     EXPECT_FALSE(read_question(good.substr(0, 11)));
     auto answer = good;
     answer[2] = static_cast<char>(0x80);
-    EXPECT_FALSE(read_question(answer));  // or two servers could keep each other busy
+    EXPECT_FALSE(read_question(answer));  // replying to responses could create a packet loop
     for (size_t size = 12; size < good.size(); ++size)
         EXPECT_EQ(ask(good.substr(0, size)).code, "FORMERR") << size;
     auto loop = good;

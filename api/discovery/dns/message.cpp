@@ -38,7 +38,7 @@ class Reader {
         }
         at_ += count;
     }
-    // A question has nothing before its name that the name could point to.
+    // Rejects compression pointers, since the question's name is the first in the packet.
     Name plain_name() {
         Name name;
         size_t total = 1;
@@ -66,12 +66,12 @@ class Reader {
     bool failed_ = false;
 };
 
-// What the asker says of itself (EDNS) stands among the additional records.
+// Reads the EDNS options from the additional records.
 void read_additional(Reader& in, size_t records, Question& question) {
     for (; records > 0 && !in.failed(); --records) {
         in.skip_name();
         const auto type = static_cast<Type>(in.number());
-        const uint16_t udp_bytes = in.number();  // the class, elsewhere
+        const uint16_t udp_bytes = in.number();  // an OPT record reuses the class field
         in.skip(1);
         const uint8_t version = in.byte();
         in.skip(2);
@@ -96,7 +96,7 @@ class Writer {
         number(value >> 16 & 0xffff);
         number(value & 0xffff);
     }
-    // What was written before is pointed to, from the first label on that it shares.
+    // Writes a name, compressing the longest suffix that was written before.
     void name(const Name& name) {
         for (auto label = name.begin(); label != name.end(); ++label) {
             std::string rest;
@@ -109,7 +109,7 @@ class Writer {
         }
         byte(0);
     }
-    // False, and nothing is written, when it does not fit.
+    // Returns false and writes nothing if the record does not fit.
     bool record(const Record& record) {
         const size_t start = out_.size();
         name(record.name);
@@ -145,7 +145,7 @@ class Writer {
         return address.bytes.size() == 4 ? Type::A : Type::AAAA;
     }
     Type write(const Srv& srv) {
-        number(1);  // priority and weight: all are alike
+        number(1);  // all instances have the same priority and weight
         number(1);
         number(srv.port);
         name(srv.target);
@@ -160,14 +160,14 @@ class Writer {
         name(soa.mailbox);
         long_number(soa.serial);
         for (const size_t seconds : {3600u, 600u, 86400u})
-            long_number(seconds);  // for secondaries, which it has none of
-        long_number(kTtlSeconds);  // how long it may be remembered that there is nothing
+            long_number(seconds);  // refresh, retry and expire; unused without secondaries
+        long_number(kTtlSeconds);  // TTL for negative caching
         return Type::SOA;
     }
 
     size_t bytes_max_;
     std::string out_;
-    std::map<std::string, size_t> names_;  // with their lengths, as on the wire -> where
+    std::map<std::string, size_t> names_;  // offsets of the names written so far, keyed by wire format
 };
 
 }  // namespace
@@ -226,7 +226,7 @@ std::string write_answer(const Question& question, const Answer& answer, size_t 
         out.number(static_cast<size_t>(Type::OPT));
         out.number(kUdpBytesMax);
         out.byte(code >> 4);
-        out.byte(0);  // version
+        out.byte(0);  // EDNS version
         out.number(0);
         out.number(0);
     }

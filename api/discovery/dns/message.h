@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// DNS on the wire (RFC 1035, 2782, 6891): a question out of bytes, an answer into bytes. Pure; the bytes may
-// be anybody's.
+// Parses untrusted DNS queries and serializes responses (RFC 1035, 2782, 6891).
 #pragma once
 #include <cstddef>
 #include <cstdint>
@@ -12,7 +11,7 @@
 
 namespace drover::discovery::dns {
 
-using Name = std::vector<std::string>;  // its labels, the root's left out
+using Name = std::vector<std::string>;  // labels, without the root
 
 enum class Type : uint16_t { A = 1, CNAME = 5, SOA = 6, AAAA = 28, SRV = 33, OPT = 41, ANY = 255 };
 enum class Rcode {
@@ -31,19 +30,19 @@ struct Question {
     uint16_t id = 0;
     bool recursion_desired = false;
     uint8_t opcode = 0;
-    Rcode fault = Rcode::NoError;  // why it cannot be answered; the fields below may be missing then
-    Name name;                     // as written, in upper or lower case
+    Rcode fault = Rcode::NoError;  // if this is an error, the fields below may be unset
+    Name name;                     // case is preserved
     Type type = Type::A;
-    uint16_t network = kInternet;  // its class
+    uint16_t network = kInternet;
     bool edns = false;
-    size_t udp_bytes_max = 0;  // that the asker takes
+    size_t udp_bytes_max = 0;  // largest UDP response that the client accepts
 };
 
-// Nullopt for what deserves no answer: too short, or an answer itself.
+// Returns nullopt for a packet to ignore: a truncated header or a response.
 std::optional<Question> read_question(std::string_view bytes);
 
 struct Address {
-    std::string bytes;  // 4 or 16
+    std::string bytes;  // 4 bytes for IPv4, 16 for IPv6
 };
 struct Srv {
     uint16_t port = 0;
@@ -56,7 +55,7 @@ struct Soa {
 };
 struct Record {
     Name name;
-    std::variant<Address, Srv, Name, Soa> data;  // Name: a CNAME
+    std::variant<Address, Srv, Name, Soa> data;  // a Name is a CNAME target
 };
 
 struct Answer {
@@ -67,8 +66,7 @@ struct Answer {
     std::vector<Record> additional;
 };
 
-// At most `bytes_max` bytes. What does not fit is left out whole; when that is an answer, the asker is told
-// (TC).
+// Omits the records that exceed `bytes_max`, and sets the TC flag if an answer record is among them.
 std::string write_answer(const Question& question, const Answer& answer, size_t bytes_max);
 
 }  // namespace drover::discovery::dns

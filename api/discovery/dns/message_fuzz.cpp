@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Anyone who reaches the port sends questions: reading and answering one must neither crash nor hang, and the
-// answer must fit.
+// Fuzzes DNS query handling, which must not crash, hang or exceed the response size limit.
 #include "api/discovery/dns/message.h"
 #include "api/discovery/dns/resolve.h"
 #include "base/result.h"

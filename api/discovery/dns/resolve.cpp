@@ -14,7 +14,7 @@
 namespace drover::discovery::dns {
 namespace {
 
-// "192.0.2.1" as its 4 bytes, an IPv6 address as its 16; empty when it is a name.
+// Returns the 4 or 16 bytes of an IP address, or an empty string for a host name.
 std::string address_bytes(const std::string& text) {
     char bytes[16];
     if (::inet_pton(AF_INET, text.c_str(), bytes) == 1) return {bytes, 4};
@@ -34,7 +34,7 @@ std::string from_hex(const std::string& text) {
     return out;
 }
 
-// A host's name as DNS has it; empty when it cannot be one.
+// Splits a host name into labels. Returns none if it is invalid.
 Name host_name(const std::string& text) {
     Name name = split(text.ends_with('.') ? text.substr(0, text.size() - 1) : text, '.');
     size_t total = 1;
@@ -112,7 +112,7 @@ class Resolver {
         const std::string kind = to_lower(name[scope->kind_at]);
         const Name what(name.begin(), name.begin() + static_cast<std::ptrdiff_t>(scope->kind_at));
         if (what.empty()) {
-            exists_ = true;  // there are names below it
+            exists_ = true;  // an empty non-terminal
         } else if (kind == "service") {
             find_service(catalogue_.namespace_of_label(scope->ns), what);
         } else if (kind == "node") {
@@ -162,7 +162,7 @@ class Resolver {
     void add_host(const std::string& host) {
         exists_ = true;
         if (const auto bytes = address_bytes(host); !bytes.empty()) return add_address(bytes);
-        // A name may stand for one other only, and has nothing beside it.
+        // A CNAME must be the name's only record.
         auto alias = host_name(host);
         if (answer_.answers.empty() && !alias.empty() &&
             (asks_for(Type::A) || asks_for(Type::AAAA) || asks_for(Type::CNAME)))
@@ -181,7 +181,7 @@ class Resolver {
         const auto bytes = address_bytes(service.address());
         Name target = bytes.empty() ? host_name(service.address()) : Name{hex(bytes), "addr", domain_};
         if (target.empty()) return;
-        // One for each, also where several share an address: HAProxy gives each to one instance only.
+        // Repeat the record for instances that share an address, because HAProxy uses each one only once.
         if (!bytes.empty()) answer_.additional.push_back({target, Address{bytes}});
         answer_.answers.push_back(
             {question_.name, Srv{static_cast<uint16_t>(service.port()), std::move(target)}});
@@ -190,10 +190,10 @@ class Resolver {
     const Question& question_;
     const Catalog& catalogue_;
     std::minstd_rand& random_;
-    const std::string domain_;  // as the asker writes it
+    const std::string domain_;  // in the query's letter case
     std::string datacenter_;
     bool exists_ = false;
-    std::set<std::string> seen_;  // addresses
+    std::set<std::string> seen_;  // addresses already in the answer
     Answer answer_;
 };
 

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the catalogue says to a question of DNS. Below `consul` and, the same, `drover`:
+// Resolves these names, case-insensitively, in the domains `consul` and `drover`:
 //
-//   [TAG.]NAME.service[.DATACENTER]    addresses of the service's healthy instances; ports too, by SRV
-//   _NAME._TAG.service[.DATACENTER]    the same (RFC 2782); the tag "tcp" stands for none
-//   NODE.node[.DATACENTER]             the address of a node
-//   HEX.addr[.DATACENTER]              the address that the digits are: what SRV records point to
+//   [TAG.]NAME.service[.DATACENTER]   addresses or SRV records of the healthy instances
+//   _NAME._TAG.service[.DATACENTER]   the same (RFC 2782); the tag "tcp" matches all instances
+//   NODE.node[.DATACENTER]            a node's address
+//   HEX.addr[.DATACENTER]             a hex-encoded address, used as an SRV target
 //
-// In place of .DATACENTER, a name may have .NAMESPACE.ns, .DATACENTER.dc, or both in either order.
-// Upper and lower case are the same. Anything else is refused: this is no resolver for other names. Pure.
+// In place of .DATACENTER, a name may have .NAMESPACE.ns, .DATACENTER.dc, or both in either order. Queries
+// for other domains are refused.
 #pragma once
 #include <random>
 
@@ -16,7 +16,7 @@
 
 namespace drover::discovery::dns {
 
-// The instances come in random order. `catalogue` may be null: nothing is known yet.
+// Returns the instances in random order, or SERVFAIL if `catalog` is null.
 Answer resolve(const Question& question, const Catalog* catalog, std::minstd_rand& random);
 
 }  // namespace drover::discovery::dns

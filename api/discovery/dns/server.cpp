@@ -23,13 +23,13 @@ using asio::ip::tcp;
 using asio::ip::udp;
 using boost::system::error_code;
 
-// What connections use too, which may end after the server.
+// State shared with connections, which may outlive the server.
 struct Shared {
     Server::Answer answer;
     std::atomic<size_t> connections{0};
 };
 
-// One client's connection: questions, each after its length, one after the other.
+// A TCP connection. Handles length-prefixed queries one at a time.
 class Connection : public std::enable_shared_from_this<Connection> {
  public:
     Connection(tcp::socket socket, std::shared_ptr<Shared> shared)
@@ -109,19 +109,19 @@ class Server::Impl {
     tcp::acceptor tcp_;
     asio::steady_timer retry_;
     const std::shared_ptr<Shared> shared_ = std::make_shared<Shared>();
-    std::array<char, kUdpBytesPlain * 2> packet_{};  // no question is as long
+    std::array<char, kUdpBytesPlain * 2> packet_{};  // larger than any valid query
 };
 
 Status Server::Impl::listen(const HostPort& address) {
     const auto text = join_host_port(address.host, address.port);
     error_code error;
     auto ip = asio::ip::make_address(address.host, error);
-    if (error) {  // a name of this machine
+    if (error) {  // not an IP address, so resolve it
         const auto found = tcp::resolver(io_).resolve(address.host, "", error);
         if (error) return make_error(Code::InvalidArgument, "DNS address {}: {}", text, error.message());
         ip = found.begin()->endpoint().address();
     }
-    // A free port must be free for both; another one may be, when the first is not.
+    // An ephemeral TCP port may be in use for UDP, so try several.
     for (int attempt = address.port == 0 ? 20 : 1; attempt > 0; --attempt)
         if (error = bind(ip, static_cast<uint16_t>(address.port)); !error) return {};
     return make_error(error == asio::error::address_in_use ? Code::AlreadyExists : Code::Unavailable,
@@ -142,7 +142,7 @@ error_code Server::Impl::bind(const asio::ip::address& ip, uint16_t port) {
     const udp::endpoint packets(ip, port_);
     if (udp_.open(packets.protocol(), error); error) return error;
     if (ip.is_v6()) udp_.set_option(asio::ip::v6_only(false), ignored);
-    // To answer from the address that was asked, where the machine has several.
+    // On a multihomed host, replies must come from the address that the query was sent to.
     const int on = 1;
     ::setsockopt(udp_.native_handle(), IPPROTO_IP, IP_PKTINFO, &on, sizeof on);
     if (ip.is_v6()) ::setsockopt(udp_.native_handle(), IPPROTO_IPV6, IPV6_RECVPKTINFO, &on, sizeof on);
@@ -159,7 +159,7 @@ void Server::Impl::wait_for_packets() {
     });
 }
 
-// False when there is none. One that cannot be sent is lost, as packets are.
+// Handles one packet, and returns false if none is waiting. Send errors are ignored.
 bool Server::Impl::answer_packet() {
     sockaddr_storage peer{};
     alignas(cmsghdr) std::array<char, 256> control{};
@@ -176,8 +176,7 @@ bool Server::Impl::answer_packet() {
     if ((message.msg_flags & MSG_TRUNC) != 0) return true;
     auto answer = shared_->answer({packet_.data(), static_cast<size_t>(size)}, Transport::Udp);
     if (answer.empty()) return true;
-    // What came with the packet tells where it was sent to, and goes back as where the answer comes from. The
-    // way is the kernel's choice.
+    // Reuse the query's packet info to set the source address, but let the kernel choose the interface.
     for (auto* part = CMSG_FIRSTHDR(&message); part != nullptr; part = CMSG_NXTHDR(&message, part)) {
         if (part->cmsg_level == IPPROTO_IP && part->cmsg_type == IP_PKTINFO)
             reinterpret_cast<in_pktinfo*>(CMSG_DATA(part))->ipi_ifindex = 0;
@@ -191,7 +190,7 @@ bool Server::Impl::answer_packet() {
 void Server::Impl::accept() {
     tcp_.async_accept(asio::make_strand(io_), [this](error_code error, tcp::socket socket) {
         if (error == asio::error::operation_aborted) return;
-        if (error) {  // out of descriptors or the like: others may close theirs soon
+        if (error) {  // probably out of descriptors, so retry later
             log::warn("discovery", "failed to accept a connection for DNS", {{"error", error.message()}});
             retry_.expires_after(std::chrono::milliseconds(100));
             return retry_.async_wait([this](error_code stopped) {

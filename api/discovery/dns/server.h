@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Server: DNS over UDP and TCP on one address. It knows packets and connections only; what is answered comes
-// from `answer`, which is called on threads of the io_context and must not block.
+// The UDP and TCP transport for DNS. The handler given to serve() runs on io_context threads and must not
+// block.
 #pragma once
 #include <cstddef>
 #include <cstdint>
@@ -22,15 +22,15 @@ enum class Transport { Udp, Tcp };
 
 class Server {
  public:
-    // Takes the address and answers nobody yet. Port 0: a free one. Errors name the address. `io` must
-    // outlive it, and run no longer when it is destroyed.
+    // Binds the address without serving yet. Port 0 picks a free port. `io` must outlive the server and be
+    // stopped before the server is destroyed.
     static Result<std::unique_ptr<Server>> listen(boost::asio::io_context& io, const HostPort& address);
     ~Server();
     uint16_t port() const;
 
-    // An empty answer: none is sent.
+    // Returns the response, or an empty string to send none.
     using Answer = std::function<std::string(std::string_view question, Transport transport)>;
-    void serve(Answer answer);  // once
+    void serve(Answer answer);  // call once
 
  private:
     class Impl;

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A cluster that knows of services and nodes only, and answers blocking reads as servers do. For the tests
-// here.
+// A fake cluster that serves blocking queries for services and nodes.
 #pragma once
 #include <list>
 #include <mutex>
@@ -68,7 +67,7 @@ class FakeCluster final : public ports::ClusterPort {
             nodes_.mutable_meta()->set_index(++index_);
         });
     }
-    // Every call fails, also those that wait.
+    // Makes all calls fail, including blocked ones.
     void set_away(bool away) {
         change([&] { away_ = away; });
     }

@@ -1,16 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// RemoteDriver: a driver whose tasks are run by something else that outlives this plugin: a batch queue, a
-// service manager, another machine. The author says how a task is handed over, looked at, ended and
-// forgotten. The table of tasks, those who wait for an end, recovery, stopping and the files that survive a
-// crash are done here. examples/plugins/queue_driver.cpp is one. (Where tasks are processes of this machine:
-// drover/process_driver.h.)
+// A base class for drivers whose tasks run in an external system, such as a batch queue, a service manager or
+// another machine. The subclass submits, polls, signals and removes tasks. This class tracks them and
+// implements waiting, stopping and crash recovery. See examples/plugins/queue_driver.cpp. For local
+// processes, use drover/process_driver.h.
 //
-// Threads: as for Driver. The functions below may run for several tasks at the same time and may block. One
-// thread looks at the tasks while any of them runs.
+// Threads: as for Driver. The virtual functions may block and may run concurrently for several tasks. One
+// background thread polls the running tasks.
 //
-// Output: config.stdout_path and config.stderr_path are FIFOs. Whoever runs the task opens them for writing;
-// they are read, and kept open, whatever crashes. What runs elsewhere needs somebody here who writes its
-// output to them.
+// Output: config.stdout_path and config.stderr_path are FIFOs, whose read ends stay open across crashes.
+// Whatever runs the task opens them for writing. A task on another machine needs a local process that copies
+// its output to them.
 #pragma once
 #include <memory>
 #include <string>
@@ -19,7 +18,7 @@
 
 namespace drover::sdk {
 
-// How a task is where it runs. One that waits for its turn there counts as running.
+// A task's state in the external system. A queued task counts as running.
 struct RemoteStatus {
     bool ended = false;
     ExitResult exit = {};
@@ -28,10 +27,10 @@ struct RemoteStatus {
 class RemoteDriver : public Driver {
  public:
     RemoteDriver();
-    ~RemoteDriver() override;  // only when no task runs; serve() never destroys a driver
+    ~RemoteDriver() override;  // requires that no task runs; serve() never destroys a driver
 
-    // As Driver promises them. Beyond the errors of the author's own functions: AlreadyExists, NotFound, and
-    // FailedPrecondition (a signal to a task that has ended, the destruction of one that runs).
+    // The Driver interface. Besides the subclass's errors, these return AlreadyExists, NotFound, and
+    // FailedPrecondition (for signaling an exited task or destroying a running one).
     Result<StartedTask> start_task(const TaskConfig& config) override;
     Status recover_task(const TaskHandle& handle) override;
     Status wait_task(const std::string& task_id, ExitCallback done) override;
@@ -41,27 +40,25 @@ class RemoteDriver : public Driver {
     Status signal_task(const std::string& task_id, const std::string& signal) override;
 
  protected:
-    // Hands the task over; the answer names it there from now on ("17"). An error is what the user reads, and
-    // leaves nothing there.
+    // Submits the task and returns its ID in the external system. A failure is shown to the user and must
+    // leave nothing behind.
     virtual Result<std::string> submit(const TaskConfig& config) = 0;
-    // The name of a task that submit() handed over just before this plugin was killed. NotFound (the
-    // default): it never got there. A driver that cannot tell leaves such a task running where it is.
+    // Returns the remote ID of a task that was submitted just before the plugin crashed, or NotFound if it
+    // never arrived. The default always returns NotFound, which orphans such a task.
     virtual Result<std::string> find(const std::string& task_id);
-    // NotFound: nobody there knows it; the task's end is then unknown, and told to be so. Other errors: it
-    // cannot be asked now, and will be again.
+    // Polls a task. NotFound ends it with an unknown exit status. Other errors are retried.
     virtual Result<RemoteStatus> look(const std::string& remote_id) = 0;
-    // Sends a signal ("SIGHUP"). What has ended, or is gone, is Ok.
+    // Sends a signal such as "SIGHUP". Must succeed if the task has exited or is missing.
     virtual Status signal(const std::string& remote_id, const std::string& name) = 0;
-    // Removes what is left of an ended task there. What is gone is Ok.
+    // Removes an exited task from the external system. Must succeed if it is missing.
     virtual Status forget(const std::string& remote_id) = 0;
-    // How often a running task is looked at.
+    // Returns the polling interval.
     virtual int64_t look_period_ns() const { return 1'000'000'000; }
 
-    // For set_config(): where this driver keeps its state, as configured; empty: a directory that the agent
-    // has for it, or /var/lib/drover-plugins/<name> under another host. After a crash it must be the same
-    // one.
+    // Sets the state directory; call it from set_config(). It must be the same after a crash. An empty string
+    // selects a directory provided by the agent, or /var/lib/drover-plugins/<name> under another host.
     void configure(const std::string& state_dir);
-    // Whatever else the driver must remember, sockets included, may go there too, but for the folder `tasks`.
+    // The driver may store its own files and sockets here. The subdirectory `tasks` is reserved.
     std::string state_dir() const;
 
  private:
