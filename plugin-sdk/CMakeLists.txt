@@ -25,7 +25,7 @@ drover_room(NAME plugin-sdk DEPS base SUBS sdk_wire sdk_process
     server/sample_rounds.cpp
     server/serve.cpp
     server/streams.cpp
-    server/worker_pool.cpp
+    server/work_lane.cpp
     values/driver.cpp
 )
 
@@ -68,7 +68,7 @@ drover_test(NAME sdk_server DEPS plugin-sdk
     server/device_service_test.cpp
     server/handshake_test.cpp
     server/sample_rounds_test.cpp
-    server/worker_pool_test.cpp
+    server/work_lane_test.cpp
 )
 drover_fuzz(NAME sdk_msgpack SRCS wire/msgpack_fuzz.cpp DEPS sdk_wire)
 drover_fuzz(NAME sdk_hclspec SRCS wire/hclspec_fuzz.cpp DEPS sdk_wire)

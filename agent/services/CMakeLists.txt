@@ -15,6 +15,7 @@ drover_room(NAME agent_services ROOM agent PCH FULL DEPS base http model ports r
     registry.cpp
     resolved_service.cpp
     restart_watch.cpp
+    script.cpp
     script_run.cpp
     service_set.cpp
 )

@@ -11,7 +11,6 @@ drover_room(NAME agent_templates ROOM agent PCH FULL DEPS base http template mod
     consul_source.cpp
     dependency_watcher.cpp
     render.cpp
-    script.cpp
     secret_values.cpp
     update.cpp
     vault_source.cpp

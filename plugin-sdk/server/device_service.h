@@ -3,7 +3,7 @@
 #pragma once
 #include "drover/device.h"
 #include "plugin-sdk/server/streams.h"
-#include "plugin-sdk/server/worker_pool.h"
+#include "plugin-sdk/server/work_lane.h"
 #include "proto/plugin/device.grpc.pb.h"
 
 namespace drover::sdk {

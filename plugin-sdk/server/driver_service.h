@@ -3,7 +3,7 @@
 #pragma once
 #include "drover/driver.h"
 #include "plugin-sdk/server/streams.h"
-#include "plugin-sdk/server/worker_pool.h"
+#include "plugin-sdk/server/work_lane.h"
 #include "proto/plugin/driver.grpc.pb.h"
 
 namespace drover::sdk {

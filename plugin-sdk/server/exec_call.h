@@ -11,7 +11,7 @@
 #include <optional>
 
 #include "drover/driver.h"
-#include "plugin-sdk/server/worker_pool.h"
+#include "plugin-sdk/server/work_lane.h"
 #include "proto/plugin/driver.pb.h"
 
 namespace drover::sdk {

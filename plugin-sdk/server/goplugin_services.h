@@ -8,7 +8,7 @@
 
 #include "drover/hclspec.h"
 #include "drover/types.h"
-#include "plugin-sdk/server/worker_pool.h"
+#include "plugin-sdk/server/work_lane.h"
 #include "proto/plugin/base.grpc.pb.h"
 #include "proto/plugin/goplugin.grpc.pb.h"
 #include "proto/plugin/health.grpc.pb.h"

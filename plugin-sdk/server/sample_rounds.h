@@ -12,7 +12,7 @@
 #include <mutex>
 #include <vector>
 
-#include "plugin-sdk/server/worker_pool.h"
+#include "plugin-sdk/server/work_lane.h"
 
 namespace drover::sdk {
 

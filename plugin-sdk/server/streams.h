@@ -18,7 +18,7 @@
 
 #include "drover/driver.h"
 #include "plugin-sdk/server/sample_rounds.h"
-#include "plugin-sdk/server/worker_pool.h"
+#include "plugin-sdk/server/work_lane.h"
 #include "proto/plugin/driver.pb.h"
 
 namespace drover::sdk {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "agent/templates/script.h"
+#include "agent/services/script.h"
 
 #include "base/clock.h"
 #include "ports/exec_session.h"
