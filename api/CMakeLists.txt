@@ -52,7 +52,6 @@ drover_room(NAME api PCH FULL DEPS base model ports jobspec http SUBS api_client
     server/router.cpp
     server/session.cpp
     server/tls_handshake.cpp
-    server/workers.cpp
 )
 drover_test(NAME api_request PCH FULL SRCS server/request_test.cpp DEPS api LIBS ZLIB::ZLIB)
 drover_test(NAME api_exec PCH FULL DEPS api http_testing

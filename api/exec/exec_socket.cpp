@@ -103,7 +103,7 @@ void ExecSocket::accepted() {
 }
 
 void ExecSocket::open_session() {
-    bool taken = exchange_->services.blocking.run([self = shared_from_this()] {
+    bool taken = exchange_->services.blocking.post([self = shared_from_this()] {
         auto session = std::make_shared<Result<std::unique_ptr<ports::ExecSession>>>(self->open_());
         self->exchange_->post([self, session] { self->opened(std::move(*session)); });
     });

@@ -28,7 +28,7 @@ class BodyPump : public std::enable_shared_from_this<BodyPump> {
         if (ended_) return;
         more_ = reading_;
         if (std::exchange(reading_, true)) return;
-        const bool taken = exchange_->services.readers.run([self = shared_from_this()] {
+        const bool taken = exchange_->services.readers.post([self = shared_from_this()] {
             auto piece = self->next_([self] { self->post(&BodyPump::read); });
             self->exchange_->post(
                 [self, piece = std::move(piece)]() mutable { self->send(std::move(piece)); });

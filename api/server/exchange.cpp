@@ -148,11 +148,11 @@ bool Exchange::upgrade(std::shared_ptr<Upgrade> next) {
 }
 
 void Exchange::run_blocking(std::function<void()> job) {
-    if (!services.blocking.run(std::move(job))) fail(503, "too many requests are waiting for this agent");
+    if (!services.blocking.post(std::move(job))) fail(503, "too many requests are waiting for this agent");
 }
 
 void Exchange::run_stream(std::function<void()> job) {
-    if (!services.streams.run(std::move(job))) fail(503, "too many streams are open on this agent");
+    if (!services.streams.post(std::move(job))) fail(503, "too many streams are open on this agent");
 }
 
 // Nomad's servers answer 500 to most refusals; clients tell the others apart by status.

@@ -335,9 +335,9 @@ void HttpServer::Impl::stop() {
             log::error("http", "requests did not end when cancelled",
                        {{"connections", services_->connections.load()}, {"requests", services_->exchanges}});
         lock.unlock();
-        services_->readers.stop();
-        services_->streams.stop();
-        services_->blocking.stop();
+        services_->readers.stop(ThreadPool::Queued::Drop);
+        services_->streams.stop(ThreadPool::Queued::Drop);
+        services_->blocking.stop(ThreadPool::Queued::Drop);
     }
     for (auto& loop : loops_) {
         loop.work.reset();

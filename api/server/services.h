@@ -8,21 +8,22 @@
 
 #include "api/server/http_server.h"
 #include "api/server/rate_limiter.h"
-#include "api/server/workers.h"
+#include "base/thread_pool.h"
 
 namespace drover::api {
 
 struct Services {
     explicit Services(HttpOptions options_in)
         : options(std::move(options_in)),
-          blocking(kBlockingThreadsMax, kQueuedCallsMax),
-          streams(kStreamThreadsMax, 0),
-          readers(kReadThreadsMax, static_cast<size_t>(options.limits.connections_max)) {}
+          blocking({.threads_max = kBlockingThreadsMax, .queue_max = kQueuedCallsMax}),
+          streams({.threads_max = kStreamThreadsMax, .queue_max = 0}),
+          readers({.threads_max = kReadThreadsMax,
+                   .queue_max = static_cast<size_t>(options.limits.connections_max)}) {}
 
     const HttpOptions options;
-    Workers blocking;
-    Workers streams;
-    Workers readers;  // of what body_pump sends: at most one job for each connection
+    ThreadPool blocking;
+    ThreadPool streams;
+    ThreadPool readers;  // of what body_pump sends: at most one job for each connection
     Rates rates{options.limits.requests_per_client_max};
     std::atomic<uint64_t> requests{0};
     std::atomic<uint64_t> errors{0};

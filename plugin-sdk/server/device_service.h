@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The DevicePlugin service: each RPC becomes calls of sdk::DevicePlugin on the worker pool.
 #pragma once
+#include "base/thread_pool.h"
 #include "drover/device.h"
 #include "plugin-sdk/server/streams.h"
-#include "plugin-sdk/server/work_lane.h"
 #include "proto/plugin/device.grpc.pb.h"
 
 namespace drover::sdk {
@@ -12,7 +12,7 @@ namespace devicepb = hashicorp::nomad::plugins::device;
 
 class DeviceService final : public devicepb::DevicePlugin::CallbackService {
  public:
-    DeviceService(DevicePlugin& device, WorkerPool& pool) : device_(device), pool_(pool), rounds_(pool) {}
+    DeviceService(DevicePlugin& device, ThreadPool& pool) : device_(device), pool_(pool), rounds_(pool) {}
 
     grpc::ServerWriteReactor<devicepb::FingerprintResponse>* Fingerprint(grpc::CallbackServerContext*,
                                                                          const devicepb::FingerprintRequest*) override;
@@ -23,7 +23,7 @@ class DeviceService final : public devicepb::DevicePlugin::CallbackService {
 
  private:
     sdk::DevicePlugin& device_;
-    WorkerPool& pool_;
+    ThreadPool& pool_;
     SampleRounds rounds_;
 };
 

@@ -10,7 +10,7 @@ namespace drover::sdk {
 
 class DriverService final : public driverpb::Driver::CallbackService {
  public:
-    DriverService(Driver& driver, WorkerPool& pool)
+    DriverService(Driver& driver, ThreadPool& pool)
         : driver_(driver),
           pool_(pool),
           starts_(pool, driver.starts_at_once()),
@@ -52,7 +52,7 @@ class DriverService final : public driverpb::Driver::CallbackService {
     Reactor* run(Context* context, std::function<Status()> call);
 
     sdk::Driver& driver_;
-    WorkerPool& pool_;
+    ThreadPool& pool_;
     WorkLane starts_;
     SampleRounds rounds_;
     EventHub events_;

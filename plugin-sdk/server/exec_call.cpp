@@ -12,7 +12,7 @@ constexpr size_t kChunkBytes = 32 << 10;
 
 }  // namespace
 
-ExecCall::ExecCall(Driver& driver, WorkerPool& pool) : driver_(driver), pool_(pool) {
+ExecCall::ExecCall(Driver& driver, ThreadPool& pool) : driver_(driver), pool_(pool) {
     std::lock_guard lock(mutex_);
     read_more();
 }

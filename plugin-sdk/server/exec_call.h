@@ -10,8 +10,8 @@
 #include <mutex>
 #include <optional>
 
+#include "base/thread_pool.h"
 #include "drover/driver.h"
-#include "plugin-sdk/server/work_lane.h"
 #include "proto/plugin/driver.pb.h"
 
 namespace drover::sdk {
@@ -25,7 +25,7 @@ class ExecCall final
     : public grpc::ServerBidiReactor<driverpb::ExecTaskStreamingRequest, driverpb::ExecTaskStreamingResponse>,
       private ExecStream {
  public:
-    ExecCall(Driver& driver, WorkerPool& pool);  // deletes itself when gRPC is done with it
+    ExecCall(Driver& driver, ThreadPool& pool);  // deletes itself when gRPC is done with it
 
     void OnReadDone(bool ok) override;
     void OnWriteDone(bool ok) override;
@@ -46,7 +46,7 @@ class ExecCall final
     grpc::Status say_end(const ExitResult& exit);
 
     Driver& driver_;
-    WorkerPool& pool_;
+    ThreadPool& pool_;
     driverpb::ExecTaskStreamingRequest incoming_;
     driverpb::ExecTaskStreamingResponse outgoing_;
 

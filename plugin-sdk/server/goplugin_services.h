@@ -6,9 +6,9 @@
 #include <optional>
 #include <string>
 
+#include "base/thread_pool.h"
 #include "drover/hclspec.h"
 #include "drover/types.h"
-#include "plugin-sdk/server/work_lane.h"
 #include "proto/plugin/base.grpc.pb.h"
 #include "proto/plugin/goplugin.grpc.pb.h"
 #include "proto/plugin/health.grpc.pb.h"
@@ -28,7 +28,7 @@ struct PluginIdentity {
 
 class BaseService final : public basepb::BasePlugin::CallbackService {
  public:
-    BaseService(PluginIdentity plugin, WorkerPool& pool) : plugin_(std::move(plugin)), pool_(pool) {}
+    BaseService(PluginIdentity plugin, ThreadPool& pool) : plugin_(std::move(plugin)), pool_(pool) {}
     grpc::ServerUnaryReactor* PluginInfo(grpc::CallbackServerContext* context, const basepb::PluginInfoRequest*,
                                          basepb::PluginInfoResponse* response) override;
     grpc::ServerUnaryReactor* ConfigSchema(grpc::CallbackServerContext* context, const basepb::ConfigSchemaRequest*,
@@ -38,7 +38,7 @@ class BaseService final : public basepb::BasePlugin::CallbackService {
 
  private:
     const PluginIdentity plugin_;
-    WorkerPool& pool_;
+    ThreadPool& pool_;
 };
 
 class ControllerService final : public plugin::GRPCController::CallbackService {

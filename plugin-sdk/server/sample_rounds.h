@@ -12,7 +12,7 @@
 #include <mutex>
 #include <vector>
 
-#include "plugin-sdk/server/work_lane.h"
+#include "base/thread_pool.h"
 
 namespace drover::sdk {
 
@@ -34,7 +34,7 @@ class SampleRounds {
     using Nanoseconds = std::chrono::nanoseconds;
     static constexpr std::chrono::milliseconds kPatience{50};
 
-    explicit SampleRounds(WorkerPool& pool) : pool_(pool) {}
+    explicit SampleRounds(ThreadPool& pool) : pool_(pool) {}
 
     void begin(Member* member);  // its first sample, at once
     // Its next sample in a round of this period, the first one that is half a period away at least. From then on the
@@ -58,7 +58,7 @@ class SampleRounds {
     void write_sampled();
     void watch();
 
-    WorkerPool& pool_;
+    ThreadPool& pool_;
     std::mutex mutex_;
     std::map<Nanoseconds, Group> groups_;  // those with members; a round that finds none ends its group
     std::deque<Member*> due_;

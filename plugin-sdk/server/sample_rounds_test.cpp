@@ -16,7 +16,7 @@ using std::chrono::milliseconds;
 constexpr std::chrono::seconds kLong{20};
 
 SampleRounds& rounds() {  // lives as long as the process: its alarms call it
-    static auto* const pool = new WorkerPool(16);
+    static auto* const pool = new ThreadPool({.threads_max = 16});
     static auto* const made = new SampleRounds(*pool);
     return *made;
 }

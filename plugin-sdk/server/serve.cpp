@@ -93,7 +93,7 @@ void release_pages() {
 // What is different between the kinds.
 struct Plugin {
     PluginIdentity identity;
-    std::function<grpc::Service*(WorkerPool&)> make_service;
+    std::function<grpc::Service*(ThreadPool&)> make_service;
 };
 
 int serve_until_end(const Plugin& plugin, const HandshakeRequest& request) {
@@ -104,7 +104,7 @@ int serve_until_end(const Plugin& plugin, const HandshakeRequest& request) {
         return 1;
     }
     // All of it outlives main(): calls may still be running when the process ends; tasks are not theirs to wait for.
-    auto* pool = new WorkerPool(kThreadsMax, kIdleNs, release_pages);
+    auto* pool = new ThreadPool({.threads_max = kThreadsMax, .idle_ns = kIdleNs, .on_idle = release_pages});
     grpc::Service* service = plugin.make_service(*pool);
     auto* base = new BaseService(plugin.identity, *pool);
     auto* controller = new ControllerService(ask_for_end);
@@ -178,7 +178,7 @@ int serve_driver(int, char**, std::unique_ptr<Driver> owned) {
         .version = [driver] { return driver->version(); },
         .config_schema = [driver] { return driver->config_schema(); },
         .set_config = [driver](auto msgpack, const auto& agent) { return driver->set_config(msgpack, agent); }};
-    return serve_plugin({std::move(identity), [driver](WorkerPool& pool) {
+    return serve_plugin({std::move(identity), [driver](ThreadPool& pool) {
                              auto* service = new DriverService(*driver, pool);
                              driver->attach({.task_state_dir = environment("DROVER_TASK_STATE_DIR").value_or(""),
                                              .cgroup_parent = environment("DROVER_CGROUP_PARENT").value_or("drover"),
@@ -199,7 +199,7 @@ int serve_device(int, char**, std::unique_ptr<DevicePlugin> owned) {
                             .config_schema = [device] { return device->config_schema(); },
                             .set_config = [device](auto msgpack, const auto&) { return device->set_config(msgpack); }};
     return serve_plugin(
-        {std::move(identity), [device](WorkerPool& pool) { return new DeviceService(*device, pool); }});
+        {std::move(identity), [device](ThreadPool& pool) { return new DeviceService(*device, pool); }});
 }
 
 }  // namespace drover::sdk

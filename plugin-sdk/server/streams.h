@@ -16,9 +16,9 @@
 #include <variant>
 #include <vector>
 
+#include "base/thread_pool.h"
 #include "drover/driver.h"
 #include "plugin-sdk/server/sample_rounds.h"
-#include "plugin-sdk/server/work_lane.h"
 #include "proto/plugin/driver.pb.h"
 
 namespace drover::sdk {
@@ -117,7 +117,7 @@ class EventHub {
 // WaitTask: any number of calls for one task, one callback at the driver.
 class WaitRegistry {
  public:
-    WaitRegistry(Driver& driver, WorkerPool& pool) : driver_(driver), pool_(pool) {}
+    WaitRegistry(Driver& driver, ThreadPool& pool) : driver_(driver), pool_(pool) {}
     grpc::ServerUnaryReactor* wait(const std::string& task_id, driverpb::WaitTaskResponse* response);
 
  private:
@@ -126,7 +126,7 @@ class WaitRegistry {
     void finish(const std::string& task_id, const Result<ExitResult>& result);
 
     Driver& driver_;
-    WorkerPool& pool_;
+    ThreadPool& pool_;
     std::mutex mutex_;
     std::map<std::string, std::vector<Call*>> calls_;  // a key: the driver has been asked and has not answered yet
 };
