@@ -16,7 +16,6 @@ drover_room(NAME agent_services ROOM agent PCH FULL DEPS base http model ports r
     resolved_service.cpp
     restart_watch.cpp
     script.cpp
-    script_run.cpp
     service_set.cpp
 )
 target_include_directories(drover_agent_services PUBLIC ${CMAKE_SOURCE_DIR}/plugin-sdk/include)

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// A program in a task that nobody talks to: change_script.
+// Runs a program in a task with a timeout, for script checks and change_script.
 #pragma once
 #include <functional>
 #include <memory>
+#include <string>
 
 #include <boost/asio/steady_timer.hpp>
 
@@ -15,15 +16,17 @@ class ExecSession;
 
 namespace drover::agent {
 
-// Lives on the strand; its end is that of the program.
+// Runs on the strand. Destroying it kills the program without calling `done`.
 class Script : public std::enable_shared_from_this<Script> {
  public:
     Script(const Strand& strand, std::unique_ptr<ports::ExecSession> session);
     ~Script();
 
-    // `done` is called later, once, with the exit code; with DeadlineExceeded when it was ended after the
-    // timeout. What the program prints is dropped.
+    void close_stdin();  // optional, before start()
+    // Calls `done` once, asynchronously, with the exit code. On timeout, kills the program and reports
+    // DeadlineExceeded.
     void start(int64_t timeout_ns, std::function<void(Result<int>)> done);
+    const std::string& output() const { return output_; }  // the first 4 KiB of stdout and stderr
 
  private:
     void read();
@@ -31,8 +34,9 @@ class Script : public std::enable_shared_from_this<Script> {
 
     const std::shared_ptr<WayBack> way_back_;
     boost::asio::steady_timer timer_;
-    const std::unique_ptr<ports::ExecSession> session_;
+    std::unique_ptr<ports::ExecSession> session_;
     std::function<void(Result<int>)> done_;
+    std::string output_;
 };
 
 }  // namespace drover::agent

@@ -3,7 +3,7 @@
 
 #include <set>
 
-#include "agent/services/script_run.h"
+#include "agent/services/script.h"
 #include "base/clock.h"
 #include "drover/exec.h"
 #include "ports/exec_session.h"
@@ -123,7 +123,13 @@ void ServiceSet::run_script(const std::string& id, const std::function<void(Resu
     request.command.insert(request.command.end(), spec.args().begin(), spec.args().end());
     auto session = owner_.exec(spec.task_name(), request);
     if (!session) return done(std::move(session).error());
-    found->second.script = follow_script(strand_, std::move(*session), spec.timeout(), done);
+    const auto script = std::make_shared<Script>(strand_, std::move(*session));
+    found->second.script = script;
+    script->close_stdin();
+    script->start(spec.timeout(), [done, &output = script->output()](const Result<int>& code) {
+        if (!code) return done(code.error());
+        done(ScriptEnd{*code, output});
+    });
 }
 
 void ServiceSet::ran(const CheckResult& result, bool changed) {

@@ -195,7 +195,7 @@ TEST_F(ServiceSetTest, AScriptSaysItByItsExitCode) {
     EXPECT_TRUE(says("one", "alive=warning: said so-so"));
     EXPECT_TRUE(says("two", "alive=critical: said bad"));
     EXPECT_TRUE(says("none", "alive=critical: no such program"));
-    EXPECT_TRUE(says("stuck", "alive=critical: no end within 1s"));
+    EXPECT_TRUE(says("stuck", "alive=critical: timed out after 1s"));
 }
 
 // An agent restart must not mark a healthy service as critical.
