@@ -6,4 +6,8 @@ drover_room(NAME agent_consul ROOM agent PCH FULL DEPS base http model SUBS agen
     mesh_access.cpp
     relay.cpp
 )
-drover_test(NAME agent_consul PCH FULL SRCS client_test.cpp DEPS agent_consul http_testing)
+drover_test(NAME agent_consul PCH FULL DEPS agent_consul http_testing
+  SRCS
+    client_test.cpp
+    relay_test.cpp
+)

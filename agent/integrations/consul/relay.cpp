@@ -8,9 +8,9 @@
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/local/stream_protocol.hpp>
 #include <boost/asio/steady_timer.hpp>
-#include <boost/asio/write.hpp>
 
 #include "base/host_port.h"
+#include "http/byte_relay.h"
 
 namespace drover::agent {
 namespace {
@@ -49,32 +49,27 @@ class Relayed : public std::enable_shared_from_this<Relayed> {
     }
 
  private:
-    using Piece = std::array<char, 8 << 10>;
+    using Relay = http::ByteRelay<AnyStream::socket, 8 << 10>;
 
     void connect(const std::vector<AnyStream::endpoint>& all) {
         boost::asio::async_connect(consul_, all, [self = shared_from_this()](error_code error, const auto&) {
             if (error) return;
-            self->copy(self->task_, self->consul_, self->up_);
-            self->copy(self->consul_, self->task_, self->down_);
+            self->copy(self->up_, self->consul_);
+            self->copy(self->down_, self->task_);
         });
     }
 
-    void copy(AnyStream::socket& from, AnyStream::socket& to, Piece& piece) {
-        from.async_read_some(boost::asio::buffer(piece), [self = shared_from_this(), &from, &to, &piece](
-                                                             error_code error, size_t size) {
-            if (error == boost::asio::error::eof) return to.shutdown(AnyStream::socket::shutdown_send, error);
-            if (error) return self->close();
-            boost::asio::async_write(to, boost::asio::buffer(piece.data(), size),
-                                     [self, &from, &to, &piece](error_code failed, size_t) {
-                                         if (failed) return self->close();
-                                         self->copy(from, to, piece);
-                                     });
+    void copy(Relay& relay, AnyStream::socket& to) {
+        relay.run([self = shared_from_this(), &to](http::RelayEnd end) {
+            if (end != http::RelayEnd::Eof) return self->close();
+            error_code ignored;
+            to.shutdown(AnyStream::socket::shutdown_send, ignored);
         });
     }
 
     boost::asio::ip::tcp::resolver resolver_;
     AnyStream::socket task_, consul_;
-    Piece up_{}, down_{};
+    Relay up_{task_, consul_}, down_{consul_, task_};
 };
 
 class ConsulRelay : public std::enable_shared_from_this<ConsulRelay> {
