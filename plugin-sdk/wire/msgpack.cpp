@@ -4,6 +4,8 @@
 #include <bit>
 #include <limits>
 
+#include "plugin-sdk/wire/msgpack_writer.h"
+
 namespace drover::sdk {
 namespace {
 
@@ -11,98 +13,22 @@ constexpr int kDepthMax = 64;
 
 // --- encode
 
-template <class U>
-void put_big_endian(std::string& out, U value) {
-    for (int shift = static_cast<int>(sizeof(U)) * 8 - 8; shift >= 0; shift -= 8)
-        out += static_cast<char>(static_cast<uint64_t>(value) >> shift);
-}
-
-void put_int(std::string& out, int64_t v) {
-    if (v >= 0) {
-        auto u = static_cast<uint64_t>(v);
-        if (u < 0x80) {
-            out += static_cast<char>(u);
-        } else if (u <= 0xff) {
-            out += '\xcc';
-            put_big_endian(out, static_cast<uint8_t>(u));
-        } else if (u <= 0xffff) {
-            out += '\xcd';
-            put_big_endian(out, static_cast<uint16_t>(u));
-        } else if (u <= 0xffffffff) {
-            out += '\xce';
-            put_big_endian(out, static_cast<uint32_t>(u));
-        } else {
-            out += '\xcf';
-            put_big_endian(out, u);
-        }
-    } else if (v >= -32) {
-        out += static_cast<char>(v);
-    } else if (v >= std::numeric_limits<int8_t>::min()) {
-        out += '\xd0';
-        put_big_endian(out, static_cast<uint8_t>(v));
-    } else if (v >= std::numeric_limits<int16_t>::min()) {
-        out += '\xd1';
-        put_big_endian(out, static_cast<uint16_t>(v));
-    } else if (v >= std::numeric_limits<int32_t>::min()) {
-        out += '\xd2';
-        put_big_endian(out, static_cast<uint32_t>(v));
-    } else {
-        out += '\xd3';
-        put_big_endian(out, static_cast<uint64_t>(v));
-    }
-}
-
-// The length of a list or map: a short form up to 15, then 16 and 32 bits.
-void put_length(std::string& out, size_t n, uint8_t fix, uint8_t wide) {
-    if (n < 16) {
-        out += static_cast<char>(fix | n);
-    } else if (n <= 0xffff) {
-        out += static_cast<char>(wide);
-        put_big_endian(out, static_cast<uint16_t>(n));
-    } else {
-        out += static_cast<char>(wide + 1);
-        put_big_endian(out, static_cast<uint32_t>(n));
-    }
-}
-
-void put_string(std::string& out, std::string_view text) {
-    size_t n = text.size();
-    if (n < 32) {
-        out += static_cast<char>(0xa0 | n);
-    } else if (n <= 0xff) {
-        out += '\xd9';
-        put_big_endian(out, static_cast<uint8_t>(n));
-    } else if (n <= 0xffff) {
-        out += '\xda';
-        put_big_endian(out, static_cast<uint16_t>(n));
-    } else {
-        out += '\xdb';
-        put_big_endian(out, static_cast<uint32_t>(n));
-    }
-    out += text;
-}
-
-void put(std::string& out, const Value& value) {
-    if (const bool* flag = value.as_bool()) {
-        out += *flag ? '\xc3' : '\xc2';
-    } else if (const int64_t* number = value.as_int()) {
-        put_int(out, *number);
-    } else if (const double* real = value.as_double()) {
-        out += '\xcb';
-        put_big_endian(out, std::bit_cast<uint64_t>(*real));
-    } else if (const std::string* text = value.as_string()) {
-        put_string(out, *text);
-    } else if (const Value::List* list = value.as_list()) {
-        put_length(out, list->size(), 0x90, 0xdc);
+void put(MsgpackWriter& out, const Value& value) {
+    if (const bool* flag = value.as_bool()) return out.boolean(*flag);
+    if (const int64_t* number = value.as_int()) return out.integer(*number);
+    if (const double* real = value.as_double()) return out.float64(*real);
+    if (const std::string* text = value.as_string()) return out.string(*text);
+    if (const Value::List* list = value.as_list()) {
+        out.array(list->size());
         for (const Value& item : *list) put(out, item);
     } else if (const Value::Map* map = value.as_map()) {
-        put_length(out, map->size(), 0x80, 0xde);
+        out.map(map->size());
         for (const auto& [key, item] : *map) {
-            put_string(out, key);
+            out.string(key);
             put(out, item);
         }
     } else {
-        out += '\xc0';
+        out.null();
     }
 }
 
@@ -247,9 +173,9 @@ class Reader {
 }  // namespace
 
 std::string msgpack_encode(const Value& value) {
-    std::string out;
+    MsgpackWriter out;
     put(out, value);
-    return out;
+    return out.take();
 }
 
 Result<Value> msgpack_decode(std::string_view bytes) { return Reader(bytes).whole(); }
