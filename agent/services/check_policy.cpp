@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <functional>
 
+#include "base/backoff.h"
 #include "base/clock.h"
 
 namespace drover::agent {
@@ -69,7 +70,7 @@ int64_t next_run(const Check& check, int64_t begun_ns, int64_t now_ns) {
 }
 
 int64_t next_try(const Check& check, int failures, int64_t now_ns) {
-    return now_ns + std::min(check.interval_ns, kSecond << std::clamp(failures - 1, 0, 30));
+    return now_ns + backoff_delay(kSecond, check.interval_ns, std::max(failures - 1, 0));
 }
 
 }  // namespace drover::agent

@@ -15,8 +15,6 @@ constexpr int64_t kPaceNs = 5 * kSecond;
 constexpr int64_t kPaceUnwellNs = kSecond;  // deployments and restarts wait for these checks
 constexpr int64_t kRestFactor = 50;  // scales the interval with the sync time, to bound CPU use
 constexpr int64_t kBeatNs = 10 * kSecond;
-constexpr int64_t kAwayMinNs = kSecond;
-constexpr int64_t kAwayMaxNs = 15 * kSecond;
 constexpr size_t kRemovedMax = 10'000;  // pending deregistrations
 
 bool deregisters_service(const ConsulCall& call) {
@@ -242,10 +240,11 @@ void ConsulCatalog::looked(const Status& status) {
         if (pause_ns_ == 0 && is_refusal(status.error().code()))
             log::warn(kConsul, "Consul does not show its services; this node's are registered when it does",
                       {{"error", status.error().message()}});
-        pause_ns_ = std::clamp(pause_ns_ * 2, kAwayMinNs, kAwayMaxNs);
+        pause_ns_ = backoff_.next();
         return look_after(pause_ns_);
     }
     pause_ns_ = 0;
+    backoff_.reset();
     cleaned_ |= wanted_.all;
     // A service needs its token until it is deregistered.
     const auto is_tracked = [this](const std::string& id) {

@@ -11,6 +11,8 @@
 #include "agent/services/catalog.h"
 #include "agent/services/consul_logins.h"
 #include "agent/services/consul_plan.h"
+#include "base/backoff.h"
+#include "base/clock.h"
 
 namespace drover::agent {
 
@@ -70,6 +72,7 @@ class ConsulCatalog final : public Catalog, public std::enable_shared_from_this<
     std::vector<std::shared_ptr<std::promise<void>>> waiting_, served_;  // for settle()
 
     int64_t beat_ns_ = 0;                         // when TTL checks were last refreshed
+    Backoff backoff_{kSecond, 15 * kSecond};
     int64_t pause_ns_ = 0;                        // 0 while Consul is reachable
     std::map<std::string, std::string> refused_;  // last rejection by service ID
 };

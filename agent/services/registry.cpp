@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/services/registry.h"
 
+#include <random>
+
 #include "agent/services/resolved_service.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -11,8 +13,6 @@ namespace {
 
 constexpr const char* kComponent = "client.services";
 constexpr int64_t kBatchNs = 10 * kMillisecond;
-constexpr int64_t kRetryMinNs = 250 * kMillisecond;
-constexpr int64_t kRetryMaxNs = 15 * kSecond;
 constexpr int kPerRequestMax = 5000;  // a full sync is always one request
 
 }  // namespace
@@ -37,7 +37,7 @@ void Registry::put(std::shared_ptr<const ResolvedService> service, Found) {
 
 void Registry::confirm(const std::string& id, std::function<void()> done) {
     post([id, done = std::move(done)](Registry& self) {
-        if (!self.known_ || self.pause_ns_ != 0 || !self.offered_.contains(id)) return done();
+        if (!self.known_ || self.backoff_.retries() > 0 || !self.offered_.contains(id)) return done();
         self.unconfirmed_[id] = done;
         self.changed_.insert(id);
         self.flush_after(kBatchNs);
@@ -66,7 +66,7 @@ void Registry::renew() {
     post([](Registry& self) {
         self.known_ = true;
         self.all_ = true;
-        self.pause_ns_ = 0;
+        self.backoff_.reset();
         for (const auto& [id, service] : self.offered_) self.changed_.insert(id);
         self.flush_after(kBatchNs);
     });
@@ -120,7 +120,7 @@ void Registry::sent(bool all, std::set<std::string> ids, Result<cluster::NodeUpd
         return true;
     });
     if (result) {
-        pause_ns_ = 0;
+        backoff_.reset();
         for (const auto& [id, why] : result->not_taken())
             if (offered_.contains(id))
                 log::warn(kComponent, "service not registered", {{"id", id}, {"error", why}});
@@ -130,8 +130,7 @@ void Registry::sent(bool all, std::set<std::string> ids, Result<cluster::NodeUpd
     log::debug(kComponent, "cannot register services", {{"error", result.error().message()}});
     all_ = all_ || all;
     changed_.merge(ids);
-    pause_ns_ = std::clamp(pause_ns_ * 2, kRetryMinNs, kRetryMaxNs);
-    flush_after(pause_ns_);
+    flush_after(backoff_.next(std::random_device{}()));
 }
 
 }  // namespace drover::agent

@@ -10,6 +10,8 @@
 
 #include "agent/common/strand.h"
 #include "agent/services/catalog.h"
+#include "base/backoff.h"
+#include "base/clock.h"
 #include "base/result.h"
 
 namespace drover::cluster {
@@ -50,7 +52,7 @@ class Registry final : public Catalog, public std::enable_shared_from_this<Regis
     int holds_ = 0;
     bool known_ = false;
     bool waiting_ = false;  // for the timer or a response
-    int64_t pause_ns_ = 0;
+    Backoff backoff_{250 * kMillisecond, 15 * kSecond};
 };
 
 }  // namespace drover::agent

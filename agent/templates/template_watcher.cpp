@@ -6,6 +6,7 @@
 #include <fmt/format.h>
 
 #include "agent/templates/limits.h"
+#include "base/backoff.h"
 #include "base/strings.h"
 
 namespace drover::agent {
@@ -187,11 +188,8 @@ void TemplateWatcher::on(const watch_event::FetchFailed& event) {
     const bool last =
         event.retry == Retry::No || (retries.attempts > 0 && source.attempts >= retries.attempts);
     if (needed && last) return fail(event.error);
-    const auto doublings = std::min<int64_t>(source.attempts - 1, 30);
-    const bool capped = retries.backoff_ns > (retries.backoff_max_ns >> doublings);
-    const int64_t delay = capped ? retries.backoff_max_ns : retries.backoff_ns << doublings;
-    const auto jitter = tick_.random % static_cast<uint64_t>(std::max<int64_t>(delay / 4, 1));
-    source.again_at = tick_.now_ns + delay - static_cast<int64_t>(jitter);
+    const int64_t delay = backoff_delay(retries.backoff_ns, retries.backoff_max_ns, source.attempts - 1);
+    source.again_at = tick_.now_ns + with_jitter(delay, tick_.random);
 }
 
 void TemplateWatcher::on(const watch_event::Running& event) {

@@ -9,6 +9,8 @@
 #include <mutex>
 #include <thread>
 
+#include "base/backoff.h"
+#include "base/clock.h"
 #include "base/fd.h"
 #include "base/sys/shim_wire.h"
 #include "drover/process_task.h"
@@ -36,9 +38,9 @@ struct ProcessTask::Impl {
     UniqueFd connection;
     std::string received;
     int64_t retry_at_ns = 0;  // when not connected
-    int64_t retry_nap_ns = 0;
+    Backoff retry_backoff{2 * kMillisecond, 200 * kMillisecond};
     int64_t next_adopt_ns = 0;  // not before
-    int64_t adopt_backoff_ns = 0;
+    Backoff adopt_backoff{kSecond / 2, 30 * kSecond};
 
     // Takes the end over and calls back; later calls change nothing.
     void finish(const shim::Record& record);

@@ -137,7 +137,7 @@ void ProcessHost::Impl::lose_connection(int fd) {
     auto task = std::move(node.mapped());
     close_connection(*task);
     task->received.clear();
-    task->retry_nap_ns = 0;
+    task->retry_backoff.reset();
     if (!attempt(task)) retrying.push_back(std::move(task));
 }
 
@@ -166,7 +166,7 @@ bool ProcessHost::Impl::attempt(const std::shared_ptr<ProcessTask::Impl>& task) 
         if (poll(fd->get())) {
             connected[fd->get()] = task;
             task->connection = std::move(*fd);
-            task->adopt_backoff_ns = 0;
+            task->adopt_backoff.reset();
             task->next_adopt_ns = mono_now() + kRestNs;
             return true;
         }
@@ -190,13 +190,10 @@ bool ProcessHost::Impl::attempt(const std::shared_ptr<ProcessTask::Impl>& task) 
         if (!spawned)
             log::error("process", "cannot start a shim",
                        {{"task", task->id}, {"error", spawned.error().message()}});
-        task->adopt_backoff_ns =
-            std::min<int64_t>(std::max<int64_t>(task->adopt_backoff_ns * 2, kSecond / 2), 30 * kSecond);
-        task->next_adopt_ns = now + task->adopt_backoff_ns;
-        task->retry_nap_ns = 0;
+        task->next_adopt_ns = now + task->adopt_backoff.next();
+        task->retry_backoff.reset();
     }
-    task->retry_nap_ns = std::clamp<int64_t>(task->retry_nap_ns * 2, 2 * kMillisecond, 200 * kMillisecond);
-    task->retry_at_ns = now + task->retry_nap_ns;
+    task->retry_at_ns = now + task->retry_backoff.next();
     return false;
 }
 

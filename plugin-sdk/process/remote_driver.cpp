@@ -9,6 +9,7 @@
 #include <condition_variable>
 #include <thread>
 
+#include "base/backoff.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"
@@ -188,12 +189,12 @@ void RemoteDriver::look_at(const TaskPtr& task) {
 
 bool RemoteDriver::await_end(const TaskPtr& task, int64_t timeout_ns) {
     const int64_t deadline = mono_now() + timeout_ns;
-    for (int64_t pause = kLookSoonNs;; pause = std::min(2 * pause, look_period_ns())) {
+    for (Backoff backoff(kLookSoonNs, look_period_ns());;) {
         look_at(task);
         std::unique_lock lock(table_->mutex);
         const int64_t left = deadline - mono_now();
         if (task->ended() || left <= 0) return task->ended();
-        table_->changed.wait_for(lock, std::chrono::nanoseconds(std::min(pause, left)),
+        table_->changed.wait_for(lock, std::chrono::nanoseconds(std::min(backoff.next(), left)),
                                  [&] { return task->ended(); });
     }
 }

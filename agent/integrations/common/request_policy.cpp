@@ -11,7 +11,6 @@
 namespace drover::agent {
 namespace {
 
-constexpr int64_t kBackoffMinNs = kSecond, kBackoffMaxNs = 30 * kSecond;
 constexpr int kRedirectsMax = 3;
 
 // Consul and Vault report a leader election as a generic status 500, so check the message.
@@ -41,10 +40,12 @@ bool is_revoked(Code code) {
 
 int64_t RetryBackoff::next(int64_t time_left_ns) {
     thread_local std::mt19937_64 random(std::random_device{}());
-    limit_ns_ *= 2;
-    if (time_left_ns > 0) limit_ns_ = std::min(limit_ns_, time_left_ns / 3);
-    limit_ns_ = std::clamp(limit_ns_, kBackoffMinNs, kBackoffMaxNs);
-    return std::uniform_int_distribution<int64_t>(limit_ns_ / 2, limit_ns_)(random);
+    int64_t delay = backoff_.next();
+    if (const int64_t cap = std::max(time_left_ns / 3, kSecond); time_left_ns > 0 && delay > cap) {
+        delay = cap;
+        backoff_.reset();  // keeps the first retries after expiry short
+    }
+    return with_jitter(delay, random(), Jitter::Half);
 }
 
 Result<std::string> redirect_origin(const std::string& origin, const http::Response& response, int followed) {
