@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME agent_artifacts ROOM agent PCH FULL DEPS base http template SUBS agent_allocdir
+drover_room(NAME agent_artifacts ROOM agent PCH FULL DEPS base crypto http SUBS agent_allocdir
   SRCS
     artifacts.cpp
     aws_signature.cpp
@@ -26,7 +26,7 @@ drover_test(NAME agent_artifacts PCH FULL DEPS agent_artifacts http_testing
 add_dependencies(agent_artifacts_test drover-confined)
 drover_fuzz(NAME artifacts PCH FULL SRCS artifacts_fuzz.cpp DEPS agent_artifacts)
 
-# A program of its own: who breaks out of a library that unpacks has the rights of nobody.
+# A separate, sandboxed program, so that a libarchive exploit gains no privileges.
 add_executable(drover-confined confined/main.cpp confined/confine.cpp confined/unpack.cpp)
 target_link_libraries(drover-confined PRIVATE drover_flags drover_base PkgConfig::ARCHIVE)
 set_target_properties(drover-confined PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/libexec/drover)

@@ -2,19 +2,17 @@
 #include "agent/artifacts/aws_signature.h"
 
 #include <algorithm>
-#include <ctime>
 
 #include "base/clock.h"
 #include "base/escape.h"
 #include "base/hex.h"
 #include "base/strings.h"
-#include "template/digest.h"
+#include "crypto/digest.h"
 
 namespace drover::agent {
 namespace {
 
-using templates::digest;
-using templates::hmac_sha256;
+using crypto::hmac_sha256;
 
 constexpr std::string_view kPlain = "-._~";
 
@@ -38,12 +36,8 @@ std::string aws_target(const AwsRequest& request) {
 
 http::Headers aws_signature(const AwsRequest& request, const AwsKeys& keys, const std::string& region,
                             int64_t now_ns) {
-    char time[32] = {};
-    const time_t seconds = now_ns / kSecond;
-    tm parts{};
-    ::gmtime_r(&seconds, &parts);
-    std::strftime(time, sizeof time, "%Y%m%dT%H%M%SZ", &parts);
-    const std::string date(time, 8), body = digest("sha256", "");
+    const std::string time = format_utc(now_ns, "%Y%m%dT%H%M%SZ");
+    const std::string date = time.substr(0, 8), body = hex(crypto::sha256(""));
 
     http::Headers out{{"x-amz-content-sha256", body}, {"x-amz-date", time}};
     if (!keys.token.empty()) out.emplace_back("x-amz-security-token", keys.token);
@@ -63,7 +57,7 @@ http::Headers aws_signature(const AwsRequest& request, const AwsKeys& keys, cons
                                               query_text(request), lines, signed_names, body);
     const std::string scope = fmt::format("{}/{}/s3/aws4_request", date, region);
     const std::string to_sign =
-        fmt::format("AWS4-HMAC-SHA256\n{}\n{}\n{}", time, scope, digest("sha256", canonical));
+        fmt::format("AWS4-HMAC-SHA256\n{}\n{}\n{}", time, scope, hex(crypto::sha256(canonical)));
     std::string key = "AWS4" + keys.secret;
     for (const std::string& part : {date, region, std::string("s3"), std::string("aws4_request")})
         key = hmac_sha256(key, part);

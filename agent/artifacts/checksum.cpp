@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/artifacts/checksum.h"
 
-#include <openssl/evp.h>
 #include <unistd.h>
 
-#include <memory>
 #include <vector>
 
 #include "base/hex.h"
 #include "base/strings.h"
+#include "crypto/digest.h"
 
 namespace drover::agent {
 namespace {
@@ -65,23 +64,17 @@ Result<Checksum> find_checksum(std::string_view sums, const std::string& name) {
 }
 
 Status check_file(int fd, const Checksum& expected) {
-    const std::unique_ptr<EVP_MD_CTX, decltype(&EVP_MD_CTX_free)> context(EVP_MD_CTX_new(), EVP_MD_CTX_free);
-    const EVP_MD* const kind = EVP_get_digestbyname(expected.kind.c_str());
-    if (!context || kind == nullptr || EVP_DigestInit_ex(context.get(), kind, nullptr) != 1)
-        return make_error(Code::Unimplemented, "{} is not available here", expected.kind);
+    DROVER_TRY(auto hasher, crypto::Hasher::create(expected.kind));
     std::vector<char> buffer(1u << 20);
     for (off_t at = 0;;) {
         const ssize_t got = ::pread(fd, buffer.data(), buffer.size(), at);
         if (got < 0 && errno == EINTR) continue;
         if (got < 0) return Error::from_errno("read what was downloaded");
         if (got == 0) break;
-        EVP_DigestUpdate(context.get(), buffer.data(), static_cast<size_t>(got));
+        hasher.update({buffer.data(), static_cast<size_t>(got)});
         at += got;
     }
-    unsigned char bytes[EVP_MAX_MD_SIZE];
-    unsigned length = 0;
-    EVP_DigestFinal_ex(context.get(), bytes, &length);
-    const auto found = hex({reinterpret_cast<const char*>(bytes), length});
+    const auto found = hex(hasher.finish());
     if (found == expected.hex) return {};
     return make_error(Code::FailedPrecondition, "the file has another checksum: expected {}, found {}:{}",
                       expected.text(), expected.kind, found);

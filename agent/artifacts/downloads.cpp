@@ -11,11 +11,12 @@
 #include "agent/common/strand.h"
 #include "base/clock.h"
 #include "base/files.h"
+#include "base/hex.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "base/sys/proc.h"
+#include "crypto/digest.h"
 #include "http/download.h"
-#include "template/digest.h"
 
 namespace drover::agent {
 namespace {
@@ -91,7 +92,7 @@ uint64_t Downloads::get(Download wanted, Progress progress, Done done) {
     const std::string sum = wanted.checksum ? wanted.checksum->text() : std::string();
     // Verified downloads get a prefix too: earlier versions cached unverified files without one.
     const std::string trust = wanted.insecure ? "insecure\n" : "verified\n";
-    const std::string key = templates::digest("sha256", trust + wanted.what + '\0' + sum);
+    const std::string key = hex(crypto::sha256(trust + wanted.what + '\0' + sum));
     std::lock_guard lock(mutex_);
     const uint64_t number = ++last_number_;
     auto& flight = flights_[key];

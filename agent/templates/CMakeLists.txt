@@ -5,7 +5,7 @@ drover_room(NAME agent_template_watcher ROOM agent DEPS base template
     template_watcher.cpp
 )
 drover_test(NAME agent_template_watcher SRCS template_watcher_test.cpp DEPS agent_template_watcher)
-drover_room(NAME agent_templates ROOM agent PCH FULL DEPS base http template model ports SUBS agent_allocdir
+drover_room(NAME agent_templates ROOM agent PCH FULL DEPS base crypto http template model ports SUBS agent_allocdir
   agent_consul agent_common agent_vault agent_template_watcher
   SRCS
     consul_source.cpp

@@ -6,9 +6,9 @@
 #include "agent/common/failpoint.h"
 #include "agent/templates/vault_source.h"
 #include "base/uuid.h"
+#include "crypto/digest.h"
 #include "model/json/json.h"
 #include "proto/model/model.pb.h"
-#include "template/digest.h"
 
 namespace drover::agent {
 namespace {
@@ -48,15 +48,15 @@ std::string stable_part(Dependency::Kind kind, const std::string& text) {
 }
 
 client::TemplateDigests digests_of(const TemplateOutput& output, const std::string& key) {
-    auto input = templates::hmac_sha256(key, output.vault_token);
+    auto input = crypto::hmac_sha256(key, output.vault_token);
     for (const auto& [question, answer] : output.read) {
-        input += templates::hmac_sha256(key, question.name);
+        input += crypto::hmac_sha256(key, question.name);
         input += answer.state == DependencyData::State::Present ? '+' : '-';
-        input += templates::hmac_sha256(key, stable_part(question.kind, answer.text));
+        input += crypto::hmac_sha256(key, stable_part(question.kind, answer.text));
     }
     client::TemplateDigests digests;
-    digests.set_input(templates::hmac_sha256(key, input));
-    digests.set_output(templates::hmac_sha256(key, output.text));
+    digests.set_input(crypto::hmac_sha256(key, input));
+    digests.set_output(crypto::hmac_sha256(key, output.text));
     return digests;
 }
 

@@ -2,7 +2,6 @@
 #include "api/routes/metrics_format.h"
 
 #include <cmath>
-#include <ctime>
 
 #include "base/clock.h"
 #include "base/strings.h"
@@ -73,15 +72,10 @@ std::string metrics_json(const cluster::MetricsResponse& metrics, const std::str
                           fmt::format("\"Count\":{:.0f},\"Sum\":{},\"Mean\":{}", value, sum,
                                       value > 0 ? sum / value : 0));
     }
-    const auto now = static_cast<std::time_t>(unix_ns / kSecond);
-    std::tm utc{};
-    ::gmtime_r(&now, &utc);
-    char when[64];
-    std::strftime(when, sizeof when, "%Y-%m-%d %H:%M:%S +0000 UTC", &utc);
     return fmt::format(
         "{{\"Counters\":[{}],\"Gauges\":[{}],\"Points\":[],\"PrecisionGauges\":[],\"Samples\":[{}],"
         "\"Timestamp\":\"{}\"}}",
-        counters, gauges, samples, when);
+        counters, gauges, samples, format_utc(unix_ns, "%Y-%m-%d %H:%M:%S +0000 UTC"));
 }
 
 // Prometheus requires the samples of a metric family to be grouped under its TYPE line.

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "api/server/page_token.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <charconv>
+
+#include "base/hex.h"
 
 namespace drover::api {
 namespace {
@@ -16,9 +16,7 @@ constexpr std::string_view kHexTokenPrefix = "hex~";
 std::string encode_page_token(std::string_view token) {
     const bool printable = std::ranges::all_of(token, [](char c) { return c > ' ' && c <= '~'; });
     if (printable && !token.starts_with(kHexTokenPrefix)) return std::string(token);
-    std::string text(kHexTokenPrefix);
-    for (const char c : token) text += fmt::format("{:02x}", static_cast<unsigned char>(c));
-    return text;
+    return std::string(kHexTokenPrefix) + hex(token);
 }
 
 std::string decode_page_token(std::string_view text) {
