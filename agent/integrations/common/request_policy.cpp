@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <random>
 
+#include "base/backoff.h"
 #include "base/clock.h"
 #include "base/strings.h"
 #include "http/url.h"
@@ -11,6 +12,7 @@
 namespace drover::agent {
 namespace {
 
+constexpr int64_t kBackoffMinNs = kSecond, kBackoffMaxNs = 30 * kSecond;
 constexpr int kRedirectsMax = 3;
 
 // Consul and Vault report a leader election as a generic status 500, so check the message.
@@ -40,12 +42,9 @@ bool is_revoked(Code code) {
 
 int64_t RetryBackoff::next(int64_t time_left_ns) {
     thread_local std::mt19937_64 random(std::random_device{}());
-    int64_t delay = backoff_.next();
-    if (const int64_t cap = std::max(time_left_ns / 3, kSecond); time_left_ns > 0 && delay > cap) {
-        delay = cap;
-        backoff_.reset();  // keeps the first retries after expiry short
-    }
-    return with_jitter(delay, random(), Jitter::Half);
+    const int64_t max = time_left_ns > 0 ? std::min(time_left_ns / 3, kBackoffMaxNs) : kBackoffMaxNs;
+    limit_ns_ = std::max(kBackoffMinNs, backoff_delay(limit_ns_, max, /*retries=*/1));
+    return with_jitter(limit_ns_, random(), Jitter::Half);
 }
 
 Result<std::string> redirect_origin(const std::string& origin, const http::Response& response, int followed) {

@@ -4,8 +4,6 @@
 #include <cstdint>
 #include <string>
 
-#include "base/backoff.h"
-#include "base/clock.h"
 #include "base/result.h"
 #include "http/client.h"
 
@@ -26,10 +24,10 @@ class RetryBackoff {
     // Returns the next delay. It shrinks as `time_left_ns` of a credential runs out, so that a server that
     // returns in time can still renew it.
     int64_t next(int64_t time_left_ns = 0);
-    void reset() { backoff_.reset(); }
+    void reset() { limit_ns_ = 0; }
 
  private:
-    Backoff backoff_{kSecond, 30 * kSecond};
+    int64_t limit_ns_ = 0;
 };
 
 // A standby redirects to the active server with these statuses, which preserve method and body.
