@@ -56,7 +56,7 @@ Artifacts::Artifacts(const agentconfig::Client& client, UserPool& users, std::st
 }
 
 Artifacts::~Artifacts() {
-    for (const auto& weak : under_way_)
+    for (const auto& weak : active_)
         if (const auto fetch = weak.lock()) fetch->cancel();
     downloads_->stop();
     pool_->join();
@@ -67,10 +67,10 @@ std::shared_ptr<ArtifactFetch> Artifacts::fetch(TaskArtifacts wanted, std::funct
     auto fetch = std::make_shared<TaskFetch>(*this, std::move(wanted), std::move(done));
     {
         std::lock_guard lock(mutex_);
-        std::erase_if(under_way_, [](const auto& weak) { return weak.expired(); });
-        under_way_.push_back(fetch);
+        std::erase_if(active_, [](const auto& weak) { return weak.expired(); });
+        active_.push_back(fetch);
     }
-    run_on(*pool_, [fetch] { fetch->go_on(); });
+    run_on(*pool_, [fetch] { fetch->start_next(); });
     return fetch;
 }
 

@@ -78,7 +78,7 @@ class Artifacts {
     const std::unique_ptr<boost::asio::thread_pool> unpacking_;
     const std::unique_ptr<Downloads> downloads_;
     std::mutex mutex_;
-    std::vector<std::weak_ptr<ArtifactFetch>> under_way_;
+    std::vector<std::weak_ptr<ArtifactFetch>> active_;
 };
 
 }  // namespace drover::agent

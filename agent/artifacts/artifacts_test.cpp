@@ -117,7 +117,7 @@ class ArtifactsTest : public ::testing::Test {
         wanted.placed = std::move(placed);
         wanted.on_placed = [](size_t) {};
         wanted.on_progress = [](const std::string&) {};
-        const auto under_way = artifacts_->fetch(std::move(wanted), [&](const Status& status) {
+        const auto handle = artifacts_->fetch(std::move(wanted), [&](const Status& status) {
             answer.set_value(status ? "ok" : status.error().message());
         });
         return answer.get_future().get();
@@ -161,17 +161,17 @@ TEST_F(ArtifactsTest, FilesAndArchivesOfAllKinds) {
     EXPECT_EQ(st.st_uid, ::geteuid());
 }
 
-TEST_F(ArtifactsTest, WhatMeansNoGoodIsRefusedByName) {
+TEST_F(ArtifactsTest, RejectsMaliciousArchivesAndNamesTheEntry) {
     const std::pair<const char*, const char*> cases[] = {
         {"up.tar", "entry \"../up\" leads out of the archive"},
         {"through.tar", "entry \"out/x\": Cannot extract through symlink out/x"},
-        {"link.tar//out", "\"out\" is no file"},
-        {"link.tar//file", "\"file\" is no file"},
+        {"link.tar//out", "\"out\" is not a regular file"},
+        {"link.tar//file", "\"file\" is not a regular file"},
         {"link.tar//out/plain", "there is no \"out/plain\" in it"},
-        {"sum.tar.gz", "entry \"b\": unpacked, it has more than 2000000 bytes"},
+        {"sum.tar.gz", "entry \"b\": the unpacked size exceeds 2000000 bytes"},
         {"device.tar",
          "entry \"null\" is a device, pipe or socket: only files, directories and links are unpacked"},
-        {"large.tar.gz", "entry \"zeros\": unpacked, it has more than 2000000 bytes"},
+        {"large.tar.gz", "entry \"zeros\": the unpacked size exceeds 2000000 bytes"},
         {"many.tar", "the archive has more than 20 files"},
         {"none", "bad response code: 404"},
     };
@@ -186,16 +186,16 @@ TEST_F(ArtifactsTest, WhatMeansNoGoodIsRefusedByName) {
     EXPECT_FALSE(path_exists(dir_ + "/alloc/a1/task/local/zeros"));
 }
 
-TEST_F(ArtifactsTest, ChecksumsAreOfTheFileAsItCame) {
+TEST_F(ArtifactsTest, VerifiesChecksumsBeforeUnpacking) {
     run({"/bin/sh", "-c", "cd " + dir_ + "/web && sha256sum good.zip plain > SUMS"});
     EXPECT_EQ(fetch("http://SERVER/good.zip?checksum=file:http://SERVER/SUMS"), "ok");
     Artifact wrong = artifact("http://SERVER/plain");
     wrong.options["checksum"] = "md5:900150983cd24fb0d6963f7d28e17f72";
-    EXPECT_TRUE(starts_with(fetch({wrong}), "artifact: the file has another checksum: expected md5:9001"));
+    EXPECT_TRUE(starts_with(fetch({wrong}), "artifact: checksum mismatch: expected md5:9001"));
     EXPECT_EQ(there("plain"), "(none)");
 }
 
-TEST_F(ArtifactsTest, HeadersAndTrustAreAsTheJobSays) {
+TEST_F(ArtifactsTest, AppliesHeadersAndTlsOptions) {
     const http::testing::Authority unknown;
     Server server(
         [](Peer& peer) {
@@ -217,7 +217,7 @@ TEST_F(ArtifactsTest, HeadersAndTrustAreAsTheJobSays) {
     EXPECT_NE(fetch({wanted}), "ok");
 }
 
-TEST_F(ArtifactsTest, WhatIsInPlaceIsNotFetchedAgain) {
+TEST_F(ArtifactsTest, SkipsPlacedArtifacts) {
     EXPECT_EQ(fetch({artifact("http://SERVER/none"), artifact("http://SERVER/plain")}, {0}), "ok");
     EXPECT_EQ(there("plain"), "plain");
 }
@@ -271,7 +271,7 @@ TEST_F(ArtifactsTest, FoldersOfBuckets) {
     EXPECT_EQ(there("sub/b c"), "second");
 }
 
-TEST_F(ArtifactsTest, AHostThatHangsIsLeftWhenTheTaskIsToEnd) {
+TEST_F(ArtifactsTest, CancelAbortsAStalledDownload) {
     std::promise<void> begun;
     Server silent([&](Peer& peer) {
         peer.read_request();
@@ -284,11 +284,11 @@ TEST_F(ArtifactsTest, AHostThatHangsIsLeftWhenTheTaskIsToEnd) {
         TaskArtifacts wanted{.alloc_dir = dir_ + "/alloc/a1",
                              .artifacts = {artifact(fmt::format(fmt::runtime(source), silent.port()))}};
         wanted.on_progress = [](const std::string&) {};
-        const auto under_way = artifacts_->fetch(
+        const auto handle = artifacts_->fetch(
             std::move(wanted), [&](const Status& status) { answer.set_value(status.error().message()); });
         begun.get_future().wait();
-        under_way->cancel();
-        EXPECT_EQ(answer.get_future().get(), "given up") << source;
+        handle->cancel();
+        EXPECT_EQ(answer.get_future().get(), "cancelled") << source;
     }
 }
 

@@ -36,7 +36,7 @@ Result<Checksum> parse_checksum(std::string_view text) {
         return sum;
     }
     return make_error(Code::InvalidArgument,
-                      "checksum \"{}\": expected md5:, sha1:, sha256: or sha512: and the digits of one",
+                      "checksum \"{}\": expected md5:, sha1:, sha256: or sha512: followed by a hex digest",
                       text);
 }
 
@@ -60,7 +60,7 @@ Result<Checksum> find_checksum(std::string_view sums, const std::string& name) {
         if (starts_with(file, "*")) file.remove_prefix(1);
         if (base_name(file) == name) return parse_checksum(line.substr(0, blank));
     }
-    return make_error(Code::NotFound, "the file of checksums has none for \"{}\"", name);
+    return make_error(Code::NotFound, "the checksum file has no entry for \"{}\"", name);
 }
 
 Status check_file(int fd, const Checksum& expected) {
@@ -69,14 +69,14 @@ Status check_file(int fd, const Checksum& expected) {
     for (off_t at = 0;;) {
         const ssize_t got = ::pread(fd, buffer.data(), buffer.size(), at);
         if (got < 0 && errno == EINTR) continue;
-        if (got < 0) return Error::from_errno("read what was downloaded");
+        if (got < 0) return Error::from_errno("read the downloaded file");
         if (got == 0) break;
         hasher.update({buffer.data(), static_cast<size_t>(got)});
         at += got;
     }
     const auto found = hex(hasher.finish());
     if (found == expected.hex) return {};
-    return make_error(Code::FailedPrecondition, "the file has another checksum: expected {}, found {}:{}",
+    return make_error(Code::FailedPrecondition, "checksum mismatch: expected {}, found {}:{}",
                       expected.text(), expected.kind, found);
 }
 

@@ -22,7 +22,7 @@ std::string find_sum(const std::string& sums, const std::string& name) {
     return sum ? sum->text() : sum.error().message();
 }
 
-TEST(ArtifactChecksum, TheKindIsSaidOrToldByTheLength) {
+TEST(ArtifactChecksum, AlgorithmComesFromPrefixOrLength) {
     EXPECT_EQ(sum_in(fmt::format("SHA256:{}", kAbc)), fmt::format("sha256:{}", kAbc));
     EXPECT_EQ(sum_in(kAbc), fmt::format("sha256:{}", kAbc));
     EXPECT_EQ(sum_in("900150983cd24fb0d6963f7d28e17f72"), "md5:900150983cd24fb0d6963f7d28e17f72");
@@ -38,17 +38,17 @@ TEST(ArtifactChecksum, IsFoundInAFileOfSums) {
     EXPECT_EQ(find_sum(fmt::format("{} *b.zip\n{} *a.zip", other, kAbc), "a.zip"), sum);
     EXPECT_EQ(find_sum(fmt::format("SHA256 (b.zip) = {}\nSHA256 (a.zip) = {}\n", other, kAbc), "a.zip"), sum);
     EXPECT_EQ(find_sum(fmt::format("{}  b.zip\n", other), "a.zip"),
-              "the file of checksums has none for \"a.zip\"");
+              "the checksum file has no entry for \"a.zip\"");
 }
 
-TEST(ArtifactChecksum, OfAFile) {
+TEST(ArtifactChecksum, VerifiesAFile) {
     const UniqueFd file(::memfd_create("sum", MFD_CLOEXEC));
     ASSERT_TRUE(write_all(file.get(), "abc"));
     EXPECT_TRUE(check_file(file.get(), {"sha256", kAbc}));
     EXPECT_TRUE(check_file(file.get(), {"md5", "900150983cd24fb0d6963f7d28e17f72"}));
     const std::string other(64, '0');
     EXPECT_EQ(check_file(file.get(), {"sha256", other}).error().message(),
-              fmt::format("the file has another checksum: expected sha256:{}, found sha256:{}", other, kAbc));
+              fmt::format("checksum mismatch: expected sha256:{}, found sha256:{}", other, kAbc));
 }
 
 }  // namespace

@@ -22,9 +22,9 @@ namespace drover::agent {
 namespace {
 
 constexpr int kTriesMax = 5;  // consecutive attempts without progress
-constexpr int64_t kPauseMs = 1000;
-constexpr int64_t kTellNs = kSecond;
-constexpr int64_t kAskNs = 30 * kSecond;
+constexpr int64_t kRetryDelayMs = 1000;
+constexpr int64_t kProgressIntervalNs = kSecond;
+constexpr int64_t kRevalidateTimeoutNs = 30 * kSecond;
 constexpr uint64_t kShareOfDisk = 10;  // the cache may use a tenth of the available disk space
 
 std::string version_path(const std::string& path) {
@@ -38,12 +38,12 @@ void evict(const Directory& cache, const std::string& key) {
 
 }  // namespace
 
-struct Downloads::Flight {
+struct Downloads::Transfer {
     std::string key;
     Download wanted;
     std::unique_ptr<http::Canceller> canceller = std::make_unique<http::Canceller>();
     std::map<uint64_t, Waiter> waiters;
-    int64_t told_ns = 0;
+    int64_t reported_ns = 0;
 };
 
 struct Downloads::Version {
@@ -85,25 +85,25 @@ Downloads::~Downloads() = default;
 void Downloads::stop() {
     std::lock_guard lock(mutex_);
     stopped_ = true;
-    for (const auto& [key, flight] : flights_) flight->canceller->cancel();
+    for (const auto& [key, transfer] : transfers_) transfer->canceller->cancel();
 }
 
 uint64_t Downloads::get(Download wanted, Progress progress, Done done) {
     const std::string sum = wanted.checksum ? wanted.checksum->text() : std::string();
     // Verified downloads get a prefix too: earlier versions cached unverified files without one.
     const std::string trust = wanted.insecure ? "insecure\n" : "verified\n";
-    const std::string key = hex(crypto::sha256(trust + wanted.what + '\0' + sum));
+    const std::string key = hex(crypto::sha256(trust + wanted.identity + '\0' + sum));
     std::lock_guard lock(mutex_);
     const uint64_t number = ++last_number_;
-    auto& flight = flights_[key];
-    if (!flight) {
-        flight = std::make_shared<Flight>();
-        flight->key = key;
-        flight->wanted = std::move(wanted);
-        if (stopped_) flight->canceller->cancel();
-        run_on(pool_, [this, flight] { run(flight); });
+    auto& transfer = transfers_[key];
+    if (!transfer) {
+        transfer = std::make_shared<Transfer>();
+        transfer->key = key;
+        transfer->wanted = std::move(wanted);
+        if (stopped_) transfer->canceller->cancel();
+        run_on(pool_, [this, transfer] { run(transfer); });
     }
-    flight->waiters.emplace(number, Waiter{std::move(progress), std::move(done)});
+    transfer->waiters.emplace(number, Waiter{std::move(progress), std::move(done)});
     return number;
 }
 
@@ -111,130 +111,132 @@ void Downloads::cancel(uint64_t number) {
     Waiter waiter;
     {
         std::lock_guard lock(mutex_);
-        for (const auto& [key, flight] : flights_) {
-            const auto found = flight->waiters.find(number);
-            if (found == flight->waiters.end()) continue;
+        for (const auto& [key, transfer] : transfers_) {
+            const auto found = transfer->waiters.find(number);
+            if (found == transfer->waiters.end()) continue;
             waiter = std::move(found->second);
-            flight->waiters.erase(found);
-            if (flight->waiters.empty()) flight->canceller->cancel();
+            transfer->waiters.erase(found);
+            if (transfer->waiters.empty()) transfer->canceller->cancel();
             break;
         }
     }
-    if (waiter.done) waiter.done(make_error(Code::Cancelled, "given up"));
+    if (waiter.done) waiter.done(make_error(Code::Cancelled, "cancelled"));
 }
 
-void Downloads::run(const std::shared_ptr<Flight>& flight) {
+void Downloads::run(const std::shared_ptr<Transfer>& transfer) {
     for (;;) {
-        const Result<File> result = fetch(*flight);
+        const Result<File> result = fetch(*transfer);
         std::map<uint64_t, Waiter> waiters;
         {
             std::lock_guard lock(mutex_);
             // A new request joined after the download was cancelled, so start again.
-            if (!result && flight->canceller->cancelled() && !stopped_ && !flight->waiters.empty()) {
-                flight->canceller = std::make_unique<http::Canceller>();
+            if (!result && transfer->canceller->cancelled() && !stopped_ && !transfer->waiters.empty()) {
+                transfer->canceller = std::make_unique<http::Canceller>();
                 continue;
             }
-            waiters.swap(flight->waiters);
-            flights_.erase(flight->key);
+            waiters.swap(transfer->waiters);
+            transfers_.erase(transfer->key);
         }
         for (const auto& [number, waiter] : waiters) waiter.done(result);
         return;
     }
 }
 
-Result<Downloads::File> Downloads::fetch(Flight& flight) {
+Result<Downloads::File> Downloads::fetch(Transfer& transfer) {
     DROVER_CHECK(make_dirs(dir_, 0700));  // trusted path: in the agent's state directory
     DROVER_TRY(const auto cache, Directory::open(dir_ + "/"));
-    Version version = Version::load(cache, flight.key, boot_id_);
-    DROVER_TRY(UniqueFd file,
-               cache.exists(flight.key) ? cache.open_file(flight.key, O_RDWR) : cache.create(flight.key, {}));
-    const auto& checksum = flight.wanted.checksum;
+    Version version = Version::load(cache, transfer.key, boot_id_);
+    DROVER_TRY(UniqueFd file, cache.exists(transfer.key) ? cache.open_file(transfer.key, O_RDWR)
+                                                         : cache.create(transfer.key, {}));
+    const auto& checksum = transfer.wanted.checksum;
     const bool has_bytes = ::lseek(file.get(), 0, SEEK_END) > 0;
-    const bool good =
-        version.complete
-            ? checksum || version.came_after(flight.wanted.wanted_since_ns) || is_unchanged(flight, version)
-            : checksum && has_bytes && check_file(file.get(), *checksum).has_value();
+    const bool good = version.complete
+                          ? checksum || version.came_after(transfer.wanted.wanted_since_ns) ||
+                                is_unchanged(transfer, version)
+                          : checksum && has_bytes && check_file(file.get(), *checksum).has_value();
     if (!good) {
         if (version.complete) {  // use a new inode, since others may still be reading the old one
-            DROVER_CHECK(cache.remove(flight.key));
-            DROVER_TRY(file, cache.create(flight.key, {}));
+            DROVER_CHECK(cache.remove(transfer.key));
+            DROVER_TRY(file, cache.create(transfer.key, {}));
             version.complete = false;
             version.text.clear();
         }
-        DROVER_CHECK(go_on(flight, file, version));
+        DROVER_CHECK(resume(transfer, file, version));
     }
-    return finish(flight, std::move(file), version);
+    return finish(transfer, std::move(file), version);
 }
 
-Result<Downloads::File> Downloads::finish(Flight& flight, UniqueFd file, Version& version) {
-    if (!version.complete && flight.wanted.checksum) {
-        if (auto right = check_file(file.get(), *flight.wanted.checksum); !right) {
-            evict(version.cache, flight.key);
+Result<Downloads::File> Downloads::finish(Transfer& transfer, UniqueFd file, Version& version) {
+    if (!version.complete && transfer.wanted.checksum) {
+        if (auto right = check_file(file.get(), *transfer.wanted.checksum); !right) {
+            evict(version.cache, transfer.key);
             return std::move(right).error();
         }
     }
     if (!version.complete) {
         version.complete = true;
         version.save();
-        make_room(version.cache);
+        trim_cache(version.cache);
     }
     ::futimens(file.get(), nullptr);  // for LRU eviction
     return std::make_shared<const UniqueFd>(std::move(file));
 }
 
 // Revalidates the cached file with a conditional request.
-bool Downloads::is_unchanged(Flight& flight, const Version& version) {
+bool Downloads::is_unchanged(Transfer& transfer, const Version& version) {
     if (version.text.empty()) return false;
-    http::Request request = flight.wanted.request();
-    request.canceller = flight.canceller.get();
+    http::Request request = transfer.wanted.request();
+    request.canceller = transfer.canceller.get();
     const bool tag = starts_with(version.text, "\"");
     request.headers.emplace_back(tag ? "If-None-Match" : "If-Modified-Since", version.text);
-    const auto answer = client(flight.wanted.insecure).begin(std::move(request), mono_now() + kAskNs);
-    return answer && (*answer)->status() == 304;
+    const auto response =
+        client(transfer.wanted.insecure).begin(std::move(request), mono_now() + kRevalidateTimeoutNs);
+    return response && (*response)->status() == 304;
 }
 
-Status Downloads::go_on(Flight& flight, const UniqueFd& file, Version& version) {
-    const int64_t deadline = mono_now() + flight.wanted.timeout_ns;
+Status Downloads::resume(Transfer& transfer, const UniqueFd& file, Version& version) {
+    const int64_t deadline = mono_now() + transfer.wanted.timeout_ns;
     for (int tries = 1;; ++tries) {
         std::string saved = version.text;
-        http::DownloadOptions options{.bytes_max = flight.wanted.bytes_max, .deadline = deadline};
-        options.progress = [&](uint64_t here, uint64_t total) {
+        http::DownloadOptions options{.bytes_max = transfer.wanted.bytes_max, .deadline = deadline};
+        options.progress = [&](uint64_t received, uint64_t total) {
             if (version.text != saved) version.save();
             saved = version.text;
             tries = 0;
-            tell(flight, here, total);
+            report_progress(transfer, received, total);
         };
-        http::Request request = flight.wanted.request();
-        request.canceller = flight.canceller.get();
-        Status got = http::download(client(flight.wanted.insecure), std::move(request), file.get(),
+        http::Request request = transfer.wanted.request();
+        request.canceller = transfer.canceller.get();
+        Status got = http::download(client(transfer.wanted.insecure), std::move(request), file.get(),
                                     version.text, options);
         if (got) return {};
         if (version.text != saved) version.save();
         if (got.error().retry() == Retry::No || tries >= kTriesMax || mono_now() > deadline) return got;
-        for (int64_t ms = 0; ms < kPauseMs && !flight.canceller->cancelled(); ms += 50) sys::nap_ms(50);
+        for (int64_t ms = 0; ms < kRetryDelayMs && !transfer.canceller->cancelled(); ms += 50)
+            sys::nap_ms(50);
     }
 }
 
-void Downloads::tell(Flight& flight, uint64_t here, uint64_t total) {
-    if (mono_now() - flight.told_ns < kTellNs) return;
-    flight.told_ns = mono_now();
-    std::vector<Progress> told;
+void Downloads::report_progress(Transfer& transfer, uint64_t received, uint64_t total) {
+    if (mono_now() - transfer.reported_ns < kProgressIntervalNs) return;
+    transfer.reported_ns = mono_now();
+    std::vector<Progress> callbacks;
     {
         std::lock_guard lock(mutex_);
-        for (const auto& [number, waiter] : flight.waiters) told.push_back(waiter.progress);
+        for (const auto& [number, waiter] : transfer.waiters) callbacks.push_back(waiter.progress);
     }
-    for (const auto& progress : told)
-        if (progress) progress(here, total);
+    for (const auto& progress : callbacks)
+        if (progress) progress(received, total);
 }
 
 // Evicts the least recently used files until the cache is within its limit.
-void Downloads::make_room(const Directory& cache) {
-    struct Kept {
+void Downloads::trim_cache(const Directory& cache) {
+    struct CachedFile {
         int64_t used_ns;
         uint64_t bytes;
         std::string name;
     };
-    std::vector<Kept> all;
+    std::vector<CachedFile> all;
     uint64_t bytes = 0;
     std::lock_guard lock(mutex_);
     for (const auto& name : cache.list().value_or(std::vector<std::string>())) {
@@ -249,10 +251,10 @@ void Downloads::make_room(const Directory& cache) {
     struct statvfs disk {};
     if (::fstatvfs(cache.self().fd.get(), &disk) != 0) return;
     const uint64_t limit = (disk.f_bavail * disk.f_frsize + bytes) / kShareOfDisk;
-    std::ranges::sort(all, {}, &Kept::used_ns);
-    for (const Kept& file : all) {
+    std::ranges::sort(all, {}, &CachedFile::used_ns);
+    for (const CachedFile& file : all) {
         if (bytes <= limit) return;
-        if (flights_.contains(file.name)) continue;
+        if (transfers_.contains(file.name)) continue;
         evict(cache, file.name);
         bytes -= file.bytes;
     }

@@ -26,7 +26,7 @@
 namespace drover::agent {
 
 struct Download {
-    std::string what;  // everything that the content depends on: URL, headers and credentials
+    std::string identity;  // everything that the content depends on: URL, headers and credentials
     std::function<http::Request()> request;  // called for each attempt, since signatures expire
     bool insecure = false;                   // skips TLS certificate verification
     std::optional<Checksum> checksum;
@@ -39,7 +39,7 @@ class Downloads {
  public:
     using File = std::shared_ptr<const UniqueFd>;  // shared, so read it with pread()
     using Done = std::function<void(Result<File>)>;
-    using Progress = std::function<void(uint64_t here, uint64_t total)>;  // total is 0 if unknown
+    using Progress = std::function<void(uint64_t received, uint64_t total)>;  // total is 0 if unknown
 
     // Downloads run on `pool`, which must outlive this object.
     Downloads(std::string dir, std::string boot_id, boost::asio::thread_pool& pool);
@@ -58,21 +58,21 @@ class Downloads {
         Progress progress;
         Done done;
     };
-    struct Flight;
+    struct Transfer;
     struct Version;
-    void run(const std::shared_ptr<Flight>& flight);
-    Result<File> fetch(Flight& flight);
-    Result<File> finish(Flight& flight, UniqueFd file, Version& version);
-    Status go_on(Flight& flight, const UniqueFd& file, Version& version);
-    bool is_unchanged(Flight& flight, const Version& version);
-    void tell(Flight& flight, uint64_t here, uint64_t total);
-    void make_room(const Directory& cache);
+    void run(const std::shared_ptr<Transfer>& transfer);
+    Result<File> fetch(Transfer& transfer);
+    Result<File> finish(Transfer& transfer, UniqueFd file, Version& version);
+    Status resume(Transfer& transfer, const UniqueFd& file, Version& version);
+    bool is_unchanged(Transfer& transfer, const Version& version);
+    void report_progress(Transfer& transfer, uint64_t received, uint64_t total);
+    void trim_cache(const Directory& cache);
 
     const std::string dir_, boot_id_;
     boost::asio::thread_pool& pool_;
     const http::Client client_, insecure_;
     std::mutex mutex_;
-    std::map<std::string, std::shared_ptr<Flight>> flights_;  // by cache key
+    std::map<std::string, std::shared_ptr<Transfer>> transfers_;  // by cache key
     uint64_t last_number_ = 0;
     bool stopped_ = false;
 };

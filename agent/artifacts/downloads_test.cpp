@@ -75,7 +75,7 @@ class DownloadsTest : public ::testing::Test {
         pool_.reset();
     }
     static Download of(const std::string& url, const char* sum = nullptr) {
-        Download what{.what = url, .request = [url] { return http::Request{.url = url}; }};
+        Download what{.identity = url, .request = [url] { return http::Request{.url = url}; }};
         if (sum != nullptr) what.checksum = Checksum{"sha256", sum};
         what.timeout_ns = kMinute;
         return what;
@@ -91,7 +91,7 @@ class DownloadsTest : public ::testing::Test {
     std::unique_ptr<Downloads> downloads_;
 };
 
-TEST_F(DownloadsTest, ManyWhoWantAFileCauseOneDownload) {
+TEST_F(DownloadsTest, ConcurrentRequestsShareOneDownload) {
     std::promise<void> all_asked;
     Server server([&, asked = all_asked.get_future().share()](Peer& peer) {
         peer.read_request();
@@ -105,7 +105,7 @@ TEST_F(DownloadsTest, ManyWhoWantAFileCauseOneDownload) {
     EXPECT_EQ(server.connections(), 1);
 }
 
-TEST_F(DownloadsTest, TheNextAgentGoesOnWhereThisOneWasEnded) {
+TEST_F(DownloadsTest, ResumesAfterAnAgentRestart) {
     std::promise<void> half_there;
     std::string second;
     Server server([&](Peer& peer) {
@@ -128,7 +128,7 @@ TEST_F(DownloadsTest, TheNextAgentGoesOnWhereThisOneWasEnded) {
     EXPECT_NE(second.find("Range: bytes=1-"), std::string::npos) << second;
 }
 
-TEST_F(DownloadsTest, WhatHasAChecksumIsKeptAndAskedForOnce) {
+TEST_F(DownloadsTest, AFileWithAChecksumIsDownloadedOnce) {
     Server server([](Peer& peer) {
         while (!peer.read_request().empty()) peer.answer("abc");
     });
@@ -141,7 +141,7 @@ TEST_F(DownloadsTest, WhatHasAChecksumIsKeptAndAskedForOnce) {
     EXPECT_EQ(server.connections(), 1);
 }
 
-TEST_F(DownloadsTest, WithoutOneTheServerSaysWhetherItIsTheSame) {
+TEST_F(DownloadsTest, AFileWithoutAChecksumIsRevalidated) {
     std::string version = "\"1\"", asked;
     Server server([&](Peer& peer) {
         for (std::string request; !(request = peer.read_request()).empty();) {
@@ -161,7 +161,7 @@ TEST_F(DownloadsTest, WithoutOneTheServerSaysWhetherItIsTheSame) {
 
 // Of many allocations that arrive together, the last requests the file after the download has finished. The
 // server sends no ETag.
-TEST_F(DownloadsTest, WhoHasWaitedSinceBeforeItCameSharesIt) {
+TEST_F(DownloadsTest, ATaskThatWasAlreadyWaitingSkipsRevalidation) {
     std::atomic<int> sent = 0;
     Server server([&](Peer& peer) {
         while (!peer.read_request().empty()) {
@@ -179,18 +179,18 @@ TEST_F(DownloadsTest, WhoHasWaitedSinceBeforeItCameSharesIt) {
     EXPECT_EQ(sent, 2);
 }
 
-TEST_F(DownloadsTest, AWrongChecksumIsSaidAndNothingIsKept) {
+TEST_F(DownloadsTest, AChecksumMismatchIsReportedAndNotCached) {
     Server server([](Peer& peer) {
         while (!peer.read_request().empty()) peer.answer("abd");
     });
     const std::string answer = fetch(of(server.url(), kAbcSum));
-    EXPECT_TRUE(starts_with(answer, "the file has another checksum: expected sha256:ba78")) << answer;
+    EXPECT_TRUE(starts_with(answer, "checksum mismatch: expected sha256:ba78")) << answer;
     EXPECT_EQ(list_dir(dir_ + "/kept")->size(), 0u);
 }
 
-TEST_F(DownloadsTest, EndsWhenNobodyWaitsAnyMoreAndNotBefore) {
-    std::promise<void> begun, go_on;
-    Server server([&, wait = go_on.get_future().share()](Peer& peer) {
+TEST_F(DownloadsTest, AbortsOnlyWhenTheLastRequestIsCancelled) {
+    std::promise<void> begun, resume;
+    Server server([&, wait = resume.get_future().share()](Peer& peer) {
         peer.read_request();
         begun.set_value();
         wait.wait();
@@ -201,8 +201,8 @@ TEST_F(DownloadsTest, EndsWhenNobodyWaitsAnyMoreAndNotBefore) {
     downloads_->get(of(server.url()), nullptr, second.done());
     begun.get_future().wait();
     downloads_->cancel(one);
-    EXPECT_EQ(first.answer(), "given up");
-    go_on.set_value();
+    EXPECT_EQ(first.answer(), "cancelled");
+    resume.set_value();
     EXPECT_EQ(second.answer(), "abc");
 
     std::promise<void> gone;
@@ -215,7 +215,7 @@ TEST_F(DownloadsTest, EndsWhenNobodyWaitsAnyMoreAndNotBefore) {
     const uint64_t number = downloads_->get(of(silent.url()), nullptr, only.done());
     EXPECT_TRUE(test_support::eventually([&] { return silent.connections() != 0; }));
     downloads_->cancel(number);
-    EXPECT_EQ(only.answer(), "given up");
+    EXPECT_EQ(only.answer(), "cancelled");
     gone.get_future().wait();
 }
 

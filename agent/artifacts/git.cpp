@@ -40,13 +40,13 @@ std::string without_password(const std::string& text, const std::string& url) {
 
 }  // namespace
 
-Result<Directory> clone_repository(const Source& source, const Staging& staging, Confined where,
+Result<Directory> clone_repository(const Source& source, const Staging& staging, Sandbox where,
                                    bool insecure) {
     const std::string ref = source.parameter("ref"), depth = source.parameter("depth");
     if (starts_with(ref, "-"))
-        return make_error(Code::InvalidArgument, "ref \"{}\" is no name of a branch, tag or commit", ref);
+        return make_error(Code::InvalidArgument, "ref \"{}\" is not a valid branch, tag or commit", ref);
     if (!depth.empty() && parse_uint(depth).value_or(0) == 0)
-        return make_error(Code::InvalidArgument, "depth \"{}\" is no number above 0", depth);
+        return make_error(Code::InvalidArgument, "depth \"{}\" is not a positive integer", depth);
     DROVER_TRY(const std::string home, staging.make_dir("home"));
     DROVER_TRY(const std::string ssh, ssh_command(source, staging));
     auto& environment = where.environment;

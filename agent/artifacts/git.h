@@ -11,7 +11,7 @@
 namespace drover::agent {
 
 // Clones into the staging directory, running git in the sandbox `where`, and returns the work tree. Blocks.
-Result<Directory> clone_repository(const Source& source, const Staging& staging, Confined where,
+Result<Directory> clone_repository(const Source& source, const Staging& staging, Sandbox where,
                                    bool insecure);
 
 }  // namespace drover::agent

@@ -16,7 +16,7 @@ namespace {
 // Root is about to change the entry's owner, so it must not be a hard link to another user's file.
 Status check_staged_owner(const Directory& root, const Directory::Entry& entry, const std::string& path) {
     if (entry.owner.uid == root.self().owner.uid || entry.owner.uid == ::geteuid()) return {};
-    return make_error(Code::PermissionDenied, "\"{}\" belongs to somebody else", visible(path));
+    return make_error(Code::PermissionDenied, "\"{}\" is owned by another user", visible(path));
 }
 
 Status check_staged(const Directory& root, const Directory& dir, const std::string& prefix, size_t depth) {
@@ -118,10 +118,11 @@ Status place_directory(const Directory& from, const Placement& to) {
 Status place_file(const Directory& from, const std::string& path, const Placement& to) {
     const size_t slash = to.path.rfind('/');
     if (slash == std::string::npos)
-        return make_error(Code::InvalidArgument,
-                          "destination \"{}\" is a directory, and a file is to be there", to.path);
+        return make_error(Code::InvalidArgument, "destination \"{}\" is a directory, expected a file path",
+                          to.path);
     DROVER_TRY(const auto entry, from.find(path));
-    if (!S_ISREG(entry.mode)) return make_error(Code::FailedPrecondition, "\"{}\" is no file", visible(path));
+    if (!S_ISREG(entry.mode))
+        return make_error(Code::FailedPrecondition, "\"{}\" is not a regular file", visible(path));
     DROVER_CHECK(check_staged_owner(from, entry, path));
     const Mover mover(to);
     DROVER_TRY(const auto place, mover.open_destination(to.path.substr(0, slash)));

@@ -53,7 +53,7 @@ class PlaceTest : public ::testing::Test {
     Placement to_;
 };
 
-TEST_F(PlaceTest, NewFilesJoinThoseThatAreThere) {
+TEST_F(PlaceTest, MergesIntoAnExistingDirectory) {
     ASSERT_TRUE(make_dirs(dir_ + "/alloc/web/local/app/bin", 0755));
     ASSERT_TRUE(write_file(dir_ + "/alloc/web/local/app/bin/run", "old"));
     ASSERT_TRUE(write_file(dir_ + "/alloc/web/local/app/bin/kept", "kept"));
@@ -66,7 +66,7 @@ TEST_F(PlaceTest, NewFilesJoinThoseThatAreThere) {
     EXPECT_EQ(st.st_mode & 07777, 0750u);
 }
 
-TEST_F(PlaceTest, BelongsToTheTaskWhenThatIsWanted) {
+TEST_F(PlaceTest, ChownsToTheTaskUser) {
     if (::geteuid() != 0) GTEST_SKIP() << "needs root";
     to_.owner = Owner{1234, 1235};
     fs::create_hard_link(from_ + "/bin/run", from_ + "/same");
@@ -165,7 +165,7 @@ TEST_F(PlaceTest, TheDestinationMayHaveLinksButNoneThatLeadsElsewhere) {
     EXPECT_TRUE(fs::is_empty(dir_ + "/alloc/other"));
 }
 
-TEST_F(PlaceTest, AFileTakesThePlaceOfAnother) {
+TEST_F(PlaceTest, PlacesAFileButNotOverADirectory) {
     to_.path = "web/local/conf/app.ini";
     ASSERT_TRUE(place_file(source(), "bin/run", to_));
     EXPECT_EQ(there("conf/app.ini"), "new");

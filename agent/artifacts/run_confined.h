@@ -10,7 +10,7 @@
 
 namespace drover::agent {
 
-struct Confined {
+struct Sandbox {
     std::string program;  // path of drover-confined
     std::string dir;      // working directory, and the only writable one
     uint32_t user = 0;    // UID to run as; 0 keeps the UID of a non-root agent
@@ -21,6 +21,6 @@ struct Confined {
 
 // `input` becomes the program's stdin (-1 for /dev/null). A failure returns its last line of output. Any
 // child processes are killed.
-Status run_confined(const Confined& where, std::vector<std::string> arguments, int input = -1);
+Status run_confined(const Sandbox& where, std::vector<std::string> arguments, int input = -1);
 
 }  // namespace drover::agent

@@ -41,7 +41,7 @@ class RunConfinedTest : public ::testing::Test {
     std::string dir_;
     UserPool users_{80'000, 80'100};
     std::optional<Staging> staging_;
-    Confined where_;
+    Sandbox where_;
 };
 
 TEST_F(RunConfinedTest, WritesIntoItsDirectoryAlone) {
@@ -53,7 +53,7 @@ TEST_F(RunConfinedTest, WritesIntoItsDirectoryAlone) {
     EXPECT_FALSE(path_exists(dir_ + "/open/x"));
 }
 
-TEST_F(RunConfinedTest, IsNobodyWithoutRights) {
+TEST_F(RunConfinedTest, RunsAsNobodyWithoutPrivileges) {
     if (::geteuid() != 0) GTEST_SKIP() << "needs root";
     EXPECT_EQ(shell("grep -q 'CapPrm:.0*$' /proc/self/status && grep -q 'NoNewPrivs:.1' /proc/self/status"),
               "ok");
@@ -67,11 +67,11 @@ TEST_F(RunConfinedTest, IsNobodyWithoutRights) {
 TEST_F(RunConfinedTest, LeavesNothingBehind) {
     EXPECT_EQ(shell("echo first >&2; echo fatal: why >&2; echo hint >&2; exit 3"), "fatal: why");
     where_.timeout_ns = 300 * kMillisecond;
-    EXPECT_EQ(shell("sleep 1000 & sleep 1000"), "no end after 300ms");
+    EXPECT_EQ(shell("sleep 1000 & sleep 1000"), "timed out after 300ms");
     http::Canceller canceller;
     canceller.cancel();
     where_.canceller = &canceller;
-    EXPECT_EQ(shell("sleep 1000"), "given up");
+    EXPECT_EQ(shell("sleep 1000"), "cancelled");
 }
 
 }  // namespace

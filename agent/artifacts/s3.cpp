@@ -12,13 +12,13 @@
 namespace drover::agent {
 namespace {
 
-constexpr const char* kFirstRegion = "us-east-1";  // for host names without a region
+constexpr const char* kDefaultRegion = "us-east-1";  // for host names without a region
 
 // The parts of an AWS host name, such as "bucket.s3.eu-west-1.amazonaws.com" or "s3-eu-west-1.amazonaws.com".
 struct AmazonHost {
     bool amazon = false;
     bool has_bucket = false;
-    std::string region = kFirstRegion;
+    std::string region = kDefaultRegion;
 };
 
 AmazonHost read_host(const std::string& host) {
@@ -54,7 +54,7 @@ bool is_flat(std::string_view xml) {
     return depth <= kDepthMax;
 }
 
-http::Request signed_get(const S3Place& place, AwsRequest request, int64_t now_ns) {
+http::Request signed_get(const S3Location& place, AwsRequest request, int64_t now_ns) {
     request.host = place.host;
     http::Request out{.url = place.origin + aws_target(request)};
     if (!place.keys.id.empty()) out.headers = aws_signature(request, place.keys, place.region, now_ns);
@@ -63,15 +63,15 @@ http::Request signed_get(const S3Place& place, AwsRequest request, int64_t now_n
 
 }  // namespace
 
-Result<S3Place> parse_s3(const Source& source, const std::map<std::string, std::string>& environment) {
+Result<S3Location> parse_s3(const Source& source, const std::map<std::string, std::string>& environment) {
     DROVER_TRY(const http::Url url, http::parse_url(source.url));
-    S3Place place;
+    S3Location place;
     place.host = url.authority();
     place.origin = fmt::format("{}://{}", url.tls ? "https" : "http", place.host);
     const std::string escaped = url.target.substr(0, url.target.find('?'));
     const auto path = percent_decode(escaped);
     if (!path)
-        return make_error(Code::InvalidArgument, "in \"{}\", two digits are expected behind %", escaped);
+        return make_error(Code::InvalidArgument, "in \"{}\", % must be followed by two hex digits", escaped);
     const AmazonHost host = read_host(url.host);
     place.region = host.region;
     place.key = path->substr(1);
@@ -85,7 +85,7 @@ Result<S3Place> parse_s3(const Source& source, const std::map<std::string, std::
     place.version = source.parameter("version");
     if (!source.parameter("aws_profile").empty())
         return make_error(Code::Unimplemented,
-                          "aws_profile is not known here: write aws_access_key_id and aws_access_key_secret");
+                          "aws_profile is not supported: set aws_access_key_id and aws_access_key_secret");
     place.keys = {source.parameter("aws_access_key_id"), source.parameter("aws_access_key_secret"),
                   source.parameter("aws_access_token")};
     if (!place.keys.id.empty()) return place;
@@ -97,13 +97,13 @@ Result<S3Place> parse_s3(const Source& source, const std::map<std::string, std::
     return place;
 }
 
-http::Request s3_get(const S3Place& place, const std::string& key, int64_t now_ns) {
+http::Request s3_get(const S3Location& place, const std::string& key, int64_t now_ns) {
     AwsRequest request{.path = place.bucket.empty() ? "/" + key : fmt::format("/{}/{}", place.bucket, key)};
     if (!place.version.empty()) request.query.emplace_back("versionId", place.version);
     return signed_get(place, std::move(request), now_ns);
 }
 
-http::Request s3_list(const S3Place& place, const std::string& token, int64_t now_ns) {
+http::Request s3_list(const S3Location& place, const std::string& token, int64_t now_ns) {
     AwsRequest request{.path = "/" + place.bucket};
     const bool whole = place.key.empty() || ends_with(place.key, "/");
     request.query = {{"list-type", "2"}, {"prefix", whole ? place.key : place.key + "/"}};

@@ -14,7 +14,7 @@
 namespace drover::agent {
 
 // One object, or all objects with the prefix "<key>/".
-struct S3Place {
+struct S3Location {
     std::string origin;  // "https://s3.eu-west-1.amazonaws.com"
     std::string host;    // "s3.eu-west-1.amazonaws.com"
     std::string bucket;  // empty if the host name includes the bucket
@@ -25,12 +25,12 @@ struct S3Place {
 };
 
 // Credentials in the source take precedence over AWS_ACCESS_KEY_ID and related variables in `environment`.
-Result<S3Place> parse_s3(const Source& source, const std::map<std::string, std::string>& environment);
+Result<S3Location> parse_s3(const Source& source, const std::map<std::string, std::string>& environment);
 
 // Builds a signed GetObject request.
-http::Request s3_get(const S3Place& place, const std::string& key, int64_t now_ns);
+http::Request s3_get(const S3Location& place, const std::string& key, int64_t now_ns);
 // Builds a request that lists one page of objects under the key. `token` comes from the previous page.
-http::Request s3_list(const S3Place& place, const std::string& token, int64_t now_ns);
+http::Request s3_list(const S3Location& place, const std::string& token, int64_t now_ns);
 
 struct S3Page {
     std::vector<std::string> keys;

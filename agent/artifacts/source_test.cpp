@@ -58,7 +58,7 @@ TEST(ArtifactSource, Buckets) {
               "s3 http://127.0.0.1:9000/b/k k aws_access_key_id=i aws_access_key_secret=s region=x");
 }
 
-TEST(ArtifactSource, WhatIsRefusedIsNamed) {
+TEST(ArtifactSource, ErrorsExplainTheRejection) {
     const std::string expected = ": expected an address that begins with http://, https://, git:: or s3::";
     EXPECT_EQ(meaning("/etc/passwd"), "a path cannot be fetched" + expected);
     EXPECT_EQ(meaning("file:///etc/passwd"), "file:// cannot be fetched" + expected);

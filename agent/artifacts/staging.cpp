@@ -52,7 +52,7 @@ Result<std::string> Staging::write(const std::string& name, std::string_view byt
     return join_path(dir(), name);
 }
 
-Result<std::string> pick(const Directory& dir, const std::string& pattern) {
+Result<std::string> match_path(const Directory& dir, const std::string& pattern) {
     std::string at;
     for (const std::string& part : split(pattern, '/')) {
         if (part.empty() || part == ".") continue;

@@ -38,7 +38,7 @@ class Staging {
 
 // The path of the one entry below `dir` that matches the pattern ("a/b", "app-*/bin"); empty if the pattern
 // is. Follows no link.
-Result<std::string> pick(const Directory& dir, const std::string& pattern);
+Result<std::string> match_path(const Directory& dir, const std::string& pattern);
 // The name of the directory's only entry, which must be a file.
 Result<std::string> only_file(const Directory& dir);
 

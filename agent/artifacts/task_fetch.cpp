@@ -18,7 +18,7 @@
 namespace drover::agent {
 namespace {
 
-constexpr size_t kAtOnce = 3;  // concurrent artifacts per task
+constexpr size_t kConcurrentMax = 3;  // concurrent artifacts per task
 constexpr uint64_t kSumsBytesMax = 4u << 20;
 constexpr uint64_t kListBytesMax = 16u << 20;
 constexpr size_t kObjectsMax = 100'000;
@@ -36,9 +36,9 @@ uint64_t file_limit(const agentconfig::Artifact& config) {
     return found == 0 ? UINT64_MAX : found;
 }
 
-std::string progress_text(const std::string& name, uint64_t here, uint64_t total) {
-    if (total == 0) return fmt::format("{}: {} MB", name, here / kMegabyte);
-    return fmt::format("{}: {} of {} MB", name, here / kMegabyte, (total + kMegabyte - 1) / kMegabyte);
+std::string progress_text(const std::string& name, uint64_t received, uint64_t total) {
+    if (total == 0) return fmt::format("{}: {} MB", name, received / kMegabyte);
+    return fmt::format("{}: {} of {} MB", name, received / kMegabyte, (total + kMegabyte - 1) / kMegabyte);
 }
 
 http::Request web_request(const std::string& url, const Artifact& artifact) {
@@ -51,12 +51,12 @@ http::Request web_request(const std::string& url, const Artifact& artifact) {
 
 // ---- scheduling and cancellation
 
-void TaskFetch::go_on() {
+void TaskFetch::start_next() {
     std::function<void(Status)> done;
     Status status;
     {
         std::lock_guard lock(mutex_);
-        while (!error_ && running_ < kAtOnce && next_ < wanted_.artifacts.size()) {
+        while (!error_ && running_ < kConcurrentMax && next_ < wanted_.artifacts.size()) {
             const size_t number = next_++;
             if (wanted_.placed.contains(number)) continue;
             ++running_;
@@ -78,19 +78,19 @@ void TaskFetch::end(size_t number, Status status) {
         first = !status && !error_;
         if (first) error_ = std::move(status).error().context(wanted_.artifacts[number].name);
     }
-    if (first) give_up();
-    go_on();
+    if (first) abort_transfers();
+    start_next();
 }
 
 void TaskFetch::cancel() {
     {
         std::lock_guard lock(mutex_);
-        if (!error_) error_ = make_error(Code::Cancelled, "given up");
+        if (!error_) error_ = make_error(Code::Cancelled, "cancelled");
     }
-    give_up();
+    abort_transfers();
 }
 
-void TaskFetch::give_up() {
+void TaskFetch::abort_transfers() {
     canceller_.cancel();
     std::set<uint64_t> downloads;
     {
@@ -109,7 +109,7 @@ void TaskFetch::begin(size_t number) {
     Status begun;
     switch (source->kind) {
         case Source::Kind::Git:
-            return end(number, take_repository(artifact, *source));
+            return end(number, install_repository(artifact, *source));
         case Source::Kind::Http:
             begun = begin_file(number, *source);
             break;
@@ -123,8 +123,8 @@ void TaskFetch::begin(size_t number) {
 Status TaskFetch::begin_file(size_t number, const Source& source) {
     const Artifact& artifact = wanted_.artifacts[number];
     const auto& config = agent_.client_.artifact();
-    Download what{.what = source.url};
-    for (const auto& [name, value] : artifact.headers) what.what += fmt::format("\n{}: {}", name, value);
+    Download what{.identity = source.url};
+    for (const auto& [name, value] : artifact.headers) what.identity += fmt::format("\n{}: {}", name, value);
     what.request = [url = source.url, artifact] { return web_request(url, artifact); };
     what.bytes_max = file_limit(config);
     what.timeout_ns = config.http_read_timeout();
@@ -136,14 +136,14 @@ Status TaskFetch::begin_file(size_t number, const Source& source) {
 
 Status TaskFetch::begin_object(size_t number, const Source& source) {
     const Artifact& artifact = wanted_.artifacts[number];
-    DROVER_TRY(const S3Place place, parse_s3(source, agent_.environment_));
+    DROVER_TRY(const S3Location place, parse_s3(source, agent_.environment_));
     const auto as_folder = [self = shared_from_this(), number, source, place] {
-        self->end(number, self->take_objects(self->wanted_.artifacts[number], source, place));
+        self->end(number, self->install_objects(self->wanted_.artifacts[number], source, place));
     };
     if (place.key.empty() || ends_with(place.key, "/")) return as_folder(), Status();
     const auto& config = agent_.client_.artifact();
-    Download what{
-        .what = fmt::format("s3 {} {} {} {}", source.url, place.version, place.keys.id, place.keys.secret)};
+    Download what{.identity = fmt::format("s3 {} {} {} {}", source.url, place.version, place.keys.id,
+                                          place.keys.secret)};
     what.request = [place] { return s3_get(place, place.key, unix_now()); };
     what.bytes_max = file_limit(config);
     what.timeout_ns = config.s3_timeout();
@@ -163,24 +163,24 @@ void TaskFetch::download(size_t number, const Source& source, Download what,
                          std::function<void(Error)> failed) {
     what.insecure = wanted_.artifacts[number].insecure;
     const auto self = shared_from_this();
-    const auto tell = [self, name = source.name](uint64_t here, uint64_t total) {
-        self->wanted_.on_progress(progress_text(name, here, total));
+    const auto report_progress = [self, name = source.name](uint64_t received, uint64_t total) {
+        self->wanted_.on_progress(progress_text(name, received, total));
     };
     const auto done = [self, number, source, failed = std::move(failed)](Result<Downloads::File> file) {
         if (!file) return failed(std::move(file).error());
         run_on(*self->agent_.unpacking_, [self, number, source, file = *file] {
-            self->end(number, self->take_file(self->wanted_.artifacts[number], source, *file));
+            self->end(number, self->install_file(self->wanted_.artifacts[number], source, *file));
         });
     };
     what.wanted_since_ns = wanted_.since_ns;
-    const uint64_t id = agent_.downloads_->get(std::move(what), tell, done);
-    bool given_up = false;
+    const uint64_t id = agent_.downloads_->get(std::move(what), report_progress, done);
+    bool aborted = false;
     {
         std::lock_guard lock(mutex_);
         downloads_.insert(id);
-        given_up = error_.has_value();
+        aborted = error_.has_value();
     }
-    if (given_up) agent_.downloads_->cancel(id);
+    if (aborted) agent_.downloads_->cancel(id);
 }
 
 Result<std::optional<Checksum>> TaskFetch::checksum_of(const Artifact& artifact, const Source& source) {
@@ -192,13 +192,13 @@ Result<std::optional<Checksum>> TaskFetch::checksum_of(const Artifact& artifact,
     }
     http::Request request = web_request(source.checksum.substr(kFile.size()), artifact);
     request.canceller = &canceller_;
-    DROVER_TRY(const auto answer, agent_.downloads_->client(artifact.insecure)
-                                      .call(std::move(request), kCallNs, kSumsBytesMax)
-                                      .context("the file of checksums"));
-    if (answer.status != 200)
-        return Error(Code::Unavailable,
-                     fmt::format("the file of checksums: bad response code: {}", answer.status), Retry::Yes);
-    DROVER_TRY(Checksum sum, find_checksum(answer.body, source.name));
+    DROVER_TRY(const auto response, agent_.downloads_->client(artifact.insecure)
+                                        .call(std::move(request), kCallNs, kSumsBytesMax)
+                                        .context("checksum file"));
+    if (response.status != 200)
+        return Error(Code::Unavailable, fmt::format("checksum file: bad response code: {}", response.status),
+                     Retry::Yes);
+    DROVER_TRY(Checksum sum, find_checksum(response.body, source.name));
     return std::optional(std::move(sum));
 }
 
@@ -206,19 +206,18 @@ Result<Staging> TaskFetch::make_staging() const {
     return Staging::make(agent_.staging_root_, agent_.users_);
 }
 
-Confined TaskFetch::confined(const Staging& staging, int64_t timeout_ns) {
-    Confined out{.program = agent_.program_, .dir = staging.dir(), .user = staging.user()};
+Sandbox TaskFetch::confined(const Staging& staging, int64_t timeout_ns) {
+    Sandbox out{.program = agent_.program_, .dir = staging.dir(), .user = staging.user()};
     for (const auto& [name, value] : agent_.environment_) out.environment.push_back(name + "=" + value);
     out.timeout_ns = timeout_ns;
     out.canceller = &canceller_;
     return out;
 }
 
-Status TaskFetch::take_file(const Artifact& artifact, const Source& source, const UniqueFd& file) {
+Status TaskFetch::install_file(const Artifact& artifact, const Source& source, const UniqueFd& file) {
     DROVER_TRY(const Staging staging, make_staging());
     if (source.name.empty() && artifact.mode != "file")
-        return make_error(Code::InvalidArgument,
-                          "the address names no file: write one into options, as filename");
+        return make_error(Code::InvalidArgument, "the URL has no file name: set filename in options");
     const std::string name = source.name.empty() ? "file" : source.name;
     if (source.format.empty()) {
         DROVER_CHECK(copy_to_new_file(file.get(), staging.directory(), name, {.mode = 0644}));
@@ -226,7 +225,7 @@ Status TaskFetch::take_file(const Artifact& artifact, const Source& source, cons
     }
     // trusted path: reopens a descriptor, for a file offset of its own
     const UniqueFd archive(::open(fmt::format("/proc/self/fd/{}", file.get()).c_str(), O_RDONLY | O_CLOEXEC));
-    if (!archive) return Error::from_errno("open what was downloaded");
+    if (!archive) return Error::from_errno("open the downloaded file");
     const auto& config = agent_.client_.artifact();
     const auto unpacked = run_confined(
         confined(staging, kUnpackNs),
@@ -238,7 +237,7 @@ Status TaskFetch::take_file(const Artifact& artifact, const Source& source, cons
     return put(artifact, staging.directory(), source.folder);
 }
 
-Status TaskFetch::take_objects(const Artifact& artifact, const Source& source, const S3Place& place) {
+Status TaskFetch::install_objects(const Artifact& artifact, const Source& source, const S3Location& place) {
     DROVER_TRY(const Staging staging, make_staging());
     const auto& client = agent_.downloads_->client(artifact.insecure);
     const auto& config = agent_.client_.artifact();
@@ -250,10 +249,11 @@ Status TaskFetch::take_objects(const Artifact& artifact, const Source& source, c
     do {
         http::Request request = s3_list(place, token, unix_now());
         request.canceller = &canceller_;
-        DROVER_TRY(const auto answer, client.call(std::move(request), kCallNs, kListBytesMax));
-        if (answer.status != 200)
-            return Error(Code::Unavailable, fmt::format("bad response code: {}", answer.status), Retry::Yes);
-        DROVER_TRY(const S3Page page, parse_s3_page(answer.body));
+        DROVER_TRY(const auto response, client.call(std::move(request), kCallNs, kListBytesMax));
+        if (response.status != 200)
+            return Error(Code::Unavailable, fmt::format("bad response code: {}", response.status),
+                         Retry::Yes);
+        DROVER_TRY(const S3Page page, parse_s3_page(response.body));
         for (const std::string& key : page.keys) {
             if (ends_with(key, "/") || key.size() <= prefix) continue;
             if (++count > kObjectsMax)
@@ -280,7 +280,7 @@ Status TaskFetch::take_objects(const Artifact& artifact, const Source& source, c
     return put(artifact, staging.directory(), source.folder);
 }
 
-Status TaskFetch::take_repository(const Artifact& artifact, const Source& source) {
+Status TaskFetch::install_repository(const Artifact& artifact, const Source& source) {
     if (!source.checksum.empty())
         return make_error(Code::InvalidArgument, "a repository has no checksum: name a commit in ref");
     DROVER_TRY(const Staging staging, make_staging());
@@ -300,7 +300,7 @@ Status TaskFetch::take_repository(const Artifact& artifact, const Source& source
 Status TaskFetch::put(const Artifact& artifact, const Directory& staged, const std::string& pattern) const {
     Placement to{.alloc_dir = wanted_.alloc_dir, .path = artifact.path};
     if (artifact.chown) to.owner = wanted_.owner;
-    DROVER_TRY(const std::string path, pick(staged, pattern));
+    DROVER_TRY(const std::string path, match_path(staged, pattern));
     DROVER_TRY(auto entry, staged.find(path));
     if (!S_ISDIR(entry.mode)) {
         if (artifact.mode != "file") to.path += "/" + path.substr(path.rfind('/') + 1);

@@ -19,7 +19,7 @@ class TaskFetch final : public ArtifactFetch, public std::enable_shared_from_thi
     TaskFetch(Artifacts& agent, TaskArtifacts wanted, std::function<void(Status)> done)
         : agent_(agent), wanted_(std::move(wanted)), done_(std::move(done)) {}
 
-    void go_on();  // starts artifacts up to the concurrency limit
+    void start_next();  // starts artifacts up to the concurrency limit
     void cancel() override;
 
  private:
@@ -28,17 +28,17 @@ class TaskFetch final : public ArtifactFetch, public std::enable_shared_from_thi
     Status begin_file(size_t number, const Source& source);
     Status begin_object(size_t number, const Source& source);
     void download(size_t number, const Source& source, Download what, std::function<void(Error)> failed);
-    Status take_file(const Artifact& artifact, const Source& source, const UniqueFd& file);
-    Status take_objects(const Artifact& artifact, const Source& source, const S3Place& place);
-    Status take_repository(const Artifact& artifact, const Source& source);
+    Status install_file(const Artifact& artifact, const Source& source, const UniqueFd& file);
+    Status install_objects(const Artifact& artifact, const Source& source, const S3Location& place);
+    Status install_repository(const Artifact& artifact, const Source& source);
     void end(size_t number, Status status);
 
     // Places the part of `staged` that the pattern selects.
     Status put(const Artifact& artifact, const Directory& staged, const std::string& pattern) const;
     Result<std::optional<Checksum>> checksum_of(const Artifact& artifact, const Source& source);
     Result<Staging> make_staging() const;
-    Confined confined(const Staging& staging, int64_t timeout_ns);
-    void give_up();
+    Sandbox confined(const Staging& staging, int64_t timeout_ns);
+    void abort_transfers();
 
     Artifacts& agent_;
     const TaskArtifacts wanted_;

@@ -12,9 +12,9 @@ namespace {
 
 constexpr int64_t kFirstWithinNs = kSecond;
 // Runs are aligned to this grid, so that one wakeup serves several checks. This halves the CPU cost.
-constexpr int64_t kMarkNs = 100 * kMillisecond;
+constexpr int64_t kGridNs = 100 * kMillisecond;
 
-int64_t own_moment(const Check& check, int64_t within_ns) {
+int64_t offset_of(const Check& check, int64_t within_ns) {
     return static_cast<int64_t>(std::hash<std::string>()(check.id) %
                                 static_cast<uint64_t>(std::max<int64_t>(1, within_ns)));
 }
@@ -33,7 +33,7 @@ std::string_view check_status_text(CheckStatus status) {
     return "critical";
 }
 
-CheckJudge::CheckJudge(const Check& check)
+CheckThresholds::CheckThresholds(const Check& check)
     : successes_wanted_(check.success_before_passing),
       failures_until_warning_(check.failures_before_warning > 0 ? check.failures_before_warning
                                                                 : check.failures_before_critical),
@@ -42,7 +42,7 @@ CheckJudge::CheckJudge(const Check& check)
       failures_(check.initial_status ? 0 : failures_until_critical_),
       status_(check.initial_status.value_or(CheckStatus::Critical)) {}
 
-CheckStatus CheckJudge::judge(CheckStatus found) {
+CheckStatus CheckThresholds::record(CheckStatus found) {
     if (found == CheckStatus::Critical) {
         successes_ = 0;
         ++failures_;
@@ -59,13 +59,13 @@ CheckStatus CheckJudge::judge(CheckStatus found) {
 }
 
 int64_t first_run(const Check& check, int64_t now_ns) {
-    return now_ns + own_moment(check, std::min(check.interval_ns, kFirstWithinNs));
+    return now_ns + offset_of(check, std::min(check.interval_ns, kFirstWithinNs));
 }
 
 int64_t next_run(const Check& check, int64_t begun_ns, int64_t now_ns) {
     const int64_t interval = std::max<int64_t>(1, check.interval_ns);
     const int64_t earliest = std::max(begun_ns + interval / 2, now_ns);
-    const int64_t moment = own_moment(check, interval) / kMarkNs * kMarkNs;
+    const int64_t moment = offset_of(check, interval) / kGridNs * kGridNs;
     return earliest - (earliest - moment) % interval + interval;
 }
 

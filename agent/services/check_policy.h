@@ -7,12 +7,12 @@
 
 namespace drover::agent {
 
-class CheckJudge {
+class CheckThresholds {
  public:
-    explicit CheckJudge(const Check& check);
+    explicit CheckThresholds(const Check& check);
 
     // Records the result of one run and returns the check's new status.
-    CheckStatus judge(CheckStatus found);
+    CheckStatus record(CheckStatus found);
 
  private:
     const int64_t successes_wanted_, failures_until_warning_, failures_until_critical_;

@@ -9,33 +9,34 @@ namespace drover::agent {
 namespace {
 
 // Maps a sequence of results to the status after each, as the letters p(assing), w(arning) and c(ritical).
-std::string judged(const Check& check, std::string_view found) {
-    CheckJudge judge(check);
+std::string statuses(const Check& check, std::string_view found) {
+    CheckThresholds thresholds(check);
     std::string out;
     for (char c : found)
-        out += check_status_text(judge.judge(c == 'p'   ? CheckStatus::Passing
-                                             : c == 'w' ? CheckStatus::Warning
-                                                        : CheckStatus::Critical))[0];
+        out += check_status_text(thresholds.record(c == 'p'   ? CheckStatus::Passing
+                                                   : c == 'w' ? CheckStatus::Warning
+                                                              : CheckStatus::Critical))[0];
     return out;
 }
 
-TEST(CheckJudge, EachRunCountsUnlessTheJobWantsSeveral) {
-    EXPECT_EQ(judged({}, "pcwpc"), "pcwpc");
-    EXPECT_EQ(judged({.success_before_passing = 3}, "pcpppcppcppp"), "pcccpccccccp");
+TEST(CheckThresholds, SuccessBeforePassing) {
+    EXPECT_EQ(statuses({}, "pcwpc"), "pcwpc");
+    EXPECT_EQ(statuses({.success_before_passing = 3}, "pcpppcppcppp"), "pcccpccccccp");
 }
 
-TEST(CheckJudge, FailuresBeforeCritical) {
-    EXPECT_EQ(judged({.failures_before_critical = 3}, "pccpccc"), "ppppppc");
-    EXPECT_EQ(judged({.failures_before_warning = 2, .failures_before_critical = 3}, "pccc"), "ppwc");
+TEST(CheckThresholds, FailuresBeforeCritical) {
+    EXPECT_EQ(statuses({.failures_before_critical = 3}, "pccpccc"), "ppppppc");
+    EXPECT_EQ(statuses({.failures_before_warning = 2, .failures_before_critical = 3}, "pccc"), "ppwc");
 }
 
-TEST(CheckJudge, TheFirstRunCountsAtOnceWhereNothingIsKnown) {
-    EXPECT_EQ(judged({.success_before_passing = 3}, "p"), "p");
-    EXPECT_EQ(judged({.initial_status = CheckStatus::Critical, .success_before_passing = 3}, "ppp"), "ccp");
-    EXPECT_EQ(judged({.initial_status = CheckStatus::Passing, .failures_before_critical = 3}, "ccc"), "ppc");
+TEST(CheckThresholds, TheFirstRunDecidesWithoutAnInitialStatus) {
+    EXPECT_EQ(statuses({.success_before_passing = 3}, "p"), "p");
+    EXPECT_EQ(statuses({.initial_status = CheckStatus::Critical, .success_before_passing = 3}, "ppp"), "ccp");
+    EXPECT_EQ(statuses({.initial_status = CheckStatus::Passing, .failures_before_critical = 3}, "ccc"),
+              "ppc");
 }
 
-TEST(CheckJudge, AServiceThatStartsIsAskedSoonAndThenAtItsInterval) {
+TEST(CheckThresholds, AStartingServiceIsRetriedWithBackoff) {
     const Check check{.interval_ns = 10 * kSecond};
     int64_t now = 0;
     std::string at;
@@ -46,7 +47,7 @@ TEST(CheckJudge, AServiceThatStartsIsAskedSoonAndThenAtItsInterval) {
     EXPECT_EQ(at, "1 3 7 15 25 35 ");
 }
 
-TEST(CheckJudge, RunsAreSpreadOverTheInterval) {
+TEST(CheckThresholds, RunsAreSpreadOverTheInterval) {
     constexpr int64_t kNow = 1'000 * kSecond;
     constexpr int kChecks = 1000, kParts = 10;
     int in_part[kParts] = {};

@@ -5,7 +5,7 @@
 
 namespace drover::agent {
 
-void CheckResults::set(const std::string& alloc_id, ShownCheck check) {
+void CheckResults::set(const std::string& alloc_id, CheckReport check) {
     std::lock_guard lock(mutex_);
     const auto id = check.status.id();
     checks_[alloc_id].insert_or_assign(id, std::move(check));

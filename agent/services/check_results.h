@@ -11,14 +11,14 @@
 
 namespace drover::agent {
 
-struct ShownCheck {
+struct CheckReport {
     model::AllocCheckStatus status;
     int64_t healthy_since_ns = 0;  // 0 unless the check counts as healthy for deployments
 };
 
 class CheckResults {
  public:
-    void set(const std::string& alloc_id, ShownCheck check);
+    void set(const std::string& alloc_id, CheckReport check);
     void remove(const std::string& alloc_id, const std::string& check_id);
 
     model::AllocChecks of(const std::string& alloc_id) const;
@@ -27,7 +27,7 @@ class CheckResults {
 
  private:
     mutable std::mutex mutex_;
-    std::map<std::string, std::map<std::string, ShownCheck>> checks_;  // by allocation and check
+    std::map<std::string, std::map<std::string, CheckReport>> checks_;  // by allocation and check
 };
 
 }  // namespace drover::agent

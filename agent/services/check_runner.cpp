@@ -16,28 +16,28 @@ namespace {
 constexpr size_t kOutputBytesMax = 4096;
 constexpr int kTooManyRequests = 429;
 
-struct Finding {
+struct RunResult {
     CheckStatus status = CheckStatus::Critical;
     int status_code = 0;
     std::string output;
 };
 
 // A passing check has a fixed output, as in Nomad. A failing one has the error or response body.
-Finding finding_of(const Status& done, std::string_view passed) {
+RunResult run_result(const Status& done, std::string_view passed) {
     if (done) return {CheckStatus::Passing, 0, std::string(passed)};
     return {CheckStatus::Critical, 0, done.error().message()};
 }
 
-Finding finding_of(const Result<http::Response>& answer) {
-    if (!answer) return finding_of(Status(answer.error()), "");
-    const int code = answer->status;
+RunResult run_result(const Result<http::Response>& response) {
+    if (!response) return run_result(Status(response.error()), "");
+    const int code = response->status;
     if (code >= 200 && code < 300) return {CheckStatus::Passing, code, "nomad: http ok"};
-    std::string said = answer->body.empty() ? fmt::format("status {}", code) : answer->body;
-    return {code == kTooManyRequests ? CheckStatus::Warning : CheckStatus::Critical, code, std::move(said)};
+    std::string output = response->body.empty() ? fmt::format("status {}", code) : response->body;
+    return {code == kTooManyRequests ? CheckStatus::Warning : CheckStatus::Critical, code, std::move(output)};
 }
 
-Finding finding_of(const Result<ScriptEnd>& end) {
-    if (!end) return finding_of(Status(end.error()), "");
+RunResult run_result(const Result<ScriptResult>& end) {
+    if (!end) return run_result(Status(end.error()), "");
     const CheckStatus status = end->exit_code == 0   ? CheckStatus::Passing
                                : end->exit_code == 1 ? CheckStatus::Warning
                                                      : CheckStatus::Critical;
@@ -65,7 +65,7 @@ class CheckRunner::Running : public std::enable_shared_from_this<CheckRunner::Ru
         : check_(check),
           strand_(strand),
           hooks_(std::move(hooks)),
-          judge_(check),
+          thresholds_(check),
           timer_(strand),
           client_({.tls = {.server_name = check.tls_server_name, .skip_verify = check.tls_skip_verify}}) {
         result_.id = check.id;
@@ -103,42 +103,43 @@ class CheckRunner::Running : public std::enable_shared_from_this<CheckRunner::Ru
                 request.request.canceller = &canceller_;
                 return http::async_call(
                     strand_, client_, std::move(request),
-                    [self = shared_from_this()](const auto& answer) { self->found(finding_of(answer)); });
+                    [self = shared_from_this()](const auto& response) { self->found(run_result(response)); });
             }
             case Check::Type::Tcp:
                 return http::async_connect(strand_, check_.host, check_.port, check_.timeout_ns, &canceller_,
                                            [self = shared_from_this()](const Status& done) {
-                                               self->found(finding_of(done, "nomad: tcp ok"));
+                                               self->found(run_result(done, "nomad: tcp ok"));
                                            });
             case Check::Type::Grpc:
-                grpc_ = GrpcHealth::ask(
+                grpc_ = GrpcHealth::start(
                     check_, callback_on(strand_, weak_from_this(), [](Running& self, const Status& done) {
-                        self.found(finding_of(done, "grpc ok"));
+                        self.found(run_result(done, "grpc ok"));
                     }));
                 return;
             case Check::Type::Script:
-                return hooks_->run_script(
-                    check_,
-                    callback_on(strand_, weak_from_this(),
-                                [](Running& self, const Result<ScriptEnd>& end) { self.script_ended(end); }));
+                return hooks_->run_script(check_,
+                                          callback_on(strand_, weak_from_this(),
+                                                      [](Running& self, const Result<ScriptResult>& end) {
+                                                          self.script_ended(end);
+                                                      }));
         }
     }
 
     // A driver plugin that is down says nothing about the task, so the last result stands.
-    void script_ended(const Result<ScriptEnd>& end) {
+    void script_ended(const Result<ScriptResult>& end) {
         if (end || (end.error().code() != Code::Unavailable && end.error().code() != Code::Aborted))
-            return found(finding_of(end));
+            return found(run_result(end));
         if (!ended_) wait_until(next_try(check_, 1, mono_now()));
     }
 
-    void found(Finding finding) {
+    void found(RunResult outcome) {
         if (ended_) return;
         grpc_.reset();
         const bool first = result_.time_ns == 0;
         const CheckStatus before = result_.status;
-        result_.status = judge_.judge(finding.status);
-        result_.status_code = finding.status_code;
-        result_.output = valid_utf8(std::string(trim(finding.output).substr(0, kOutputBytesMax)));
+        result_.status = thresholds_.record(outcome.status);
+        result_.status_code = outcome.status_code;
+        result_.output = valid_utf8(std::string(trim(outcome.output).substr(0, kOutputBytesMax)));
         result_.time_ns = unix_now();
         const bool starting = failures_ >= 0 && result_.status != CheckStatus::Passing;
         failures_ = starting ? failures_ + 1 : -1;
@@ -149,7 +150,7 @@ class CheckRunner::Running : public std::enable_shared_from_this<CheckRunner::Ru
     const Check check_;
     const Strand strand_;
     const std::shared_ptr<const Hooks> hooks_;
-    CheckJudge judge_;
+    CheckThresholds thresholds_;
     CheckResult result_;
     boost::asio::steady_timer timer_;
     http::Canceller canceller_;

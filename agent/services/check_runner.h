@@ -12,7 +12,7 @@
 
 namespace drover::agent {
 
-struct ScriptEnd {
+struct ScriptResult {
     int exit_code = 0;  // 0 is passing, 1 warning, anything else critical
     std::string output;
 };
@@ -21,7 +21,7 @@ class CheckRunner {
  public:
     struct Hooks {
         // Runs a script check in its task. Must call back once, on any thread, within the check's timeout.
-        std::function<void(const Check&, std::function<void(Result<ScriptEnd>)>)> run_script;
+        std::function<void(const Check&, std::function<void(Result<ScriptResult>)>)> run_script;
         // Called after each run. `changed` is true for the first run and for a change of status.
         std::function<void(const CheckResult&, bool changed)> ran;
     };

@@ -52,29 +52,30 @@ class CheckRunnerTest : public ::testing::Test {
                 if (io_.poll_one() == 0) return false;
             return true;
         });
-        EXPECT_TRUE(reached) << "reported: " << join(told_, " | ");
+        EXPECT_TRUE(reached) << "reported: " << join(reported_, " | ");
         return reached;
     }
     // Waits for a reported change, formatted as "status code output".
     bool wait_for(const std::string& wanted) {
         SCOPED_TRACE(wanted);
-        return run_until([&] { return std::find(told_.begin(), told_.end(), wanted) != told_.end(); });
+        return run_until(
+            [&] { return std::find(reported_.begin(), reported_.end(), wanted) != reported_.end(); });
     }
 
     boost::asio::io_context io_;
-    std::vector<std::string> told_;
-    std::function<void(const Check&, std::function<void(Result<ScriptEnd>)>)> run_script_;
+    std::vector<std::string> reported_;
+    std::function<void(const Check&, std::function<void(Result<ScriptResult>)>)> run_script_;
     std::unique_ptr<CheckRunner> runner_ = std::make_unique<CheckRunner>(
         boost::asio::make_strand(io_),
         CheckRunner::Hooks{[this](const Check& check, auto done) { run_script_(check, std::move(done)); },
                            [this](const CheckResult& result, bool changed) {
                                if (!changed) return;
-                               told_.push_back(fmt::format("{} {} {}", check_status_text(result.status),
-                                                           result.status_code, result.output));
+                               reported_.push_back(fmt::format("{} {} {}", check_status_text(result.status),
+                                                               result.status_code, result.output));
                            }});
 };
 
-TEST_F(CheckRunnerTest, HttpTellsWhatTheServiceAnswers) {
+TEST_F(CheckRunnerTest, HttpReportsStatusAndBody) {
     std::atomic<const char*> status = "204 Fine";
     std::promise<std::string> first;
     std::once_flag once;
@@ -101,7 +102,7 @@ TEST_F(CheckRunnerTest, HttpTellsWhatTheServiceAnswers) {
     ASSERT_TRUE(wait_for("warning 429 out of\nmemory"));
     status = "200 OK";
     ASSERT_TRUE(wait_for("passing 200 nomad: http ok"));
-    EXPECT_EQ(told_.size(), 4u) << join(told_, " | ");  // only changes are reported
+    EXPECT_EQ(reported_.size(), 4u) << join(reported_, " | ");  // only changes are reported
     EXPECT_GT(runner_->results().at(0).time_ns, 0);
 }
 
@@ -114,8 +115,9 @@ TEST_F(CheckRunnerTest, AServiceThatNeverAnswersIsCritical) {
     runner_->set({http});
     // The first run may time out while it connects, and a new output alone is not reported as a change.
     ASSERT_TRUE(run_until([&] { return runner_->results().at(0).output == "read: i/o timeout"; }));
-    ASSERT_EQ(told_.size(), 1U);
-    EXPECT_TRUE(told_[0].starts_with("critical 0 ") && told_[0].ends_with("i/o timeout")) << told_[0];
+    ASSERT_EQ(reported_.size(), 1U);
+    EXPECT_TRUE(reported_[0].starts_with("critical 0 ") && reported_[0].ends_with("i/o timeout"))
+        << reported_[0];
 }
 
 TEST_F(CheckRunnerTest, CertificatesAreVerifiedUnlessTheJobSaysOtherwise) {
@@ -136,7 +138,7 @@ TEST_F(CheckRunnerTest, CertificatesAreVerifiedUnlessTheJobSaysOtherwise) {
     EXPECT_TRUE(wait_for("passing 200 nomad: http ok"));
 }
 
-TEST_F(CheckRunnerTest, TcpNeedsSomebodyWhoListens) {
+TEST_F(CheckRunnerTest, TcpNeedsAListener) {
     auto server = std::make_unique<Server>([](Peer&) {});
     const uint16_t port = server->port();
     runner_->set({check(Check::Type::Tcp, port)});
@@ -145,12 +147,12 @@ TEST_F(CheckRunnerTest, TcpNeedsSomebodyWhoListens) {
     EXPECT_TRUE(wait_for(fmt::format("critical 0 dial tcp 127.0.0.1:{}: connect: connection refused", port)));
 }
 
-TEST_F(CheckRunnerTest, ScriptsSayItByTheirExitCode) {
+TEST_F(CheckRunnerTest, ScriptStatusFollowsTheExitCode) {
     int code = 0;
-    run_script_ = [&](const Check& script, const std::function<void(Result<ScriptEnd>)>& done) {
+    run_script_ = [&](const Check& script, const std::function<void(Result<ScriptResult>)>& done) {
         EXPECT_EQ(script.id, "web");
         if (code > 2) return done(make_error(Code::FailedPrecondition, "the task is gone"));
-        done(ScriptEnd{code, fmt::format("code {}\n", code)});
+        done(ScriptResult{code, fmt::format("code {}\n", code)});
     };
     runner_->set({check(Check::Type::Script, 0)});
     for (const char* status : {"passing 0 code 0", "warning 0 code 1", "critical 0 code 2"}) {
@@ -161,18 +163,18 @@ TEST_F(CheckRunnerTest, ScriptsSayItByTheirExitCode) {
 
 TEST_F(CheckRunnerTest, AScriptKeepsItsResultWhileTheDriverIsDown) {
     int runs = 0;
-    run_script_ = [&](const Check&, const std::function<void(Result<ScriptEnd>)>& done) {
-        if (++runs == 1) return done(ScriptEnd{0, "before"});
+    run_script_ = [&](const Check&, const std::function<void(Result<ScriptResult>)>& done) {
+        if (++runs == 1) return done(ScriptResult{0, "before"});
         if (runs == 2) return done(make_error(Code::Aborted, "the plugin died"));
         if (runs == 3) return done(make_error(Code::Unavailable, "the plugin is not running"));
-        done(ScriptEnd{1, "after"});
+        done(ScriptResult{1, "after"});
     };
     runner_->set({check(Check::Type::Script, 0)});
     ASSERT_TRUE(wait_for("warning 0 after"));
-    EXPECT_EQ(join(told_, ", "), "passing 0 before, warning 0 after");
+    EXPECT_EQ(join(reported_, ", "), "passing 0 before, warning 0 after");
 }
 
-TEST_F(CheckRunnerTest, GrpcAsksTheHealthService) {
+TEST_F(CheckRunnerTest, GrpcCallsTheHealthService) {
     FakeHealth health;
     const Authority authority;
     const Certificate certificate = authority.issue({"localhost"});
@@ -190,39 +192,41 @@ TEST_F(CheckRunnerTest, GrpcAsksTheHealthService) {
     runner_->set({grpc});
     ASSERT_TRUE(wait_for("passing 0 grpc ok"));
     health.serving = false;
-    ASSERT_TRUE(wait_for("critical 0 the service says NOT_SERVING"));
+    ASSERT_TRUE(wait_for("critical 0 the service reports NOT_SERVING"));
 
     health.serving = true;
     grpc.port = static_cast<uint16_t>(tls_port);
     grpc.tls = true;
-    told_.clear();
+    reported_.clear();
     runner_->set({grpc});
-    ASSERT_TRUE(run_until([&] { return !told_.empty(); }));
-    EXPECT_TRUE(starts_with(told_[0], "critical")) << told_[0];
+    ASSERT_TRUE(run_until([&] { return !reported_.empty(); }));
+    EXPECT_TRUE(starts_with(reported_[0], "critical")) << reported_[0];
     grpc.tls_skip_verify = true;
     runner_->set({grpc});
     EXPECT_TRUE(wait_for("passing 0 grpc ok"));
     server->Shutdown(std::chrono::system_clock::now());
 }
 
-TEST_F(CheckRunnerTest, AnotherListLeavesAloneWhatIsTheSame) {
+TEST_F(CheckRunnerTest, UnchangedChecksKeepTheirState) {
     Server server([](Peer&) {});
     Check kept = check(Check::Type::Tcp, server.port()), gone = kept, added = kept;
     gone.id = "gone";
     added.id = "added";
     runner_->set({kept, gone});
-    ASSERT_TRUE(run_until([&] { return told_.size() == 2; }));
+    ASSERT_TRUE(run_until([&] { return reported_.size() == 2; }));
     runner_->set({kept, added});
     EXPECT_GT(runner_->results().at(0).time_ns, 0);
     EXPECT_EQ(runner_->results().at(1).time_ns, 0);
-    ASSERT_TRUE(run_until([&] { return told_.size() == 3; }));
+    ASSERT_TRUE(run_until([&] { return reported_.size() == 3; }));
     EXPECT_EQ(runner_->results().at(1).id, "added");
 }
 
-TEST_F(CheckRunnerTest, NothingIsToldAfterItsEnd) {
+TEST_F(CheckRunnerTest, ReportsNothingAfterDestruction) {
     http::testing::UnresponsiveServer deaf;
-    std::function<void(Result<ScriptEnd>)> late;
-    run_script_ = [&](const Check&, std::function<void(Result<ScriptEnd>)> done) { late = std::move(done); };
+    std::function<void(Result<ScriptResult>)> late;
+    run_script_ = [&](const Check&, std::function<void(Result<ScriptResult>)> done) {
+        late = std::move(done);
+    };
     Check grpc = check(Check::Type::Grpc, deaf.port()), http = check(Check::Type::Http, deaf.port());
     grpc.id = "grpc";
     http.id = "http";
@@ -230,10 +234,10 @@ TEST_F(CheckRunnerTest, NothingIsToldAfterItsEnd) {
     ASSERT_TRUE(run_until([&] { return late != nullptr; }));
     io_.run_for(std::chrono::milliseconds(30));  // usually lets the other checks start
     runner_.reset();
-    late(ScriptEnd{});
+    late(ScriptResult{});
     io_.restart();
     io_.run();  // returns only if no work is left
-    EXPECT_TRUE(told_.empty()) << join(told_, " | ");
+    EXPECT_TRUE(reported_.empty()) << join(reported_, " | ");
 }
 
 }  // namespace

@@ -12,7 +12,7 @@
 namespace drover::agent {
 namespace {
 
-constexpr int64_t kTakeBackNs = 2 * kSecond;
+constexpr int64_t kDeregisterTimeoutNs = 2 * kSecond;
 
 struct Advertised {
     std::string role;     // "server", "client"
@@ -21,17 +21,18 @@ struct Advertised {
     std::string address;  // host:port
     std::string check;
     bool tls = false;
-    bool closed = false;  // requires a client certificate, which Consul lacks
+    bool mutual_tls = false;  // requires a client certificate, which Consul lacks
 };
 
 std::string or_default(const std::string& configured, const char* usual) {
     return configured.empty() ? usual : configured;
 }
 
-std::shared_ptr<const ResolvedService> offer_of(const Advertised& what, const agentconfig::Consul& consul) {
+std::shared_ptr<const ResolvedService> agent_service(const Advertised& what,
+                                                     const agentconfig::Consul& consul) {
     const auto place = parse_host_port(what.address);
-    auto offer = std::make_shared<ResolvedService>();
-    auto& row = offer->row;
+    auto resolved = std::make_shared<ResolvedService>();
+    auto& row = resolved->row;
     row.set_id(fmt::format("_nomad-{}-{}-{}", what.role, what.address, what.tag));
     row.set_service_name(what.service);
     row.set_address(place ? place->host : "");
@@ -41,18 +42,18 @@ std::shared_ptr<const ResolvedService> offer_of(const Advertised& what, const ag
     row.add_checks()->set_status(std::string(check_status_text(CheckStatus::Critical)));
     ResolvedCheck check{
         .run = {.id = row.id(),
-                .type = what.tag == "http" && !what.closed ? Check::Type::Http : Check::Type::Tcp,
+                .type = what.tag == "http" && !what.mutual_tls ? Check::Type::Http : Check::Type::Tcp,
                 .host = row.address(),
                 .port = static_cast<uint16_t>(row.port()),
                 .path = "/v1/agent/health?type=" + what.role,
-                .tls = what.tls && !what.closed,
+                .tls = what.tls && !what.mutual_tls,
                 // the certificate names a role, not this address
-                .tls_skip_verify = what.tls && !what.closed,
+                .tls_skip_verify = what.tls && !what.mutual_tls,
                 .interval_ns = 10 * kSecond,
                 .timeout_ns = 2 * kSecond}};
     check.spec.set_name(what.check);
-    offer->checks.push_back(std::move(check));
-    return offer;
+    resolved->checks.push_back(std::move(check));
+    return resolved;
 }
 
 std::vector<Advertised> advertised(const agentconfig::AgentConfig& config,
@@ -73,7 +74,7 @@ std::vector<Advertised> advertised(const agentconfig::AgentConfig& config,
     for (auto& one : all)
         if (one.tag == "http") {
             one.tls = config.tls().http();
-            one.closed = config.tls().verify_https_client();
+            one.mutual_tls = config.tls().verify_https_client();
         }
     return all;
 }
@@ -89,15 +90,15 @@ class ConsulAdvertiser::Impl {
               std::make_shared<ConsulCatalog>(io_, std::move(consul), "agent " + config.advertise().http())) {
         const auto hold = catalogue_->hold();
         for (const auto& what : advertised(config, block)) {
-            auto offer = offer_of(what, block);
-            ids_.push_back(offer->row.id());
-            catalogue_->put(std::move(offer), [](const CheckResult&) {});
+            auto resolved = agent_service(what, block);
+            ids_.push_back(resolved->row.id());
+            catalogue_->put(std::move(resolved), [](const CheckResult&) {});
         }
         thread_ = std::thread([this] { io_.run(); });
     }
     ~Impl() {
         for (const auto& id : ids_) catalogue_->remove(id);
-        catalogue_->settle(kTakeBackNs);
+        catalogue_->settle(kDeregisterTimeoutNs);
         io_.stop();
         thread_.join();
     }

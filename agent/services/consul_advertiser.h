@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// ConsulAdvert: this agent itself in Consul's catalogue, as Nomad's agents stand there: `nomad` for a
-// server, `nomad-client` for a client. Made by daemon/agent_process.cpp.
+// Registers the agent itself in Consul under Nomad's names: `nomad` for a server, `nomad-client` for a
+// client.
 #pragma once
 #include <memory>
 #include <string>

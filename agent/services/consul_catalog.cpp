@@ -10,11 +10,11 @@ namespace drover::agent {
 namespace {
 
 constexpr const char* kConsul = "client.consul";
-constexpr int64_t kSoonNs = 10 * kMillisecond;
-constexpr int64_t kPaceNs = 5 * kSecond;
-constexpr int64_t kPaceUnwellNs = kSecond;  // deployments and restarts wait for these checks
-constexpr int64_t kRestFactor = 50;  // scales the interval with the sync time, to bound CPU use
-constexpr int64_t kBeatNs = 10 * kSecond;
+constexpr int64_t kDebounceNs = 10 * kMillisecond;
+constexpr int64_t kSyncIntervalNs = 5 * kSecond;
+constexpr int64_t kUnhealthyIntervalNs = kSecond;  // deployments and restarts wait for these checks
+constexpr int64_t kIdleFactor = 50;                // scales the interval with the sync time, to bound CPU use
+constexpr int64_t kTtlRefreshNs = 10 * kSecond;
 constexpr size_t kRemovedMax = 10'000;  // pending deregistrations
 
 bool deregisters_service(const ConsulCall& call) {
@@ -32,8 +32,8 @@ ConsulCatalog::ConsulCatalog(boost::asio::io_context& io, std::shared_ptr<const 
           // Consul keeps using the token from the registration, so a new token needs a new registration.
           const auto service = wanted_.services.find(id);
           if (service == wanted_.services.end()) return;
-          service->second.new_tags |= token == ConsulLogins::Token::Again;
-          look_after(kSoonNs);
+          service->second.needs_registration |= token == ConsulLogins::Token::Replacement;
+          sync_after(kDebounceNs);
       }) {
     wanted_.owner = std::move(owner);
 }
@@ -46,19 +46,19 @@ void ConsulCatalog::post(std::function<void(ConsulCatalog&)> job) {
 
 // ---- desired state
 
-void ConsulCatalog::put(std::shared_ptr<const ResolvedService> offer, Found found) {
-    post([offer = std::move(offer), found = std::move(found)](ConsulCatalog& self) {
-        auto service = consul_service(*offer, self.wanted_.owner);
-        const auto& id = offer->row.id();
+void ConsulCatalog::put(std::shared_ptr<const ResolvedService> resolved, Found found) {
+    post([resolved = std::move(resolved), found = std::move(found)](ConsulCatalog& self) {
+        auto service = consul_service(*resolved, self.wanted_.owner);
+        const auto& id = resolved->row.id();
         const auto before = self.wanted_.services.find(id);
         if (before != self.wanted_.services.end())
-            service.new_tags =
-                before->second.new_tags ||
+            service.needs_registration =
+                before->second.needs_registration ||
                 !std::ranges::equal(before->second.registration.tags(), service.registration.tags());
         self.wanted_.services.insert_or_assign(id, std::move(service));
         self.found_.insert_or_assign(id, found);
-        self.logins_.begin(*offer);
-        self.look_after(kSoonNs);
+        self.logins_.begin(*resolved);
+        self.sync_after(kDebounceNs);
     });
 }
 
@@ -73,26 +73,26 @@ void ConsulCatalog::remove(const std::string& id) {
         if (self.holds_ == 0 && self.wanted_.removed.size() > kRemovedMax)
             std::erase_if(self.wanted_.removed,
                           [&](const auto& gone) { return !self.wanted_.services.contains(gone); });
-        self.look_after(kSoonNs);
+        self.sync_after(kDebounceNs);
     });
 }
 
-void ConsulCatalog::when_registered(const std::string& id, Registered told) {
-    post([id, told = std::move(told)](ConsulCatalog& self) {
-        self.awaited_.emplace(id, told);
-        self.look_after(kSoonNs);
+void ConsulCatalog::when_registered(const std::string& id, Registered callback) {
+    post([id, callback = std::move(callback)](ConsulCatalog& self) {
+        self.awaited_.emplace(id, callback);
+        self.sync_after(kDebounceNs);
     });
 }
 
 void ConsulCatalog::confirm(const std::string& id, std::function<void()> done) {
     post([id, done = std::move(done)](ConsulCatalog& self) {
-        if (self.pause_ns_ != 0 || !self.wanted_.services.contains(id)) return done();
+        if (self.retry_delay_ns_ != 0 || !self.wanted_.services.contains(id)) return done();
         self.awaited_.emplace(id, [done](const Result<std::string>&) { done(); });
-        self.look_after(kSoonNs);
+        self.sync_after(kDebounceNs);
     });
 }
 
-void ConsulCatalog::tell_registered(const std::string& id, const Result<std::string>& token) {
+void ConsulCatalog::notify_registered(const std::string& id, const Result<std::string>& token) {
     while (const auto waiting = awaited_.extract(id)) waiting.mapped()(token);
 }
 
@@ -101,7 +101,7 @@ std::shared_ptr<void> ConsulCatalog::hold() {
     return {nullptr, [weak = weak_from_this()](void*) {
                 if (const auto self = weak.lock())
                     self->post([](ConsulCatalog& catalog) {
-                        if (--catalog.holds_ == 0 && !catalog.cleaned_) catalog.look_after(kSoonNs);
+                        if (--catalog.holds_ == 0 && !catalog.cleaned_) catalog.sync_after(kDebounceNs);
                     });
             }};
 }
@@ -111,30 +111,30 @@ bool ConsulCatalog::settle(int64_t timeout_ns) {
     auto settled = done->get_future();
     post([done](ConsulCatalog& self) {
         self.waiting_.push_back(done);
-        self.look_after(0);
+        self.sync_after(0);
     });
     return settled.wait_for(std::chrono::nanoseconds(timeout_ns)) == std::future_status::ready;
 }
 
 // ---- the sync loop
 
-void ConsulCatalog::look_after(int64_t ns) {
-    if (looking_) {
+void ConsulCatalog::sync_after(int64_t ns) {
+    if (syncing_) {
         again_ = true;
         return;
     }
-    const int64_t at = mono_now() + std::max(ns, pause_ns_);
-    if (look_at_ns_ != 0 && look_at_ns_ <= at) return;
-    look_at_ns_ = at;
+    const int64_t at = mono_now() + std::max(ns, retry_delay_ns_);
+    if (sync_at_ns_ != 0 && sync_at_ns_ <= at) return;
+    sync_at_ns_ = at;
     timer_.expires_at(std::chrono::steady_clock::time_point(std::chrono::nanoseconds(at)));
     timer_.async_wait([weak = weak_from_this()](const boost::system::error_code& aborted) {
-        if (const auto self = weak.lock(); self && !aborted) self->look();
+        if (const auto self = weak.lock(); self && !aborted) self->sync();
     });
 }
 
-void ConsulCatalog::look() {
-    look_at_ns_ = 0;
-    looking_ = true;
+void ConsulCatalog::sync() {
+    sync_at_ns_ = 0;
+    syncing_ = true;
     began_ns_ = mono_now();
     again_ = false;
     served_.swap(waiting_);
@@ -144,44 +144,45 @@ void ConsulCatalog::look() {
 }
 
 void ConsulCatalog::get(const char* path, google::protobuf::Message& into, std::function<void()> next) {
-    consul_->call(
-        strand_, {.path = path},
-        [weak = weak_from_this(), &into, next = std::move(next), path](const Result<http::Response>& answer) {
-            const auto self = weak.lock();
-            if (!self) return;
-            auto read = answer ? model::json::decode(answer->body, into) : Status(answer.error());
-            if (!read) return self->looked(std::move(read).error().context(path));
-            next();
-        });
+    consul_->call(strand_, {.path = path},
+                  [weak = weak_from_this(), &into, next = std::move(next),
+                   path](const Result<http::Response>& response) {
+                      const auto self = weak.lock();
+                      if (!self) return;
+                      auto read =
+                          response ? model::json::decode(response->body, into) : Status(response.error());
+                      if (!read) return self->sync_finished(std::move(read).error().context(path));
+                      next();
+                  });
 }
 
 void ConsulCatalog::compare() {
     const int64_t now = mono_now();
     took_ns_ = now - began_ns_;
-    const Beat beat = now - beat_ns_ >= kBeatNs ? Beat::Yes : Beat::No;
-    if (beat == Beat::Yes) beat_ns_ = now;
+    const TtlRefresh refresh = now - ttl_refreshed_ns_ >= kTtlRefreshNs ? TtlRefresh::Yes : TtlRefresh::No;
+    if (refresh == TtlRefresh::Yes) ttl_refreshed_ns_ = now;
     wanted_.all = holds_ == 0;
-    calls_ = consul_calls(wanted_, state_, beat);
+    calls_ = consul_calls(wanted_, state_, refresh);
     std::erase_if(calls_, [&](const ConsulCall& call) {
         return wanted_.services.contains(call.service) && !logins_.is_ready(call.service);
     });
     std::ranges::reverse(calls_);
-    tell_results();
+    report_results();
     removing_.swap(wanted_.removed);
-    for (auto& [id, service] : wanted_.services) service.new_tags = false;
-    tell_next();
+    for (auto& [id, service] : wanted_.services) service.needs_registration = false;
+    send_next();
 }
 
-void ConsulCatalog::tell_results() {
-    unwell_ = false;
+void ConsulCatalog::report_results() {
+    unhealthy_ = false;
     for (auto& [id, service] : wanted_.services)
         for (size_t i = 0; i < service.checks.size(); ++i) {
             const auto& check = service.checks[i];
-            if (check.told) continue;
+            if (check.is_ttl) continue;
             // If the service was removed and added again, Consul's result describes the previous instance.
             const auto result =
                 wanted_.removed.contains(id) ? std::nullopt : consul_result(check, state_, unix_now());
-            unwell_ |= !result || result->status != CheckStatus::Passing;
+            unhealthy_ |= !result || result->status != CheckStatus::Passing;
             if (!result) continue;
             // If Consul loses its state, register with the last known status, so that the service keeps its
             // traffic.
@@ -191,59 +192,60 @@ void ConsulCatalog::tell_results() {
         }
 }
 
-void ConsulCatalog::tell_next() {
-    if (calls_.empty()) return looked({});
+void ConsulCatalog::send_next() {
+    if (calls_.empty()) return sync_finished({});
     const auto& call = calls_.back();
     const auto token = logins_.token(call.service);
     // A service's token may have expired or been deleted, so the agent's is tried next.
     const bool falls_back = !token.empty() && deregisters_service(call);
-    const auto done = [weak = weak_from_this()](const Result<http::Response>& answer) {
-        if (const auto self = weak.lock()) self->told(answer);
+    const auto done = [weak = weak_from_this()](const Result<http::Response>& response) {
+        if (const auto self = weak.lock()) self->is_ttl(response);
     };
     consul_->call(strand_, {.method = "PUT", .path = call.path, .body = call.body, .token = token},
-                  [weak = weak_from_this(), falls_back, done](const Result<http::Response>& answer) {
-                      if (answer || !falls_back || !is_refusal(answer.error().code())) return done(answer);
+                  [weak = weak_from_this(), falls_back, done](const Result<http::Response>& response) {
+                      if (response || !falls_back || !is_rejection(response.error().code()))
+                          return done(response);
                       if (const auto self = weak.lock())
                           self->consul_->call(self->strand_,
                                               {.method = "PUT", .path = self->calls_.back().path}, done);
                   });
 }
 
-void ConsulCatalog::told(const Result<http::Response>& answer) {
-    if (!answer && !is_refusal(answer.error().code())) return looked(answer.error());
+void ConsulCatalog::on_response(const Result<http::Response>& response) {
+    if (!response && !is_rejection(response.error().code())) return sync_finished(response.error());
     const auto& id = calls_.back().service;
     const bool wanted = wanted_.services.contains(id);
-    if (!answer && calls_.back().path == kConsulRegister) tell_registered(id, answer.error());
-    const bool left_behind = !answer && !wanted && deregisters_service(calls_.back());
+    if (!response && calls_.back().path == kConsulRegister) notify_registered(id, response.error());
+    const bool left_behind = !response && !wanted && deregisters_service(calls_.back());
     if (left_behind) wanted_.removed.insert(id);
-    if (answer)
+    if (response)
         refused_.erase(id);
     else if ((wanted || left_behind) &&
-             std::exchange(refused_[id], answer.error().message()) != answer.error().message())
+             std::exchange(refused_[id], response.error().message()) != response.error().message())
         log::warn(kConsul, wanted ? "service not registered" : "service not deregistered; retrying",
-                  {{"id", id}, {"error", answer.error().message()}});
+                  {{"id", id}, {"error", response.error().message()}});
     calls_.pop_back();
-    tell_next();
+    send_next();
 }
 
-void ConsulCatalog::looked(const Status& status) {
-    looking_ = false;
+void ConsulCatalog::sync_finished(const Status& status) {
+    syncing_ = false;
     if (!status) {
         for (const auto& call : calls_)
             if (const auto service = wanted_.services.find(call.service); service != wanted_.services.end())
-                service->second.new_tags = true;
+                service->second.needs_registration = true;
         calls_.clear();
         wanted_.removed.merge(removing_);
         removing_.clear();
         waiting_.insert(waiting_.end(), served_.begin(), served_.end());
         served_.clear();
-        if (pause_ns_ == 0 && is_refusal(status.error().code()))
-            log::warn(kConsul, "Consul does not show its services; this node's are registered when it does",
+        if (retry_delay_ns_ == 0 && is_rejection(status.error().code()))
+            log::warn(kConsul, "cannot list Consul's services; registration is delayed",
                       {{"error", status.error().message()}});
-        pause_ns_ = backoff_.next();
-        return look_after(pause_ns_);
+        retry_delay_ns_ = backoff_.next();
+        return sync_after(retry_delay_ns_);
     }
-    pause_ns_ = 0;
+    retry_delay_ns_ = 0;
     backoff_.reset();
     cleaned_ |= wanted_.all;
     // A service needs its token until it is deregistered.
@@ -254,11 +256,12 @@ void ConsulCatalog::looked(const Status& status) {
     std::erase_if(refused_, [&](const auto& entry) { return !is_tracked(entry.first); });
     removing_.clear();
     for (const auto& done : std::exchange(served_, {})) done->set_value();
-    if (again_) return look_after(kSoonNs);
+    if (again_) return sync_after(kDebounceNs);
     for (const auto& [id, service] : wanted_.services)  // all services with a token are now registered
-        if (awaited_.contains(id) && logins_.is_ready(id)) tell_registered(id, logins_.token(id));
+        if (awaited_.contains(id) && logins_.is_ready(id)) notify_registered(id, logins_.token(id));
     if (!wanted_.services.empty() || !wanted_.removed.empty())
-        look_after(unwell_ ? std::clamp(took_ns_ * kRestFactor, kPaceUnwellNs, kPaceNs) : kPaceNs);
+        sync_after(unhealthy_ ? std::clamp(took_ns_ * kIdleFactor, kUnhealthyIntervalNs, kSyncIntervalNs)
+                              : kSyncIntervalNs);
 }
 
 }  // namespace drover::agent

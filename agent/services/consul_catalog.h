@@ -31,7 +31,7 @@ class ConsulCatalog final : public Catalog, public std::enable_shared_from_this<
     // After put(): calls back on the catalog's strand with the service's token (empty without service logins)
     // once it is registered, or with Consul's rejection. Never calls back if the service is removed first.
     using Registered = std::function<void(Result<std::string>)>;
-    void when_registered(const std::string& id, Registered told);
+    void when_registered(const std::string& id, Registered callback);
 
     // Waits until all earlier changes have reached Consul, and returns false on timeout. For a shutdown that
     // discards the agent's state. Must not be called on an io_context thread.
@@ -39,41 +39,41 @@ class ConsulCatalog final : public Catalog, public std::enable_shared_from_this<
 
  private:
     void post(std::function<void(ConsulCatalog&)> job);
-    void look_after(int64_t ns);
-    void look();
+    void sync_after(int64_t ns);
+    void sync();
     void get(const char* path, google::protobuf::Message& into, std::function<void()> next);
     void compare();
-    void tell_next();
-    void told(const Result<http::Response>& answer);
-    void looked(const Status& status);
-    void tell_results();
-    void tell_registered(const std::string& id, const Result<std::string>& token);
+    void send_next();
+    void on_response(const Result<http::Response>& response);
+    void sync_finished(const Status& status);
+    void report_results();
+    void notify_registered(const std::string& id, const Result<std::string>& token);
 
     const Strand strand_;
     const std::shared_ptr<const ConsulClient> consul_;
     boost::asio::steady_timer timer_;
     ConsulLogins logins_;
-    ConsulWanted wanted_;
+    ConsulDesiredState wanted_;
     std::map<std::string, Found> found_;              // by service ID
     std::multimap<std::string, Registered> awaited_;  // by service ID
     int holds_ = 0;
     bool cleaned_ = false;  // stale services from before a restart have been removed
 
-    int64_t look_at_ns_ = 0;  // monotonic time of the next sync, or 0
+    int64_t sync_at_ns_ = 0;  // monotonic time of the next sync, or 0
     // State of the current sync.
-    bool looking_ = false;
+    bool syncing_ = false;
     int64_t began_ns_ = 0;
     int64_t took_ns_ = 0;  // time spent reading Consul's state
     bool again_ = false;   // a change arrived during the sync
-    bool unwell_ = false;  // some check is not passing
+    bool unhealthy_ = false;  // some check is not passing
     ConsulState state_;
     std::set<std::string> removing_;
     std::vector<ConsulCall> calls_;                                      // sent from the back
     std::vector<std::shared_ptr<std::promise<void>>> waiting_, served_;  // for settle()
 
-    int64_t beat_ns_ = 0;                         // when TTL checks were last refreshed
+    int64_t ttl_refreshed_ns_ = 0;  // when TTL checks were last refreshed
     Backoff backoff_{kSecond, 15 * kSecond};
-    int64_t pause_ns_ = 0;                        // 0 while Consul is reachable
+    int64_t retry_delay_ns_ = 0;                  // 0 while Consul is reachable
     std::map<std::string, std::string> refused_;  // last rejection by service ID
 };
 

@@ -92,22 +92,22 @@ class FakeConsul {
     }
     void put(const std::string& path, const std::string& id, const std::string& body) {
         if (path == "/v1/agent/service/register") {
-            consul::Registration told;
-            ASSERT_TRUE(model::json::decode(body, told));
-            auto& service = (*services.mutable_all())[told.id()];
-            service.set_id(told.id());
-            service.set_service(told.name());
-            service.set_address(told.address());
-            service.set_port(told.port());
-            service.set_enable_tag_override(told.enable_tag_override());
-            *service.mutable_tags() = told.tags();
-            *service.mutable_meta() = told.meta();
-            *service.mutable_weights() = told.weights();
-            for (const auto& check : told.checks()) {
+            consul::Registration sent;
+            ASSERT_TRUE(model::json::decode(body, sent));
+            auto& service = (*services.mutable_all())[sent.id()];
+            service.set_id(sent.id());
+            service.set_service(sent.name());
+            service.set_address(sent.address());
+            service.set_port(sent.port());
+            service.set_enable_tag_override(sent.enable_tag_override());
+            *service.mutable_tags() = sent.tags();
+            *service.mutable_meta() = sent.meta();
+            *service.mutable_weights() = sent.weights();
+            for (const auto& check : sent.checks()) {
                 const bool known = checks.all().contains(check.check_id());
                 auto& kept = (*checks.mutable_all())[check.check_id()];
                 kept.set_name(check.name());
-                kept.set_service_id(told.id());
+                kept.set_service_id(sent.id());
                 if (!known) kept.set_status(check.status().empty() ? "critical" : check.status());
             }
         } else if (path.find("/service/deregister/") != std::string::npos) {
@@ -127,13 +127,13 @@ class FakeConsul {
     http::testing::Server server_;  // declared last, so that its threads stop first
 };
 
-class ConsulCatalogueTest : public ::testing::Test {
+class ConsulCatalogTest : public ::testing::Test {
  protected:
-    ConsulCatalogueTest() {
+    ConsulCatalogTest() {
         begin();
         thread = std::thread([this] { io.run(); });
     }
-    ~ConsulCatalogueTest() override {
+    ~ConsulCatalogTest() override {
         work.reset();
         io.stop();
         thread.join();
@@ -144,20 +144,22 @@ class ConsulCatalogueTest : public ::testing::Test {
         config.add_consul()->set_address(consul.address());
         catalog = std::make_shared<ConsulCatalog>(io, *ConsulClient::create(config), "node-1", logins);
     }
-    static std::shared_ptr<ResolvedService> offer(const std::string& id, const std::string& address = "1") {
+    static std::shared_ptr<ResolvedService> make_service(const std::string& id,
+                                                         const std::string& address = "1") {
         auto out = std::make_shared<ResolvedService>();
         out->row.set_id(id);
         out->row.set_service_name("web");
         out->row.set_address(address);
         return out;
     }
-    static void add_check(ResolvedService& offer, Check::Type type, const std::string& status = "critical") {
+    static void add_check(ResolvedService& service, Check::Type type,
+                          const std::string& status = "critical") {
         ResolvedCheck check;
-        check.run = {.id = "run-" + offer.row.id(), .type = type, .host = "127.0.0.1", .port = 80};
+        check.run = {.id = "run-" + service.row.id(), .type = type, .host = "127.0.0.1", .port = 80};
         check.run.interval_ns = check.run.timeout_ns = kSecond;
         check.spec.set_name(type == Check::Type::Script ? "script" : "http");
-        offer.checks.push_back(check);
-        offer.row.add_checks()->set_status(status);
+        service.checks.push_back(check);
+        service.row.add_checks()->set_status(status);
     }
     void put(std::shared_ptr<const ResolvedService> service) {
         catalog->put(std::move(service), [this](const CheckResult& result) {
@@ -172,7 +174,7 @@ class ConsulCatalogueTest : public ::testing::Test {
                                        [&] { return found.contains(id) && found[id] == status; });
     }
     bool settle() const { return catalog->settle(60 * kSecond); }
-    void add_stranger(const std::string& id, const std::string& owner) {
+    void add_existing(const std::string& id, const std::string& owner) {
         std::lock_guard lock(consul.mutex);
         auto& service = (*consul.services.mutable_all())[id];
         service.set_address("0");
@@ -187,35 +189,35 @@ class ConsulCatalogueTest : public ::testing::Test {
     std::thread thread;
 };
 
-TEST_F(ConsulCatalogueTest, WhatIsOfferedIsThereAndNothingIsToldTwice) {
-    put(offer("a"));
-    put(offer("b"));
+TEST_F(ConsulCatalogTest, SyncsServicesWithoutRedundantCalls) {
+    put(make_service("a"));
+    put(make_service("b"));
     EXPECT_TRUE(consul.becomes("a 1, b 1"));
-    put(offer("a", "2"));
+    put(make_service("a", "2"));
     catalog->remove("b");
     EXPECT_TRUE(consul.becomes("a 2"));
     EXPECT_TRUE(settle());
-    const auto told = consul.puts.size();
-    put(offer("a", "2"));
+    const auto sent = consul.puts.size();
+    put(make_service("a", "2"));
     EXPECT_TRUE(settle());
-    EXPECT_EQ(consul.puts.size(), told);
+    EXPECT_EQ(consul.puts.size(), sent);
 }
 
-TEST_F(ConsulCatalogueTest, OnlyWhatAnEarlierLifeOfThisAgentLeftIsRemoved) {
-    add_stranger("left", "node-1");
-    add_stranger("found", "node-1");
-    add_stranger("of-another-node", "node-2");
-    add_stranger("of-somebody", "");
+TEST_F(ConsulCatalogTest, RemovesOnlyItsOwnStaleServices) {
+    add_existing("left", "node-1");
+    add_existing("found", "node-1");
+    add_existing("of-another-node", "node-2");
+    add_existing("of-somebody", "");
     auto hold = catalog->hold();
     EXPECT_TRUE(settle());
     EXPECT_TRUE(consul.becomes("found 0, left 0, of-another-node 0, of-somebody 0"));
-    put(offer("found"));
+    put(make_service("found"));
     hold.reset();
     EXPECT_TRUE(consul.becomes("found 1, of-another-node 0, of-somebody 0"));
 }
 
-TEST_F(ConsulCatalogueTest, ConsulRunsChecksAndIsToldWhatScriptsSay) {
-    auto web = offer("web"), script = offer("script");
+TEST_F(ConsulCatalogTest, ConsulRunsChecksAndReceivesScriptResults) {
+    auto web = make_service("web"), script = make_service("script");
     add_check(*web, Check::Type::Http);
     add_check(*script, Check::Type::Script, "warning");
     put(web);
@@ -232,8 +234,8 @@ TEST_F(ConsulCatalogueTest, ConsulRunsChecksAndIsToldWhatScriptsSay) {
 }
 
 // Consul's old result describes the task's previous run.
-TEST_F(ConsulCatalogueTest, AServiceThatHasGoneAndComeAgainHasToPassAnew) {
-    auto web = offer("web");
+TEST_F(ConsulCatalogTest, AReregisteredServiceMustPassAgain) {
+    auto web = make_service("web");
     add_check(*web, Check::Type::Http);
     put(web);
     EXPECT_TRUE(consul.becomes("web 1 http=critical"));
@@ -244,8 +246,8 @@ TEST_F(ConsulCatalogueTest, AServiceThatHasGoneAndComeAgainHasToPassAnew) {
     EXPECT_TRUE(consul.becomes("web 1 http=critical"));
 }
 
-TEST_F(ConsulCatalogueTest, AConsulThatWasAwayAndHasForgottenAllIsToldAgain) {
-    auto a = offer("a");
+TEST_F(ConsulCatalogTest, RegistersAgainAfterConsulLosesItsState) {
+    auto a = make_service("a");
     add_check(*a, Check::Type::Http);
     put(a);
     EXPECT_TRUE(consul.becomes("a 1 http=critical"));
@@ -257,7 +259,7 @@ TEST_F(ConsulCatalogueTest, AConsulThatWasAwayAndHasForgottenAllIsToldAgain) {
         consul.services.Clear();
         consul.checks.Clear();
     }
-    put(offer("b"));
+    put(make_service("b"));
     EXPECT_FALSE(catalog->settle(kMillisecond));
     {
         std::lock_guard lock(consul.mutex);
@@ -267,9 +269,9 @@ TEST_F(ConsulCatalogueTest, AConsulThatWasAwayAndHasForgottenAllIsToldAgain) {
 }
 
 // Removes about as many services as a busy node does in an hour.
-TEST_F(ConsulCatalogueTest, WhateverEndsWhileConsulIsAwayIsGoneAfterwards) {
-    put(offer("first"));
-    put(offer("last"));
+TEST_F(ConsulCatalogTest, DeregistersAfterAnOutage) {
+    put(make_service("first"));
+    put(make_service("last"));
     EXPECT_TRUE(consul.becomes("first 1, last 1"));
     {
         std::lock_guard lock(consul.mutex);
@@ -277,11 +279,11 @@ TEST_F(ConsulCatalogueTest, WhateverEndsWhileConsulIsAwayIsGoneAfterwards) {
     }
     catalog->remove("first");
     for (int i = 0; i < 25'000; ++i) {
-        put(offer(std::to_string(i)));
+        put(make_service(std::to_string(i)));
         catalog->remove(std::to_string(i));
     }
     catalog->remove("last");
-    put(offer("kept"));
+    put(make_service("kept"));
     EXPECT_FALSE(catalog->settle(kMillisecond));
     {
         std::lock_guard lock(consul.mutex);
@@ -290,15 +292,15 @@ TEST_F(ConsulCatalogueTest, WhateverEndsWhileConsulIsAwayIsGoneAfterwards) {
     EXPECT_TRUE(consul.becomes("kept 1"));
 }
 
-TEST_F(ConsulCatalogueTest, OneThatConsulRefusesKeepsNobodyElseOut) {
+TEST_F(ConsulCatalogTest, ARejectedServiceDoesNotBlockOthers) {
     consul.refused = "odd";
-    put(offer("a"));
-    put(offer("odd"));
-    put(offer("z"));
+    put(make_service("a"));
+    put(make_service("odd"));
+    put(make_service("z"));
     EXPECT_TRUE(consul.becomes("a 1, z 1"));
 }
 
-TEST_F(ConsulCatalogueTest, ARefusedDeregistrationKeepsItsTokenAndIsRetriedWithTheAgentsToo) {
+TEST_F(ConsulCatalogTest, ARefusedDeregistrationKeepsItsTokenAndIsRetriedWithTheAgentsToo) {
     const auto dir = "/tmp/drover-catalogue-test-" + new_uuid();
     const auto tokens = std::make_shared<Tokens>(io, dir, Tokens::Issuers());
     const Tokens::Owner owner{"alloc-1", "service/left"};
@@ -306,7 +308,7 @@ TEST_F(ConsulCatalogueTest, ARefusedDeregistrationKeepsItsTokenAndIsRetriedWithT
     token.set_issuer("consul/default");
     token.set_secret("service-token");
     tokens->put(owner, ConsulLogins::kUse, token);
-    add_stranger("left", "node-1");
+    add_existing("left", "node-1");
     consul.refuse("/deregister/");
     begin({.tokens = tokens});
     EXPECT_TRUE(settle());
@@ -318,7 +320,7 @@ TEST_F(ConsulCatalogueTest, ARefusedDeregistrationKeepsItsTokenAndIsRetriedWithT
     EXPECT_TRUE(remove_tree(dir));
 }
 
-TEST_F(ConsulCatalogueTest, AnAgentMayBeKilledAfterAnyCall) {
+TEST_F(ConsulCatalogTest, AnAgentMayBeKilledAfterAnyCall) {
     constexpr int kCalls = 4;  // deregister, register, update, and remove a check
     for (int calls = 1; calls <= kCalls; ++calls) {
         {
@@ -327,9 +329,9 @@ TEST_F(ConsulCatalogueTest, AnAgentMayBeKilledAfterAnyCall) {
             consul.checks.Clear();
             consul.puts.clear();
         }
-        add_stranger("left", "node-1");
+        add_existing("left", "node-1");
         begin();
-        auto old = offer("old"), kept = offer("kept");
+        auto old = make_service("old"), kept = make_service("kept");
         add_check(*kept, Check::Type::Http);
         put(old);
         put(kept);
@@ -339,16 +341,16 @@ TEST_F(ConsulCatalogueTest, AnAgentMayBeKilledAfterAnyCall) {
             consul.puts_left = calls;
         }
         catalog->remove("old");
-        put(offer("kept", "2"));
-        put(offer("new"));
+        put(make_service("kept", "2"));
+        put(make_service("new"));
         {
             std::unique_lock lock(consul.mutex);
             ASSERT_TRUE(consul.changed.wait_for(lock, kLong, [&] { return consul.puts_left <= 0; }));
             consul.puts_left = INT_MAX;
         }
         begin();
-        put(offer("kept", "2"));
-        put(offer("new"));
+        put(make_service("kept", "2"));
+        put(make_service("new"));
         catalog->hold().reset();
         EXPECT_TRUE(consul.becomes("kept 2, new 1")) << calls;
     }

@@ -18,43 +18,43 @@ ConsulLogins::ConsulLogins(Strand strand, const ConsulClient& consul, ServiceLog
     for (const auto& [owner, secrets] : logins_.tokens->secrets().all()) {
         const auto token = logins_.tokens->find(owner, kUse);
         if (Tokens::is_service(owner) && (!token || token->issuer() == issuer_))
-            all_[owner.second.substr(Tokens::kService.size())] = {.owner = owner, .life = nullptr};
+            all_[owner.second.substr(Tokens::kService.size())] = {.owner = owner, .renewer = nullptr};
     }
 }
 
-Tokens::Owner ConsulLogins::owner_of(const ResolvedService& offer) {
-    return {offer.row.alloc_id(), std::string(Tokens::kService) + offer.row.id()};
+Tokens::Owner ConsulLogins::owner_of(const ResolvedService& resolved) {
+    return {resolved.row.alloc_id(), std::string(Tokens::kService) + resolved.row.id()};
 }
 
-void ConsulLogins::begin(const ResolvedService& offer) {
-    const auto& id = offer.row.id();
+void ConsulLogins::begin(const ResolvedService& resolved) {
+    const auto& id = resolved.row.id();
     if (method_.empty()) return;
     auto& login = all_[id];
-    if (login.life) return;
-    login.owner = owner_of(offer);
-    TokenRenewer::Options plan{
+    if (login.renewer) return;
+    login.owner = owner_of(resolved);
+    TokenRenewer::Options options{
         .tokens = logins_.tokens,
         .owner = login.owner,
         .use = kUse,
         .issuer = issuer_,
         .login = {.role = method_, .purpose = id},
-        .prove = [prove = logins_.prove, alloc = offer.row.alloc_id(), service = offer.spec](
+        .prove = [prove = logins_.prove, alloc = resolved.row.alloc_id(), service = resolved.spec](
                      TokenRenewer::Identity done) { prove(alloc, service, std::move(done)); },
         .retry_rejected = true};
-    TokenRenewer::Callbacks told{.given =
-                                     [this, id](const client::Token& token) {
-                                         const auto found = all_.find(id);
-                                         if (found == all_.end()) return;
-                                         const auto before =
-                                             std::exchange(found->second.last, token.secret());
-                                         if (before != token.secret())
-                                             changed_(id, before.empty() ? Token::First : Token::Again);
-                                     },
-                                 .waits = [](const std::string&) {},
-                                 .refused = [](const Error&) {}};
+    TokenRenewer::Callbacks callbacks{
+        .given =
+            [this, id](const client::Token& token) {
+                const auto found = all_.find(id);
+                if (found == all_.end()) return;
+                const auto before = std::exchange(found->second.last, token.secret());
+                if (before != token.secret())
+                    changed_(id, before.empty() ? Token::First : Token::Replacement);
+            },
+        .waits = [](const std::string&) {},
+        .refused = [](const Error&) {}};
     login.last = token(id);
-    login.life = std::make_shared<TokenRenewer>(strand_, std::move(plan), std::move(told));
-    login.life->begin();
+    login.renewer = std::make_shared<TokenRenewer>(strand_, std::move(options), std::move(callbacks));
+    login.renewer->begin();
 }
 
 bool ConsulLogins::is_ready(const std::string& id) const {
@@ -72,7 +72,7 @@ void ConsulLogins::end_others(const std::function<bool(const std::string&)>& is_
     for (auto at = all_.begin(); at != all_.end();) {
         const auto one = at++;
         if (is_wanted(one->first)) continue;
-        if (one->second.life) one->second.life->cancel();
+        if (one->second.renewer) one->second.renewer->cancel();
         logins_.tokens->end(one->second.owner);
         all_.erase(one);
     }

@@ -28,15 +28,15 @@ struct ServiceLogins {
 class ConsulLogins {
  public:
     // `changed` is called asynchronously on the strand when a service gets its first token or a replacement.
-    enum class Token { First, Again };
+    enum class Token { First, Replacement };
     ConsulLogins(Strand strand, const ConsulClient& consul, ServiceLogins logins,
                  std::function<void(const std::string& id, Token)> changed);
 
     // The key and owner under which Tokens stores a service's token.
     static constexpr const char* kUse = "consul";
-    static Tokens::Owner owner_of(const ResolvedService& offer);
+    static Tokens::Owner owner_of(const ResolvedService& resolved);
 
-    void begin(const ResolvedService& offer);
+    void begin(const ResolvedService& resolved);
     bool is_ready(const std::string& id) const;      // whether the service has a token or needs none
     std::string token(const std::string& id) const;  // empty means the agent's token is used
     // Revokes the tokens of deregistered services, including those from before an agent restart.
@@ -45,7 +45,7 @@ class ConsulLogins {
  private:
     struct Login {
         Tokens::Owner owner;
-        std::shared_ptr<TokenRenewer> life;  // null for a token restored after a restart
+        std::shared_ptr<TokenRenewer> renewer;  // null for a token restored after a restart
         std::string last = {};
     };
     const Strand strand_;

@@ -19,8 +19,8 @@ constexpr const char* kOwner = "drover-node";
 // Added to a script check's TTL, so that a short agent outage does not make it critical.
 constexpr int64_t kTtlSlackNs = 31 * kSecond;
 
-consul::CheckDefinition definition_of(const ResolvedCheck& offered) {
-    const auto& [run, spec, service] = offered;
+consul::CheckDefinition definition_of(const ResolvedCheck& entry) {
+    const auto& [run, spec, service] = entry;
     consul::CheckDefinition out;
     out.set_name(spec.name());
     out.set_notes(spec.notes());
@@ -71,22 +71,23 @@ std::map<std::string, std::string> map_of(const Map& map) {
 }
 
 // Tests for a subset, because Consul adds tagged addresses of its own.
-bool same_addresses(const consul::Registration& wanted, const consul::Service& there) {
+bool same_addresses(const consul::Registration& wanted, const consul::Service& actual) {
     return std::ranges::all_of(wanted.tagged_addresses(), [&](const auto& entry) {
-        const auto found = there.tagged_addresses().find(entry.first);
-        return found != there.tagged_addresses().end() && found->second.address() == entry.second.address() &&
+        const auto found = actual.tagged_addresses().find(entry.first);
+        return found != actual.tagged_addresses().end() &&
+               found->second.address() == entry.second.address() &&
                found->second.port() == entry.second.port();
     });
 }
 
 // With enable_tag_override, tags edited in Consul are kept until the job changes them.
-bool same(const consul::Registration& wanted, const consul::Service& there) {
-    return wanted.name() == there.service() && wanted.address() == there.address() &&
-           wanted.port() == there.port() && wanted.enable_tag_override() == there.enable_tag_override() &&
-           map_of(wanted.meta()) == map_of(there.meta()) &&
-           (wanted.enable_tag_override() || set_of(wanted.tags()) == set_of(there.tags())) &&
-           wanted.weights().passing() == there.weights().passing() &&
-           wanted.weights().warning() == there.weights().warning() && same_addresses(wanted, there);
+bool same(const consul::Registration& wanted, const consul::Service& actual) {
+    return wanted.name() == actual.service() && wanted.address() == actual.address() &&
+           wanted.port() == actual.port() && wanted.enable_tag_override() == actual.enable_tag_override() &&
+           map_of(wanted.meta()) == map_of(actual.meta()) &&
+           (wanted.enable_tag_override() || set_of(wanted.tags()) == set_of(actual.tags())) &&
+           wanted.weights().passing() == actual.weights().passing() &&
+           wanted.weights().warning() == actual.weights().warning() && same_addresses(wanted, actual);
 }
 
 std::string path_of(std::string_view verb, const std::string& id) {
@@ -95,29 +96,29 @@ std::string path_of(std::string_view verb, const std::string& id) {
 
 class Planner {
  public:
-    Planner(const ConsulWanted& wanted, const ConsulState& state, Beat beat)
-        : wanted_(wanted), state_(state), beat_(beat) {}
+    Planner(const ConsulDesiredState& wanted, const ConsulState& state, TtlRefresh refresh)
+        : wanted_(wanted), state_(state), refresh_(refresh) {}
 
     std::vector<ConsulCall> plan() {
-        for (const auto& [id, there] : state_.services.all())
-            if (to_go(id, there)) calls_.push_back({path_of("service/deregister", id), "", id});
-        for (const auto& [id, service] : wanted_.services) tell(id, service);
-        for (const auto& [id, check] : state_.checks.all()) drop_stranger(id, check);
+        for (const auto& [id, actual] : state_.services.all())
+            if (should_deregister(id, actual)) calls_.push_back({path_of("service/deregister", id), "", id});
+        for (const auto& [id, service] : wanted_.services) sync_service(id, service);
+        for (const auto& [id, check] : state_.checks.all()) remove_stale_check(id, check);
         return std::move(calls_);
     }
 
  private:
-    bool to_go(const std::string& id, const consul::Service& there) const {
+    bool should_deregister(const std::string& id, const consul::Service& actual) const {
         if (wanted_.removed.contains(id)) return true;
         if (!wanted_.all || wanted_.services.contains(id)) return false;
-        const auto owner = there.meta().find(kOwner);
-        return owner != there.meta().end() && owner->second == wanted_.owner;
+        const auto owner = actual.meta().find(kOwner);
+        return owner != actual.meta().end() && owner->second == wanted_.owner;
     }
 
-    void tell(const std::string& id, const ConsulService& service) {
-        const auto there = state_.services.all().find(id);
-        const bool known = there != state_.services.all().end() && !wanted_.removed.contains(id) &&
-                           !service.new_tags && same(service.registration, there->second) &&
+    void sync_service(const std::string& id, const ConsulService& service) {
+        const auto actual = state_.services.all().find(id);
+        const bool known = actual != state_.services.all().end() && !wanted_.removed.contains(id) &&
+                           !service.needs_registration && same(service.registration, actual->second) &&
                            std::ranges::all_of(service.checks, [&](const auto& check) {
                                return state_.checks.all().contains(check.id);
                            });
@@ -126,27 +127,27 @@ class Planner {
             return;
         }
         for (const auto& check : service.checks) {
-            const auto& said = state_.checks.all().at(check.id);
-            if (!check.told || (beat_ == Beat::No && said.status() == check.update.status() &&
-                                said.output() == check.update.output()))
+            const auto& reported = state_.checks.all().at(check.id);
+            if (!check.is_ttl || (refresh_ == TtlRefresh::No && reported.status() == check.update.status() &&
+                                  reported.output() == check.update.output()))
                 continue;
             calls_.push_back({path_of("check/update", check.id), model::json::encode(check.update), id});
         }
     }
 
     // Deregisters a check that was removed from a service that still exists.
-    void drop_stranger(const std::string& id, const consul::Check& there) {
-        const auto service = wanted_.services.find(there.service_id());
+    void remove_stale_check(const std::string& id, const consul::Check& actual) {
+        const auto service = wanted_.services.find(actual.service_id());
         if (service == wanted_.services.end() || !starts_with(id, kCheckPrefix) ||
-            wanted_.removed.contains(there.service_id()) ||
+            wanted_.removed.contains(actual.service_id()) ||
             std::ranges::any_of(service->second.checks, [&](const auto& check) { return check.id == id; }))
             return;
-        calls_.push_back({path_of("check/deregister", id), "", there.service_id()});
+        calls_.push_back({path_of("check/deregister", id), "", actual.service_id()});
     }
 
-    const ConsulWanted& wanted_;
+    const ConsulDesiredState& wanted_;
     const ConsulState& state_;
-    const Beat beat_;
+    const TtlRefresh refresh_;
     std::vector<ConsulCall> calls_;
 };
 
@@ -156,10 +157,10 @@ bool consul_runs(const Check& check) {
     return check.type != Check::Type::Script;
 }
 
-ConsulService consul_service(const ResolvedService& offer, const std::string& owner) {
+ConsulService consul_service(const ResolvedService& resolved, const std::string& owner) {
     ConsulService out;
     auto& service = out.registration;
-    const auto& row = offer.row;
+    const auto& row = resolved.row;
     service.set_id(row.id());
     service.set_name(row.service_name());
     *service.mutable_tags() = row.tags();
@@ -168,39 +169,40 @@ ConsulService consul_service(const ResolvedService& offer, const std::string& ow
     (*service.mutable_meta())[kOwner] = owner;
     service.set_address(row.address());
     service.set_port(row.port());
-    service.set_enable_tag_override(offer.spec.enable_tag_override());
-    for (const auto& [tag, address] : offer.spec.tagged_addresses())
+    service.set_enable_tag_override(resolved.spec.enable_tag_override());
+    for (const auto& [tag, address] : resolved.spec.tagged_addresses())
         (*service.mutable_tagged_addresses())[tag] = tagged_address(address, row.port());
-    const bool weighs = offer.spec.has_weights();
-    service.mutable_weights()->set_passing(weighs ? offer.spec.weights().passing() : 1);
-    service.mutable_weights()->set_warning(weighs ? offer.spec.weights().warning() : 1);
-    for (size_t i = 0; i < offer.checks.size(); ++i) {
-        const auto& offered = offer.checks[i];
-        const auto& said = row.checks(static_cast<int>(i));
-        auto& check = *service.add_checks() = definition_of(offered);
+    const bool weighs = resolved.spec.has_weights();
+    service.mutable_weights()->set_passing(weighs ? resolved.spec.weights().passing() : 1);
+    service.mutable_weights()->set_warning(weighs ? resolved.spec.weights().warning() : 1);
+    for (size_t i = 0; i < resolved.checks.size(); ++i) {
+        const auto& entry = resolved.checks[i];
+        const auto& reported = row.checks(static_cast<int>(i));
+        auto& check = *service.add_checks() = definition_of(entry);
         // The ID hashes the definition, so a changed check must pass again.
         const auto text = fmt::format("{} {} {}", row.id(), i, model::json::encode(check));
         check.set_check_id(fmt::format("{}{:016x}", kCheckPrefix, fnv64(text.data(), text.size())));
-        const bool told = !consul_runs(offered.run);
-        check.set_status(said.status());
+        const bool is_ttl = !consul_runs(entry.run);
+        check.set_status(reported.status());
         auto& known = out.checks.emplace_back();
         known.id = check.check_id();
-        known.run_id = offered.run.id;
-        known.told = told;
-        known.update.set_status(said.status());
-        known.update.set_output(said.output());
+        known.run_id = entry.run.id;
+        known.is_ttl = is_ttl;
+        known.update.set_status(reported.status());
+        known.update.set_output(reported.output());
     }
-    if (offer.mesh) {
-        service.MergeFrom(*offer.mesh);
+    if (resolved.mesh) {
+        service.MergeFrom(*resolved.mesh);
         // Consul returns the proxy with defaults filled in, so changes are detected by a hash.
-        const auto text = model::json::encode(*offer.mesh);
+        const auto text = model::json::encode(*resolved.mesh);
         (*service.mutable_meta())["drover-mesh"] = fmt::format("{:016x}", fnv64(text.data(), text.size()));
     }
     return out;
 }
 
-std::vector<ConsulCall> consul_calls(const ConsulWanted& wanted, const ConsulState& state, Beat beat) {
-    return Planner(wanted, state, beat).plan();
+std::vector<ConsulCall> consul_calls(const ConsulDesiredState& wanted, const ConsulState& state,
+                                     TtlRefresh refresh) {
+    return Planner(wanted, state, refresh).plan();
 }
 
 std::optional<CheckResult> consul_result(const ConsulService::Check& check, const ConsulState& state,

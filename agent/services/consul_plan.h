@@ -23,22 +23,22 @@ struct ConsulService {
     struct Check {
         std::string id;      // the check's ID in Consul
         std::string run_id;  // CheckResult::id
-        bool told = false;   // the agent runs the check and sends `update`
+        bool is_ttl = false;  // the agent runs the check and sends `update`
         consul::CheckUpdate update;
     };
     consul::Registration registration;
     std::vector<Check> checks;  // in the order of registration.checks
-    bool new_tags = false;      // register again even if Consul's copy looks current
+    bool needs_registration = false;  // register again even if Consul's copy looks current
 };
 // `owner` goes into the metadata, so that a restarted agent recognizes its services.
-ConsulService consul_service(const ResolvedService& offer, const std::string& owner);
+ConsulService consul_service(const ResolvedService& resolved, const std::string& owner);
 
 struct ConsulState {  // includes the services of other owners
     consul::AgentServices services;
     consul::AgentChecks checks;
 };
 
-struct ConsulWanted {
+struct ConsulDesiredState {
     std::string owner;
     std::map<std::string, ConsulService> services;  // by id
     std::set<std::string> removed;                  // to deregister, even if added again since
@@ -51,8 +51,9 @@ struct ConsulCall {  // a PUT request
     std::string body;
     std::string service;  // service ID
 };
-enum class Beat { No, Yes };  // whether to update unchanged TTL checks, so that they do not expire
-std::vector<ConsulCall> consul_calls(const ConsulWanted& wanted, const ConsulState& state, Beat beat);
+enum class TtlRefresh { No, Yes };  // whether to update unchanged TTL checks, so that they do not expire
+std::vector<ConsulCall> consul_calls(const ConsulDesiredState& wanted, const ConsulState& state,
+                                     TtlRefresh refresh);
 
 // Returns Consul's result, or nullopt if it has not run the check yet.
 std::optional<CheckResult> consul_result(const ConsulService::Check& check, const ConsulState& state,

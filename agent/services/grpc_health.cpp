@@ -37,29 +37,29 @@ std::shared_ptr<grpc::Channel> dial_service(const Check& check) {
     return grpc::CreateCustomChannel(join_host_port(check.host, check.port), credentials(check), arguments);
 }
 
-class Question final : public GrpcHealth {
+class HealthCall final : public GrpcHealth {
  public:
-    Question(const Check& check, std::function<void(Status)> done)
+    HealthCall(const Check& check, std::function<void(Status)> done)
         : done_(std::move(done)), stub_(health::Health::NewStub(dial_service(check))) {
         context_.set_deadline(std::chrono::system_clock::now() + std::chrono::nanoseconds(check.timeout_ns));
         request_.set_service(check.grpc_service);
         stub_->async()->Check(&context_, &request_, &response_,
-                              [this, over = over_](const grpc::Status& status) {
-                                  answer(status);
-                                  over->set_value();  // this may let the destructor finish
+                              [this, finished = finished_](const grpc::Status& status) {
+                                  report(status);
+                                  finished->set_value();  // this may let the destructor finish
                               });
     }
-    ~Question() override {
+    ~HealthCall() override {
         context_.TryCancel();
-        over_->get_future().wait();
+        finished_->get_future().wait();
     }
 
  private:
-    void answer(const grpc::Status& status) {
+    void report(const grpc::Status& status) {
         if (!status.ok())
             done_(Error(static_cast<Code>(status.error_code()), status.error_message()));
         else if (response_.status() != health::HealthCheckResponse::SERVING)
-            done_(make_error(Code::Unavailable, "the service says {}",
+            done_(make_error(Code::Unavailable, "the service reports {}",
                              health::HealthCheckResponse::ServingStatus_Name(response_.status())));
         else
             done_({});
@@ -70,13 +70,13 @@ class Question final : public GrpcHealth {
     grpc::ClientContext context_;
     health::HealthCheckRequest request_;
     health::HealthCheckResponse response_;
-    const std::shared_ptr<std::promise<void>> over_ = std::make_shared<std::promise<void>>();
+    const std::shared_ptr<std::promise<void>> finished_ = std::make_shared<std::promise<void>>();
 };
 
 }  // namespace
 
-std::unique_ptr<GrpcHealth> GrpcHealth::ask(const Check& check, std::function<void(Status)> done) {
-    return std::make_unique<Question>(check, std::move(done));
+std::unique_ptr<GrpcHealth> GrpcHealth::start(const Check& check, std::function<void(Status)> done) {
+    return std::make_unique<HealthCall>(check, std::move(done));
 }
 
 }  // namespace drover::agent

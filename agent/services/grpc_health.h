@@ -12,7 +12,7 @@ namespace drover::agent {
 class GrpcHealth {
  public:
     // Calls `done` once, on a gRPC thread, with Ok if the service is SERVING.
-    static std::unique_ptr<GrpcHealth> ask(const Check& check, std::function<void(Status)> done);
+    static std::unique_ptr<GrpcHealth> start(const Check& check, std::function<void(Status)> done);
     // Cancels the call and waits for `done` to return, so `done` must not destroy this object.
     virtual ~GrpcHealth() = default;
 };

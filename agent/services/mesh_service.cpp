@@ -15,13 +15,13 @@ constexpr const char* kSidecarSuffix = "-sidecar-proxy";
 using Settings = google::protobuf::Map<std::string, model::Value>;
 
 // Tags Envoy's metrics with the allocation, unless the job sets the same tags.
-void add_stats_tags(Settings& config, const Workload& of) {
+void add_stats_tags(Settings& config, const Workload& workload) {
     auto& tags = *config["envoy_stats_tags"].mutable_list_value();
     for (const auto& [name, value] : std::initializer_list<std::pair<std::string, std::string>>{
-             {"nomad.alloc_id=", of.alloc.id()},
-             {"nomad.group=", of.group.name()},
-             {"nomad.job=", of.alloc.job_id()},
-             {"nomad.namespace=", of.alloc.namespace_()}}) {
+             {"nomad.alloc_id=", workload.alloc.id()},
+             {"nomad.group=", workload.group.name()},
+             {"nomad.job=", workload.alloc.job_id()},
+             {"nomad.namespace=", workload.alloc.namespace_()}}) {
         const auto is_it = [&prefix = name](const auto& tag) {
             return tag.string_value().starts_with(prefix);
         };
@@ -46,15 +46,15 @@ consul::Upstream consul_upstream(const model::ConsulUpstream& upstream) {
     return out;
 }
 
-Result<consul::Proxy> sidecar_proxy(const ResolvedService& behind, const std::string& label,
-                                    const Workload& of) {
-    const auto& wanted = behind.spec.connect().sidecar_service().proxy();
+Result<consul::Proxy> sidecar_proxy(const ResolvedService& destination, const std::string& label,
+                                    const Workload& workload) {
+    const auto& wanted = destination.spec.connect().sidecar_service().proxy();
     consul::Proxy proxy;
-    proxy.set_destination_service_name(behind.row.service_name());
-    proxy.set_destination_service_id(behind.row.id());
+    proxy.set_destination_service_name(destination.row.service_name());
+    proxy.set_destination_service_id(destination.row.id());
     proxy.set_local_service_address(wanted.local_service_address().empty() ? "127.0.0.1"
                                                                            : wanted.local_service_address());
-    DROVER_TRY(const auto own_port, port_in_alloc(of, behind.spec.port_label()));
+    DROVER_TRY(const auto own_port, port_in_alloc(workload, destination.spec.port_label()));
     proxy.set_local_service_port(wanted.local_service_port() > 0 ? wanted.local_service_port() : own_port);
     for (const auto& upstream : wanted.upstreams()) *proxy.add_upstreams() = consul_upstream(upstream);
     for (const auto& path : wanted.expose().paths()) {
@@ -62,25 +62,25 @@ Result<consul::Proxy> sidecar_proxy(const ResolvedService& behind, const std::st
         exposed.set_path(path.path());
         exposed.set_protocol(path.protocol());
         exposed.set_local_path_port(path.local_path_port() > 0 ? path.local_path_port() : own_port);
-        DROVER_TRY(const auto listener, port_in_alloc(of, path.listener_port()));
+        DROVER_TRY(const auto listener, port_in_alloc(workload, path.listener_port()));
         exposed.set_listener_port(listener);
     }
     if (wanted.has_transparent_proxy()) {
-        DROVER_TRY(const auto settings, transparent_settings(behind.spec, of.node));
+        DROVER_TRY(const auto settings, transparent_settings(destination.spec, workload.node));
         proxy.set_mode("transparent");
         proxy.mutable_transparent_proxy()->set_outbound_listener_port(settings.outbound_port);
     }
     auto& config = *(*proxy.mutable_config() = wanted.config()).mutable_fields();
-    DROVER_TRY(const auto bind_port, port_in_alloc(of, label));
-    const bool only_v6 = of.alloc.network_status().address().find(':') != std::string::npos;
+    DROVER_TRY(const auto bind_port, port_in_alloc(workload, label));
+    const bool only_v6 = workload.alloc.network_status().address().find(':') != std::string::npos;
     if (!config.contains("bind_address")) config["bind_address"].set_string_value(only_v6 ? "::" : "0.0.0.0");
     config["bind_port"].set_int_value(bind_port);
-    add_stats_tags(config, of);
+    add_stats_tags(config, workload);
     return proxy;
 }
 
-Result<ResolvedService> sidecar_offer(const model::Service& service, const Workload& of) {
-    DROVER_TRY(const ResolvedService behind, resolve_service(service, of));
+Result<ResolvedService> resolve_sidecar(const model::Service& service, const Workload& workload) {
+    DROVER_TRY(const ResolvedService destination, resolve_service(service, workload));
     const auto& wanted = service.connect().sidecar_service();
     // Keep the job's service name in the spec, because the sidecar logs in to Consul as that service.
     model::Service own;
@@ -89,8 +89,8 @@ Result<ResolvedService> sidecar_offer(const model::Service& service, const Workl
     own.set_cluster(service.cluster());
     own.set_port_label(model::sidecar_port_label(service));
     own.set_address_mode(service.address_mode().starts_with("alloc") ? service.address_mode() : "host");
-    *own.mutable_tags() = wanted.tags().empty() ? behind.row.tags() : wanted.tags();
-    *own.mutable_meta() = wanted.meta().empty() ? behind.row.meta() : wanted.meta();
+    *own.mutable_tags() = wanted.tags().empty() ? destination.row.tags() : wanted.tags();
+    *own.mutable_meta() = wanted.meta().empty() ? destination.row.meta() : wanted.meta();
     if (service.has_weights()) *own.mutable_weights() = service.weights();
     if (!wanted.disable_default_tcp_check()) {
         auto& check = *own.add_checks();
@@ -100,23 +100,23 @@ Result<ResolvedService> sidecar_offer(const model::Service& service, const Workl
         check.set_interval(10 * kSecond);
         check.set_timeout(2 * kSecond);
     }
-    DROVER_TRY(ResolvedService offer, resolve_service(own, of));
-    offer.row.set_id(behind.row.id() + kSidecarSuffix);
-    offer.row.set_service_name(behind.row.service_name() + kSidecarSuffix);
+    DROVER_TRY(ResolvedService resolved, resolve_service(own, workload));
+    resolved.row.set_id(destination.row.id() + kSidecarSuffix);
+    resolved.row.set_service_name(destination.row.service_name() + kSidecarSuffix);
     auto mesh = std::make_shared<consul::Registration>();
     mesh->set_kind("connect-proxy");
-    DROVER_TRY(*mesh->mutable_proxy(), sidecar_proxy(behind, own.port_label(), of));
+    DROVER_TRY(*mesh->mutable_proxy(), sidecar_proxy(destination, own.port_label(), workload));
     // The alias check keeps mesh traffic away while the service is unhealthy, starting or stopping.
     auto& alias = *mesh->add_checks();
-    alias.set_check_id("service:" + offer.row.id() + ":alias");
-    alias.set_name("Connect Sidecar Aliasing " + behind.row.id());
-    alias.set_alias_service(behind.row.id());
-    offer.mesh = std::move(mesh);
-    return offer;
+    alias.set_check_id("service:" + resolved.row.id() + ":alias");
+    alias.set_name("Connect Sidecar Aliasing " + destination.row.id());
+    alias.set_alias_service(destination.row.id());
+    resolved.mesh = std::move(mesh);
+    return resolved;
 }
 
 Result<consul::Proxy> gateway_proxy(const model::Service& service, const std::string& lan_label,
-                                    const Workload& of) {
+                                    const Workload& workload) {
     const auto& wanted = service.connect().gateway().proxy();
     consul::Proxy proxy;
     auto& config = *(*proxy.mutable_config() = wanted.config()).mutable_fields();
@@ -131,7 +131,7 @@ Result<consul::Proxy> gateway_proxy(const model::Service& service, const std::st
         auto& one = *all[name].mutable_map_value()->mutable_fields();
         int64_t port = address.port();
         if (port <= 0) {
-            DROVER_TRY(port, port_in_alloc(of, name == "lan" ? lan_label : service.port_label()));
+            DROVER_TRY(port, port_in_alloc(workload, name == "lan" ? lan_label : service.port_label()));
         }
         one["address"].set_string_value(address.address());
         one["port"].set_int_value(port);
@@ -140,21 +140,22 @@ Result<consul::Proxy> gateway_proxy(const model::Service& service, const std::st
 }
 
 // Tags a mesh gateway's service port as its WAN address, and the automatically added port as its LAN address.
-Status add_mesh_addresses(ResolvedService& offer, const model::Service& service, const Workload& of) {
-    const auto tag = [&](const char* name, const model::ServiceRegistration& place) {
-        offer.spec.mutable_tagged_addresses()->insert(
-            {name, join_host_port(place.address(), static_cast<uint16_t>(place.port()))});
+Status add_mesh_addresses(ResolvedService& resolved, const model::Service& service,
+                          const Workload& workload) {
+    const auto tag = [&](const char* name, const model::ServiceRegistration& endpoint) {
+        resolved.spec.mutable_tagged_addresses()->insert(
+            {name, join_host_port(endpoint.address(), static_cast<uint16_t>(endpoint.port()))});
     };
-    tag("wan", offer.row);
+    tag("wan", resolved.row);
     model::Service inner = service;
     inner.set_port_label(model::mesh_lan_port_label(service));
     inner.clear_checks();
-    if (port_in_alloc(of, inner.port_label())) {
-        DROVER_TRY(const ResolvedService lan, resolve_service(inner, of));
-        offer.row.set_address(lan.row.address());
-        offer.row.set_port(lan.row.port());
+    if (port_in_alloc(workload, inner.port_label())) {
+        DROVER_TRY(const ResolvedService lan, resolve_service(inner, workload));
+        resolved.row.set_address(lan.row.address());
+        resolved.row.set_port(lan.row.port());
     }
-    tag("lan", offer.row);
+    tag("lan", resolved.row);
     return {};
 }
 
@@ -176,21 +177,21 @@ bool prune(model::Value& value) {
 
 }  // namespace
 
-Result<ResolvedService> resolve_mesh_service(const model::Service& service, const Workload& of) {
+Result<ResolvedService> resolve_mesh_service(const model::Service& service, const Workload& workload) {
     const auto role = model::connect_role(service);
-    if (role == "proxy") return sidecar_offer(service, of);
-    DROVER_TRY(ResolvedService offer, resolve_service(service, of));
+    if (role == "proxy") return resolve_sidecar(service, workload);
+    DROVER_TRY(ResolvedService resolved, resolve_service(service, workload));
     auto mesh = std::make_shared<consul::Registration>();
     if (role == "native") {
         mesh->mutable_connect()->set_native(true);
     } else {
         mesh->set_kind(fmt::format("{}-gateway", role));
         DROVER_TRY(*mesh->mutable_proxy(),
-                   gateway_proxy(offer.spec, model::mesh_lan_port_label(service), of));
+                   gateway_proxy(resolved.spec, model::mesh_lan_port_label(service), workload));
     }
-    if (role == "mesh") DROVER_CHECK(add_mesh_addresses(offer, service, of));
-    offer.mesh = std::move(mesh);
-    return offer;
+    if (role == "mesh") DROVER_CHECK(add_mesh_addresses(resolved, service, workload));
+    resolved.mesh = std::move(mesh);
+    return resolved;
 }
 
 std::string gateway_entry(const model::Service& service) {

@@ -20,9 +20,9 @@ NodeServices::NodeServices(boost::asio::io_context& io, Registry::Send send, con
     }
 }
 
-Catalog& NodeServices::catalog(const ResolvedService& offer) const {
-    auto found = catalogs.find(offer.row.provider() + "/" + offer.spec.cluster());
-    if (found == catalogs.end()) found = catalogs.find(offer.row.provider());
+Catalog& NodeServices::catalog(const ResolvedService& resolved) const {
+    auto found = catalogs.find(resolved.row.provider() + "/" + resolved.spec.cluster());
+    if (found == catalogs.end()) found = catalogs.find(resolved.row.provider());
     DROVER_ASSERT(!catalogs.empty());
     return found != catalogs.end() ? *found->second : *catalogs.begin()->second;
 }

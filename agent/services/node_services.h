@@ -23,7 +23,7 @@ struct NodeServices {
     std::map<std::string, std::shared_ptr<Catalog>> catalogs;
     CheckResults results;
 
-    Catalog& catalog(const ResolvedService& offer) const;
+    Catalog& catalog(const ResolvedService& resolved) const;
     std::shared_ptr<void> hold() const;  // Catalog::hold() on every catalog
     // Flushes changes to Consul before a shutdown that discards the agent's state. The servers clean up the
     // built-in catalog themselves.

@@ -29,7 +29,7 @@ void Registry::post(std::function<void(Registry&)> job) {
 void Registry::put(std::shared_ptr<const ResolvedService> service, Found) {
     post([service = std::move(service)](Registry& self) {
         const auto& id = service->row.id();
-        self.offered_[id] = {service, &service->row};
+        self.services_[id] = {service, &service->row};
         self.changed_.insert(id);
         self.flush_after(kBatchNs);
     });
@@ -37,7 +37,8 @@ void Registry::put(std::shared_ptr<const ResolvedService> service, Found) {
 
 void Registry::confirm(const std::string& id, std::function<void()> done) {
     post([id, done = std::move(done)](Registry& self) {
-        if (!self.known_ || self.backoff_.retries() > 0 || !self.offered_.contains(id)) return done();
+        if (!self.node_registered_ || self.backoff_.retries() > 0 || !self.services_.contains(id))
+            return done();
         self.unconfirmed_[id] = done;
         self.changed_.insert(id);
         self.flush_after(kBatchNs);
@@ -46,7 +47,7 @@ void Registry::confirm(const std::string& id, std::function<void()> done) {
 
 void Registry::remove(const std::string& id) {
     post([id](Registry& self) {
-        self.offered_.erase(id);
+        self.services_.erase(id);
         self.changed_.insert(id);
         self.flush_after(kBatchNs);
     });
@@ -64,16 +65,16 @@ std::shared_ptr<void> Registry::hold() {
 
 void Registry::renew() {
     post([](Registry& self) {
-        self.known_ = true;
+        self.node_registered_ = true;
         self.all_ = true;
         self.backoff_.reset();
-        for (const auto& [id, service] : self.offered_) self.changed_.insert(id);
+        for (const auto& [id, service] : self.services_) self.changed_.insert(id);
         self.flush_after(kBatchNs);
     });
 }
 
 void Registry::flush_after(int64_t ns) {
-    if (!known_ || waiting_) return;
+    if (!node_registered_ || waiting_) return;
     waiting_ = true;
     timer_.expires_after(std::chrono::nanoseconds(ns));
     timer_.async_wait([weak = weak_from_this()](const boost::system::error_code& aborted) {
@@ -84,19 +85,19 @@ void Registry::flush_after(int64_t ns) {
 void Registry::flush() {
     waiting_ = false;
     const bool all = all_ && holds_ == 0;
-    if (!known_ || (!all && changed_.empty())) return;
+    if (!node_registered_ || (!all && changed_.empty())) return;
     cluster::NodeUpdateServicesRequest request;
     request.set_all(all);
     std::set<std::string> ids;
     if (all) {
         all_ = false;
         ids.swap(changed_);
-        for (const auto& [id, service] : offered_) *request.add_services() = *service;
+        for (const auto& [id, service] : services_) *request.add_services() = *service;
     }
     while (!changed_.empty() && ids.size() < kPerRequestMax) {
         const auto id = changed_.extract(changed_.begin()).value();
-        const auto found = offered_.find(id);
-        if (found != offered_.end())
+        const auto found = services_.find(id);
+        if (found != services_.end())
             *request.add_services() = *found->second;
         else
             request.add_removed(id);
@@ -122,7 +123,7 @@ void Registry::sent(bool all, std::set<std::string> ids, Result<cluster::NodeUpd
     if (result) {
         backoff_.reset();
         for (const auto& [id, why] : result->not_taken())
-            if (offered_.contains(id))
+            if (services_.contains(id))
                 log::warn(kComponent, "service not registered", {{"id", id}, {"error", why}});
         if (!changed_.empty() || (all_ && holds_ == 0)) flush_after(kBatchNs);
         return;

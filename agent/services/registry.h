@@ -45,12 +45,12 @@ class Registry final : public Catalog, public std::enable_shared_from_this<Regis
     Strand strand_;
     Send send_;
     boost::asio::steady_timer timer_;
-    std::map<std::string, std::shared_ptr<const model::ServiceRegistration>> offered_;  // by id
+    std::map<std::string, std::shared_ptr<const model::ServiceRegistration>> services_;  // by id
     std::set<std::string> changed_;  // IDs with an unsent update or removal
     bool all_ = true;                // the servers may have stale services of this node
     std::map<std::string, std::function<void()>> unconfirmed_;  // by id
     int holds_ = 0;
-    bool known_ = false;
+    bool node_registered_ = false;
     bool waiting_ = false;  // for the timer or a response
     Backoff backoff_{250 * kMillisecond, 15 * kSecond};
 };

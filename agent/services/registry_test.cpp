@@ -73,7 +73,7 @@ class RegistryTest : public ::testing::Test {
     std::thread thread;
 };
 
-TEST_F(RegistryTest, WhatIsOfferedStandsInTheTable) {
+TEST_F(RegistryTest, SyncsUpdatesAndRemovals) {
     put("a", "1");
     put("b", "1");
     registry->renew();
@@ -83,7 +83,7 @@ TEST_F(RegistryTest, WhatIsOfferedStandsInTheTable) {
     EXPECT_TRUE(becomes({{"a", "2"}}));
 }
 
-TEST_F(RegistryTest, AServerThatWasAwayHearsAllThatChangedMeanwhile) {
+TEST_F(RegistryTest, ResendsChangesAfterAnOutage) {
     registry->renew();
     put("a", "1");
     EXPECT_TRUE(becomes({{"a", "1"}}));
@@ -116,7 +116,7 @@ TEST_F(RegistryTest, AServerThatHasLostTheNodeGetsTheWholeSet) {
     EXPECT_TRUE(becomes({{"a", "1"}, {"b", "1"}}));
 }
 
-TEST_F(RegistryTest, ANewAgentRemovesWhatItDoesNotOfferOnceItKnowsWhatRuns) {
+TEST_F(RegistryTest, RemovesStaleServicesAfterRecovery) {
     {
         std::lock_guard lock(mutex);
         table = {{"renamed", "0"}, {"found", "0"}};
@@ -130,7 +130,7 @@ TEST_F(RegistryTest, ANewAgentRemovesWhatItDoesNotOfferOnceItKnowsWhatRuns) {
     EXPECT_TRUE(becomes({{"found", "0"}, {"last", ""}}));
 }
 
-TEST_F(RegistryTest, NothingNewIsNoReasonToCall) {
+TEST_F(RegistryTest, SendsNoRedundantRequests) {
     registry->renew();
     put("a", "1");
     EXPECT_TRUE(becomes({{"a", "1"}}));

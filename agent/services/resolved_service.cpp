@@ -14,13 +14,13 @@ namespace {
 using google::protobuf::FieldDescriptor;
 using google::protobuf::Message;
 
-struct Place {
+struct Endpoint {
     std::string host;
     uint16_t port = 0;
 };
 
 // Interpolates every string field, recursively.
-void fill_texts(Message& message, const std::function<std::string(std::string_view)>& fill) {
+void interpolate_strings(Message& message, const std::function<std::string(std::string_view)>& fill) {
     const auto* reflection = message.GetReflection();
     std::vector<const FieldDescriptor*> fields;
     reflection->ListFields(message, &fields);
@@ -29,9 +29,9 @@ void fill_texts(Message& message, const std::function<std::string(std::string_vi
         const int size = repeated ? reflection->FieldSize(message, field) : 1;
         for (int i = 0; i < size; ++i) {
             if (field->cpp_type() == FieldDescriptor::CPPTYPE_MESSAGE) {
-                fill_texts(repeated ? *reflection->MutableRepeatedMessage(&message, field, i)
-                                    : *reflection->MutableMessage(&message, field),
-                           fill);
+                interpolate_strings(repeated ? *reflection->MutableRepeatedMessage(&message, field, i)
+                                             : *reflection->MutableMessage(&message, field),
+                                    fill);
             } else if (field->cpp_type() == FieldDescriptor::CPPTYPE_STRING) {
                 const std::string text = repeated ? reflection->GetRepeatedString(message, field, i)
                                                   : reflection->GetString(message, field);
@@ -51,12 +51,12 @@ std::optional<uint16_t> port_number(const std::string& text) {
     return static_cast<uint16_t>(*number);
 }
 
-std::optional<model::PortMapping> find_port(const Workload& of, const std::string& label) {
-    const auto& given = of.alloc.allocated_resources();
+std::optional<model::PortMapping> find_port(const Workload& workload, const std::string& label) {
+    const auto& given = workload.alloc.allocated_resources();
     for (const auto& port : given.shared().ports())
         if (port.label() == label) return port;
-    if (of.task == nullptr) return std::nullopt;
-    const auto task = given.tasks().find(of.task->name());
+    if (workload.task == nullptr) return std::nullopt;
+    const auto task = given.tasks().find(workload.task->name());
     if (task == given.tasks().end()) return std::nullopt;
     for (const auto& network : task->second.networks())  // legacy task-level networks
         for (const auto* ports : {&network.reserved_ports(), &network.dynamic_ports()})
@@ -87,52 +87,53 @@ Error no_port(const std::string& label) {
 }
 
 // Resolves a port label to its address on the host.
-Result<Place> on_host(const Workload& of, const std::string& label) {
-    const auto& networks = of.alloc.allocated_resources().shared().networks();
-    if (label.empty()) return Place{networks.empty() ? node_address(of.node) : networks[0].ip()};
-    if (const auto port = find_port(of, label))
-        return Place{port->host_ip(), static_cast<uint16_t>(port->value())};
-    if (const auto number = port_number(label)) return Place{node_address(of.node), *number};
+Result<Endpoint> on_host(const Workload& workload, const std::string& label) {
+    const auto& networks = workload.alloc.allocated_resources().shared().networks();
+    if (label.empty()) return Endpoint{networks.empty() ? node_address(workload.node) : networks[0].ip()};
+    if (const auto port = find_port(workload, label))
+        return Endpoint{port->host_ip(), static_cast<uint16_t>(port->value())};
+    if (const auto number = port_number(label)) return Endpoint{node_address(workload.node), *number};
     return no_port(label);
 }
 
 // Resolves a port label inside an allocation or driver network.
-Result<Place> inside(const Workload& of, const std::string& host, const std::string& label) {
-    if (label.empty()) return Place{host};
-    if (const auto port = find_port(of, label)) return Place{host, inner_port(*port)};
-    if (const auto number = port_number(label)) return Place{host, *number};
+Result<Endpoint> inside(const Workload& workload, const std::string& host, const std::string& label) {
+    if (label.empty()) return Endpoint{host};
+    if (const auto port = find_port(workload, label)) return Endpoint{host, inner_port(*port)};
+    if (const auto number = port_number(label)) return Endpoint{host, *number};
     return no_port(label);
 }
 
-Result<Place> in_driver_network(const Workload& of, const std::string& label) {
-    const auto* network = of.driver_network;
+Result<Endpoint> in_driver_network(const Workload& workload, const std::string& label) {
+    const auto* network = workload.driver_network;
     if (network == nullptr || network->addr().empty())
         return make_error(Code::NotFound,
-                          "address_mode \"driver\" needs an address of the driver, which has given none");
+                          "address_mode \"driver\" needs a driver network, but the driver reported none");
     const auto mapped = network->port_map().find(label);
-    if (!find_port(of, label) && mapped != network->port_map().end())
-        return Place{network->addr(), static_cast<uint16_t>(mapped->second)};
-    return inside(of, network->addr(), label);
+    if (!find_port(workload, label) && mapped != network->port_map().end())
+        return Endpoint{network->addr(), static_cast<uint16_t>(mapped->second)};
+    return inside(workload, network->addr(), label);
 }
 
-Result<Place> find_place(const Workload& of, const std::string& mode, const std::string& address,
-                         const std::string& label) {
-    if (mode == "driver") return in_driver_network(of, label);
+Result<Endpoint> find_endpoint(const Workload& workload, const std::string& mode, const std::string& address,
+                               const std::string& label) {
+    if (mode == "driver") return in_driver_network(workload, label);
     if (mode == "alloc" || mode == "alloc_ipv6") {
-        const auto& status = of.alloc.network_status();
+        const auto& status = workload.alloc.network_status();
         const auto& host = mode == "alloc" ? status.address() : status.address_ipv6();
         if (host.empty())
             return make_error(Code::NotFound,
                               "address_mode {:?} needs an address that the allocation does not have", mode);
-        return inside(of, host, label);
+        return inside(workload, host, label);
     }
     if (mode == "host" || address.empty()) {
-        const bool advertised = of.driver_network != nullptr && of.driver_network->auto_advertise();
-        return mode != "host" && advertised ? in_driver_network(of, label) : on_host(of, label);
+        const bool advertised =
+            workload.driver_network != nullptr && workload.driver_network->auto_advertise();
+        return mode != "host" && advertised ? in_driver_network(workload, label) : on_host(workload, label);
     }
-    DROVER_TRY(auto place, on_host(of, label));  // a custom address keeps the host port
-    place.host = address;
-    return place;
+    DROVER_TRY(auto endpoint, on_host(workload, label));  // a custom address keeps the host port
+    endpoint.host = address;
+    return endpoint;
 }
 
 Check to_check(const model::ServiceCheck& spec) {
@@ -164,34 +165,34 @@ Check to_check(const model::ServiceCheck& spec) {
 
 // A check defaults to the host address, which the agent can reach in any network mode. If the service's port
 // is a plain number, the check inherits the service's address mode.
-Result<ResolvedCheck> offer_check(const model::Service& service, const model::ServiceCheck& spec,
-                                  const Workload& of) {
+Result<ResolvedCheck> resolve_check(const model::Service& service, const model::ServiceCheck& spec,
+                                    const Workload& workload) {
     ResolvedCheck out{.run = to_check(spec), .spec = spec, .service = service.name()};
     if (spec.task_name().empty())
-        out.spec.set_task_name(of.task != nullptr ? of.task->name() : service.task_name());
+        out.spec.set_task_name(workload.task != nullptr ? workload.task->name() : service.task_name());
     if (out.run.type == Check::Type::Script) return out;
     const auto& label = spec.port_label().empty() ? service.port_label() : spec.port_label();
     std::string mode = spec.address_mode();
     if (mode.empty()) mode = service.address().empty() ? "host" : "auto";
-    if (spec.address_mode().empty() && spec.port_label().empty() && !find_port(of, label))
+    if (spec.address_mode().empty() && spec.port_label().empty() && !find_port(workload, label))
         mode = service.address_mode();
-    DROVER_TRY(auto place, find_place(of, mode, service.address(), label));
-    if (place.port == 0) return make_error(Code::NotFound, "it has no port to ask");
-    out.run.host = std::move(place.host);
-    out.run.port = place.port;
+    DROVER_TRY(auto endpoint, find_endpoint(workload, mode, service.address(), label));
+    if (endpoint.port == 0) return make_error(Code::NotFound, "a port is required");
+    out.run.host = std::move(endpoint.host);
+    out.run.port = endpoint.port;
     return out;
 }
 
 }  // namespace
 
-Result<uint16_t> port_in_alloc(const Workload& of, const std::string& label) {
-    DROVER_TRY(const auto place, inside(of, "", label));
-    return place.port;
+Result<uint16_t> port_in_alloc(const Workload& workload, const std::string& label) {
+    DROVER_TRY(const auto endpoint, inside(workload, "", label));
+    return endpoint.port;
 }
 
-Result<ResolvedService> resolve_service(const model::Service& written, const Workload& of) {
+Result<ResolvedService> resolve_service(const model::Service& written, const Workload& workload) {
     model::Service service = written;
-    fill_texts(service, of.fill);
+    interpolate_strings(service, workload.fill);
     const auto failed = [&](Error error) {
         return std::move(error).context(fmt::format("service {:?}", service.name()));
     };
@@ -199,30 +200,31 @@ Result<ResolvedService> resolve_service(const model::Service& written, const Wor
         return failed(
             make_error(Code::InvalidArgument,
                        "its name has to be 1 to 63 letters, digits or \"-\", which is not first or last"));
-    auto place = find_place(of, service.address_mode(), service.address(), service.port_label());
-    if (!place) return failed(std::move(place).error());
+    auto endpoint = find_endpoint(workload, service.address_mode(), service.address(), service.port_label());
+    if (!endpoint) return failed(std::move(endpoint).error());
 
     ResolvedService out;
     auto& row = out.row;
-    const std::string owner = of.task != nullptr ? of.task->name() : "group-" + of.group.name();
-    row.set_id(
-        fmt::format("_nomad-task-{}-{}-{}-{}", of.alloc.id(), owner, service.name(), service.port_label()));
+    const std::string owner =
+        workload.task != nullptr ? workload.task->name() : "group-" + workload.group.name();
+    row.set_id(fmt::format("_nomad-task-{}-{}-{}-{}", workload.alloc.id(), owner, service.name(),
+                           service.port_label()));
     row.set_service_name(service.name());
-    row.set_alloc_id(of.alloc.id());
+    row.set_alloc_id(workload.alloc.id());
     row.set_provider(service.provider());
-    if (of.task != nullptr) row.set_task_name(of.task->name());
-    row.set_address(place->host);
-    row.set_port(place->port);
-    const bool canary = of.alloc.deployment_status().canary();
+    if (workload.task != nullptr) row.set_task_name(workload.task->name());
+    row.set_address(endpoint->host);
+    row.set_port(endpoint->port);
+    const bool canary = workload.alloc.deployment_status().canary();
     *row.mutable_tags() = canary && !service.canary_tags().empty() ? service.canary_tags() : service.tags();
     *row.mutable_meta() = canary && !service.canary_meta().empty() ? service.canary_meta() : service.meta();
     for (const auto& check : service.checks()) {
-        auto offered = offer_check(service, check, of);
-        if (!offered)
-            return failed(std::move(offered).error().context(fmt::format("check {:?}", check.name())));
+        auto resolved = resolve_check(service, check, workload);
+        if (!resolved)
+            return failed(std::move(resolved).error().context(fmt::format("check {:?}", check.name())));
         const std::string id = fmt::format("{} {} {}", row.id(), out.checks.size(), check.name());
-        offered->run.id = fmt::format("{:016x}", fnv64(id.data(), id.size()));
-        out.checks.push_back(std::move(*offered));
+        resolved->run.id = fmt::format("{:016x}", fnv64(id.data(), id.size()));
+        out.checks.push_back(std::move(*resolved));
     }
     service.clear_checks();
     out.spec = std::move(service);
@@ -235,11 +237,11 @@ std::vector<ResolvedService> resolve_services(
     std::vector<ResolvedService> out;
     for (const auto& service : services) {
         if (service.connect().native() || service.connect().has_gateway()) continue;
-        auto offer = resolve_service(service, workload);
-        if (offer)
-            out.push_back(std::move(*offer));
+        auto resolved = resolve_service(service, workload);
+        if (resolved)
+            out.push_back(std::move(*resolved));
         else
-            refused(offer.error().message());
+            refused(resolved.error().message());
     }
     return out;
 }

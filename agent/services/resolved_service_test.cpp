@@ -9,9 +9,9 @@
 namespace drover::agent {
 namespace {
 
-class OfferTest : public ::testing::Test {
+class ResolvedServiceTest : public ::testing::Test {
  protected:
-    OfferTest() {
+    ResolvedServiceTest() {
         alloc.set_id("a1");
         group.set_name("app");
         task.set_name("web");
@@ -28,7 +28,7 @@ class OfferTest : public ::testing::Test {
         service.set_address_mode("auto");
     }
 
-    Result<ResolvedService> offer() {
+    Result<ResolvedService> resolve() {
         const Workload of{alloc,
                           group,
                           of_group ? nullptr : &task,
@@ -37,12 +37,12 @@ class OfferTest : public ::testing::Test {
                           [](std::string_view text) { return replace_all(text, "${NOMAD_DC}", "dc1"); }};
         return resolve_service(service, of);
     }
-    std::string place() {
-        const auto made = offer();
+    std::string address() {
+        const auto made = resolve();
         return made ? fmt::format("{}:{}", made->row.address(), made->row.port()) : made.error().message();
     }
-    std::string asks() {
-        const auto made = offer();
+    std::string check_address() {
+        const auto made = resolve();
         return made ? fmt::format("{}:{}", made->checks[0].run.host, made->checks[0].run.port)
                     : made.error().message();
     }
@@ -56,68 +56,68 @@ class OfferTest : public ::testing::Test {
     bool of_group = false;
 };
 
-TEST_F(OfferTest, IsReachedWhereItsAddressModeSays) {
-    EXPECT_EQ(place(), "10.0.0.7:24001");
+TEST_F(ResolvedServiceTest, AddressFollowsTheAddressMode) {
+    EXPECT_EQ(address(), "10.0.0.7:24001");
     service.set_address_mode("alloc");
-    EXPECT_NE(place().find("address_mode \"alloc\""), std::string::npos);
+    EXPECT_NE(address().find("address_mode \"alloc\""), std::string::npos);
     alloc.mutable_network_status()->set_address("172.26.64.3");
-    EXPECT_EQ(place(), "172.26.64.3:80");
+    EXPECT_EQ(address(), "172.26.64.3:80");
     service.set_address_mode("driver");
-    EXPECT_NE(place().find("address_mode \"driver\""), std::string::npos);
+    EXPECT_NE(address().find("address_mode \"driver\""), std::string::npos);
     driver.set_addr("172.17.0.2");
-    EXPECT_EQ(place(), "172.17.0.2:80");
+    EXPECT_EQ(address(), "172.17.0.2:80");
     service.set_address_mode("auto");
-    EXPECT_EQ(place(), "10.0.0.7:24001");
+    EXPECT_EQ(address(), "10.0.0.7:24001");
     driver.set_auto_advertise(true);
-    EXPECT_EQ(place(), "172.17.0.2:80");
+    EXPECT_EQ(address(), "172.17.0.2:80");
 }
 
-TEST_F(OfferTest, AnAddressOfItsOwnKeepsThePort) {
+TEST_F(ResolvedServiceTest, ACustomAddressKeepsThePort) {
     service.set_address("shop.example.com");
-    EXPECT_EQ(place(), "shop.example.com:24001");
+    EXPECT_EQ(address(), "shop.example.com:24001");
     service.clear_port_label();
-    EXPECT_EQ(place(), "shop.example.com:0");
+    EXPECT_EQ(address(), "shop.example.com:0");
 }
 
-TEST_F(OfferTest, PortsMayBeNumbersAndMustExist) {
+TEST_F(ResolvedServiceTest, PortsMayBeNumbersAndMustExist) {
     service.set_port_label("8080");
-    EXPECT_EQ(place(), "10.0.0.7:8080");
+    EXPECT_EQ(address(), "10.0.0.7:8080");
     for (const char* wrong : {"htpt", "0", "70000", "-1"}) {
         service.set_port_label(wrong);
-        EXPECT_EQ(place(),
+        EXPECT_EQ(address(),
                   fmt::format("service \"shop\": port \"{}\" is neither a label of a network block nor a "
                               "number from 1 to 65535",
                               wrong));
     }
 }
 
-TEST_F(OfferTest, TasksOfOldJobFilesHavePortsOfTheirOwn) {
+TEST_F(ResolvedServiceTest, SupportsLegacyTaskNetworks) {
     auto& network = *(*alloc.mutable_allocated_resources()->mutable_tasks())["web"].add_networks();
     network.set_ip("10.0.0.9");
     auto& port = *network.add_dynamic_ports();
     port.set_label("db");
     port.set_value(25000);
     service.set_port_label("db");
-    EXPECT_EQ(place(), "10.0.0.9:25000");
+    EXPECT_EQ(address(), "10.0.0.9:25000");
     of_group = true;
-    EXPECT_NE(place().find("\"db\""), std::string::npos);
+    EXPECT_NE(address().find("\"db\""), std::string::npos);
 }
 
-TEST_F(OfferTest, ChecksAskTheHostUnlessTheySayOtherwise) {
+TEST_F(ResolvedServiceTest, ChecksDefaultToTheHostAddress) {
     alloc.mutable_network_status()->set_address("172.26.64.3");
     service.set_address_mode("alloc");
     auto& check = *service.add_checks();
     check.set_type("tcp");
-    EXPECT_EQ(asks(), "10.0.0.7:24001");
+    EXPECT_EQ(check_address(), "10.0.0.7:24001");
     check.set_address_mode("alloc");
-    EXPECT_EQ(asks(), "172.26.64.3:80");
+    EXPECT_EQ(check_address(), "172.26.64.3:80");
     // A numeric port has no host mapping, so the check uses the allocation's address.
     check.clear_address_mode();
     service.set_port_label("9000");
-    EXPECT_EQ(asks(), "172.26.64.3:9000");
+    EXPECT_EQ(check_address(), "172.26.64.3:9000");
 }
 
-TEST_F(OfferTest, VariablesAreFilledInEverywhere) {
+TEST_F(ResolvedServiceTest, InterpolatesAllFields) {
     service.set_name("shop-${NOMAD_DC}");
     service.add_tags("in=${NOMAD_DC}");
     (*service.mutable_meta())["place"] = "${NOMAD_DC}";
@@ -125,7 +125,7 @@ TEST_F(OfferTest, VariablesAreFilledInEverywhere) {
     check.set_type("http");
     check.set_path("/${NOMAD_DC}/health");
     (*check.mutable_header())["X-From"].add_values("${NOMAD_DC}");
-    const auto made = offer();
+    const auto made = resolve();
     ASSERT_TRUE(made) << made.error().message();
     EXPECT_EQ(made->row.id(), "_nomad-task-a1-web-shop-dc1-http");
     EXPECT_EQ(made->row.service_name(), "shop-dc1");
@@ -134,19 +134,19 @@ TEST_F(OfferTest, VariablesAreFilledInEverywhere) {
     EXPECT_EQ(made->checks[0].run.path, "/dc1/health");
     EXPECT_EQ(made->checks[0].run.headers, (http::Headers{{"X-From", "dc1"}}));
     service.set_name("shop.${NOMAD_DC}");
-    EXPECT_NE(place().find("its name has to be"), std::string::npos);
+    EXPECT_NE(address().find("its name has to be"), std::string::npos);
 }
 
-TEST_F(OfferTest, CanariesHaveTagsOfTheirOwn) {
+TEST_F(ResolvedServiceTest, CanariesHaveTagsOfTheirOwn) {
     of_group = true;
     service.add_tags("stable");
     service.add_canary_tags("new");
-    EXPECT_EQ(offer()->row.tags(0), "stable");
+    EXPECT_EQ(resolve()->row.tags(0), "stable");
     alloc.mutable_deployment_status()->set_canary(true);
-    EXPECT_EQ(offer()->row.tags(0), "new");
-    EXPECT_EQ(offer()->row.id(), "_nomad-task-a1-group-app-shop-http");
+    EXPECT_EQ(resolve()->row.tags(0), "new");
+    EXPECT_EQ(resolve()->row.id(), "_nomad-task-a1-group-app-shop-http");
     service.clear_canary_tags();
-    EXPECT_EQ(offer()->row.tags(0), "stable");
+    EXPECT_EQ(resolve()->row.tags(0), "stable");
 }
 
 }  // namespace

@@ -20,8 +20,8 @@ class RestartWatch {
 
  private:
     int64_t limit_, allowed_ns_, counts_from_ns_;
-    bool warnings_are_fine_;
-    int64_t unwell_since_ns_ = 0;
+    bool ignore_warnings_;
+    int64_t unhealthy_since_ns_ = 0;
 };
 
 }  // namespace drover::agent

@@ -32,7 +32,7 @@ size_t restart_at(const model::ServiceCheck& check, std::string_view runs) {
     return 0;
 }
 
-TEST(RestartWatch, ComesWhenTheCheckHasFailedAsOftenAsTheLimitSays) {
+TEST(RestartWatch, RestartsAtTheFailureLimit) {
     EXPECT_EQ(restart_at(check(1), "ppc"), 3u);
     EXPECT_EQ(restart_at(check(3), "ccpccpccc"), 9u);
     EXPECT_EQ(restart_at(check(0), "cccccccc"), 0u);
@@ -48,7 +48,7 @@ TEST(RestartWatch, WarningsCountUnlessTheyAreIgnored) {
 }
 
 // A starting service is checked more often than in Nomad, but must get as much time to start.
-TEST(RestartWatch, EarlyRunsDoNotBringItSooner) {
+TEST(RestartWatch, EarlyRetriesDoNotHastenTheRestart) {
     RestartWatch watch(check(2), kSecond);
     for (const int64_t second : {1, 2, 4, 8, 15})
         EXPECT_FALSE(watch.due(CheckStatus::Critical, second * kSecond));

@@ -32,7 +32,7 @@ ServiceSet::ServiceSet(Strand strand, NodeServices& services, ServiceOwner owner
 
 ServiceSet::~ServiceSet() = default;
 
-void ServiceSet::begin(std::vector<ResolvedService> offers, Since since) {
+void ServiceSet::begin(std::vector<ResolvedService> desired, Since since) {
     if (runner_) return;
     CheckRunner::Hooks hooks;
     hooks.run_script = [weak = weak_from_this()](const Check& check, const auto& done) {
@@ -42,23 +42,23 @@ void ServiceSet::begin(std::vector<ResolvedService> offers, Since since) {
         if (const auto self = weak.lock()) self->ran(result, changed);
     };
     runner_ = std::make_unique<CheckRunner>(strand_, std::move(hooks));
-    put(std::move(offers), since);
+    put(std::move(desired), since);
 }
 
-void ServiceSet::change(std::vector<ResolvedService> offers) {
+void ServiceSet::change(std::vector<ResolvedService> desired) {
     if (!runner_) return;
     std::set<std::string> services, checks;
-    for (const auto& offer : offers) {
-        services.insert(offer.row.id());
-        for (const auto& check : offer.checks) checks.insert(check.run.id);
+    for (const auto& resolved : desired) {
+        services.insert(resolved.row.id());
+        for (const auto& check : resolved.checks) checks.insert(check.run.id);
     }
     for (const auto& [id, entry] : entries_)
-        if (!services.contains(id)) services_.catalog(entry.offer).remove(id);
+        if (!services.contains(id)) services_.catalog(entry.resolved).remove(id);
     std::erase_if(entries_, [&](const auto& entry) { return !services.contains(entry.first); });
     for (const auto& [id, check] : checks_)
         if (!checks.contains(id)) services_.results.remove(owner_.alloc_id, id);
     std::erase_if(checks_, [&](const auto& check) { return !checks.contains(check.first); });
-    put(std::move(offers), Since::Before);
+    put(std::move(desired), Since::Before);
 }
 
 void ServiceSet::end() {
@@ -73,51 +73,53 @@ void ServiceSet::confirm(const std::function<void()>& done) {
     const auto confirmed = callback_on(strand_, weak_from_this(), [left, done](ServiceSet&) {
         if (--*left == 0) done();
     });
-    for (const auto& [id, entry] : entries_) services_.catalog(entry.offer).confirm(id, confirmed);
+    for (const auto& [id, entry] : entries_) services_.catalog(entry.resolved).confirm(id, confirmed);
 }
 
 void ServiceSet::tasks_started() {
     if (!runner_) return;
-    for (auto& [id, check] : checks_) check.watch = {check.offered.spec, mono_now()};
+    for (auto& [id, check] : checks_) check.watch = {check.definition.spec, mono_now()};
     runner_->restart_failing();
 }
 
 // Unchanged checks keep their state.
-void ServiceSet::put(std::vector<ResolvedService> offers, Since since) {
+void ServiceSet::put(std::vector<ResolvedService> desired, Since since) {
     std::vector<Check> runs;
-    for (auto& offer : offers) {
-        auto& catalog = services_.catalog(offer);
-        auto& entry = entries_[offer.row.id()];
-        if (!entry.offer.row.id().empty() && &services_.catalog(entry.offer) != &catalog)
-            services_.catalog(entry.offer).remove(offer.row.id());  // the provider or cluster changed
-        if (since == Since::Before && entry.offer.row.id().empty()) entry.hold = catalog.hold();
-        for (auto& check : offer.checks) {
+    for (auto& resolved : desired) {
+        auto& catalog = services_.catalog(resolved);
+        auto& entry = entries_[resolved.row.id()];
+        if (!entry.resolved.row.id().empty() && &services_.catalog(entry.resolved) != &catalog)
+            services_.catalog(entry.resolved).remove(resolved.row.id());  // the provider or cluster changed
+        if (since == Since::Before && entry.resolved.row.id().empty()) entry.hold = catalog.hold();
+        for (auto& check : resolved.checks) {
             const auto before = checks_.find(check.run.id);
             const bool known = before != checks_.end();
-            if (known) check.run.initial_status = before->second.offered.run.initial_status;
-            const bool same = known && before->second.offered.run == check.run;
+            if (known) check.run.initial_status = before->second.definition.run.initial_status;
+            const bool same = known && before->second.definition.run == check.run;
             if (!same && (known || since == Since::Before)) check.run.initial_status.reset();
             if (!catalog.runs(check.run)) runs.push_back(check.run);
             if (same) {
-                before->second.offered = check;
+                before->second.definition = check;
                 continue;
             }
-            KnownCheck fresh{
-                .service = offer.row.id(), .offered = check, .result = {}, .watch = {check.spec, mono_now()}};
+            KnownCheck fresh{.service = resolved.row.id(),
+                             .definition = check,
+                             .result = {},
+                             .watch = {check.spec, mono_now()}};
             fresh.result.id = check.run.id;
-            keep(fresh);
+            store_result(fresh);
             checks_.insert_or_assign(check.run.id, std::move(fresh));
         }
-        entry.offer = std::move(offer);
+        entry.resolved = std::move(resolved);
     }
     runner_->set(runs);
-    for (auto& [id, entry] : entries_) tell(entry);
+    for (auto& [id, entry] : entries_) publish(entry);
 }
 
-void ServiceSet::run_script(const std::string& id, const std::function<void(Result<ScriptEnd>)>& done) {
+void ServiceSet::run_script(const std::string& id, const std::function<void(Result<ScriptResult>)>& done) {
     const auto found = checks_.find(id);
     if (found == checks_.end()) return;
-    const auto& spec = found->second.offered.spec;
+    const auto& spec = found->second.definition.spec;
     sdk::ExecRequest request;
     request.command.push_back(spec.command());
     request.command.insert(request.command.end(), spec.args().begin(), spec.args().end());
@@ -128,7 +130,7 @@ void ServiceSet::run_script(const std::string& id, const std::function<void(Resu
     script->close_stdin();
     script->start(spec.timeout(), [done, &output = script->output()](const Result<int>& code) {
         if (!code) return done(code.error());
-        done(ScriptEnd{*code, output});
+        done(ScriptResult{*code, output});
     });
 }
 
@@ -139,13 +141,13 @@ void ServiceSet::ran(const CheckResult& result, bool changed) {
     check.result = result;
     if (owner_.redact) check.result.output = owner_.redact(result.output);
     const bool was_healthy = check.healthy_since_ns != 0;
-    const bool healthy = is_healthy(result, check.offered.spec.on_update());
+    const bool healthy = is_healthy(result, check.definition.spec.on_update());
     if (healthy != was_healthy) check.healthy_since_ns = healthy ? result.time_ns : 0;
-    keep(check);
+    store_result(check);
     auto& entry = entries_.at(check.service);
-    if (changed) tell(entry);
+    if (changed) publish(entry);
     const bool restart = check.watch.due(result.status, mono_now());
-    const std::string why = fmt::format("service {:?} is {}: {}", entry.offer.row.service_name(),
+    const std::string why = fmt::format("service {:?} is {}: {}", entry.resolved.row.service_name(),
                                         check_status_text(result.status), check.result.output);
     // Either callback may call end().
     if (healthy != was_healthy) owner_.health_changed();
@@ -154,36 +156,36 @@ void ServiceSet::ran(const CheckResult& result, bool changed) {
 
 // Registers the service once all local checks have a status. Until then the previous registration is more
 // accurate.
-void ServiceSet::tell(Entry& entry) {
-    auto& catalog = services_.catalog(entry.offer);
-    auto offer = std::make_shared<ResolvedService>(entry.offer);
-    for (const auto& offered : offer->checks) {
-        const auto& check = checks_.at(offered.run.id);
-        const auto& initial = check.offered.run.initial_status;
-        if (check.result.time_ns == 0 && !initial && !catalog.runs(offered.run)) return;
+void ServiceSet::publish(Entry& entry) {
+    auto& catalog = services_.catalog(entry.resolved);
+    auto resolved = std::make_shared<ResolvedService>(entry.resolved);
+    for (const auto& definition : resolved->checks) {
+        const auto& check = checks_.at(definition.run.id);
+        const auto& initial = check.definition.run.initial_status;
+        if (check.result.time_ns == 0 && !initial && !catalog.runs(definition.run)) return;
         const auto status =
             check.result.time_ns == 0 ? initial.value_or(CheckStatus::Critical) : check.result.status;
-        auto& state = *offer->row.add_checks();
-        state.set_name(offered.spec.name());
+        auto& state = *resolved->row.add_checks();
+        state.set_name(definition.spec.name());
         state.set_status(std::string(check_status_text(status)));
         if (status != CheckStatus::Passing) state.set_output(check.result.output);
     }
-    catalog.put(std::move(offer),
+    catalog.put(std::move(resolved),
                 callback_on(strand_, weak_from_this(),
                             [](ServiceSet& self, const CheckResult& result) { self.ran(result, false); }));
     entry.hold.reset();
 }
 
-void ServiceSet::keep(const KnownCheck& check) const {
-    const auto& spec = check.offered.spec;
-    ShownCheck out;
+void ServiceSet::store_result(const KnownCheck& check) const {
+    const auto& spec = check.definition.spec;
+    CheckReport out;
     out.healthy_since_ns = check.healthy_since_ns;
     auto& shown = out.status;
     shown.set_id(check.result.id);
     shown.set_check(spec.name());
     shown.set_group(owner_.alloc_name);
     shown.set_mode(spec.on_update() == "ignore" ? "readiness" : "healthiness");
-    shown.set_service(check.offered.service);
+    shown.set_service(check.definition.service);
     shown.set_task(spec.task_name());
     shown.set_status(shown_status(check.result));
     shown.set_status_code(check.result.status_code);

@@ -41,8 +41,8 @@ class ServiceSet : public std::enable_shared_from_this<ServiceSet> {
     ~ServiceSet();
 
     enum class Since { Now, Before };  // whether the task just started or was already running
-    void begin(std::vector<ResolvedService> offers, Since since);
-    void change(std::vector<ResolvedService> offers);  // does nothing before begin()
+    void begin(std::vector<ResolvedService> desired, Since since);
+    void change(std::vector<ResolvedService> desired);  // does nothing before begin()
     void end();
     bool begun() const { return runner_ != nullptr; }
     // Calls `done` on the strand when the catalogs have confirmed all services; see Catalog::confirm.
@@ -52,22 +52,22 @@ class ServiceSet : public std::enable_shared_from_this<ServiceSet> {
 
  private:
     struct Entry {
-        ResolvedService offer;
+        ResolvedService resolved;
         std::shared_ptr<void> hold;  // keeps the old registration until the checks have run
     };
     struct KnownCheck {
         std::string service;  // key in entries_
-        ResolvedCheck offered;
+        ResolvedCheck definition;
         CheckResult result;
         RestartWatch watch;
         int64_t healthy_since_ns = 0;  // unix time; 0 unless healthy for deployments
         std::shared_ptr<void> script;  // handle of the running script
     };
-    void put(std::vector<ResolvedService> offers, Since since);
-    void run_script(const std::string& id, const std::function<void(Result<ScriptEnd>)>& done);
+    void put(std::vector<ResolvedService> desired, Since since);
+    void run_script(const std::string& id, const std::function<void(Result<ScriptResult>)>& done);
     void ran(const CheckResult& result, bool changed);
-    void tell(Entry& entry);
-    void keep(const KnownCheck& check) const;
+    void publish(Entry& entry);
+    void store_result(const KnownCheck& check) const;
 
     const Strand strand_;
     NodeServices& services_;

@@ -77,7 +77,7 @@ class ServiceSetTest : public ::testing::Test, public Catalog {
                                 check.output().empty() ? "" : ": ", check.output());
         {
             std::lock_guard lock(mutex);
-            tell = std::move(found);
+            report = std::move(found);
         }
         note(service->row.service_name(), text);
     }
@@ -94,7 +94,7 @@ class ServiceSetTest : public ::testing::Test, public Catalog {
         changed.notify_all();
     }
     // Waits until the latest note under the key `of` contains `text`.
-    bool says(const std::string& of, const std::string& text) {
+    bool wait_for_note(const std::string& of, const std::string& text) {
         std::unique_lock lock(mutex);
         return changed.wait_for(lock, std::chrono::seconds(60), [&] {
             return !notes[of].empty() && notes[of].back().find(text) != std::string::npos;
@@ -109,7 +109,7 @@ class ServiceSetTest : public ::testing::Test, public Catalog {
         done.get_future().wait();
     }
 
-    static ResolvedService offer(const std::string& name, std::vector<ResolvedCheck> checks = {}) {
+    static ResolvedService make_service(const std::string& name, std::vector<ResolvedCheck> checks = {}) {
         ResolvedService out;
         out.row.set_id("id-" + name);
         out.row.set_service_name(name);
@@ -131,8 +131,8 @@ class ServiceSetTest : public ::testing::Test, public Catalog {
         out.spec.set_timeout(20 * kSecond);
         return out;
     }
-    void begin(std::vector<ResolvedService> offers, ServiceSet::Since since = ServiceSet::Since::Now) {
-        on_strand([&] { set->begin(std::move(offers), since); });
+    void begin(std::vector<ResolvedService> desired, ServiceSet::Since since = ServiceSet::Since::Now) {
+        on_strand([&] { set->begin(std::move(desired), since); });
     }
 
     std::mutex mutex;
@@ -143,31 +143,31 @@ class ServiceSetTest : public ::testing::Test, public Catalog {
     boost::asio::io_context io;
     boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work = make_work_guard(io);
     Strand strand = make_strand(io);
-    Found tell;
+    Found report;
     NodeServices services;
     std::shared_ptr<ServiceSet> set;
     std::thread thread;
 };
 
-TEST_F(ServiceSetTest, IsKnownAtOnceAndGoneWithItsTask) {
-    begin({offer("plain")});
-    EXPECT_TRUE(says("plain", "here"));
+TEST_F(ServiceSetTest, RegistersOnBeginAndDeregistersOnEnd) {
+    begin({make_service("plain")});
+    EXPECT_TRUE(wait_for_note("plain", "here"));
     on_strand([this] { set->end(); });
-    EXPECT_TRUE(says("id-plain", "removed"));
+    EXPECT_TRUE(wait_for_note("id-plain", "removed"));
 }
 
-TEST_F(ServiceSetTest, ShowsWhatItsChecksSay) {
-    std::atomic<bool> well = true;
+TEST_F(ServiceSetTest, PublishesCheckResults) {
+    std::atomic<bool> healthy = true;
     Server server([&](Peer& peer) {
         if (!peer.read_request().empty())
-            peer.answer("the disk is full", well ? "200 OK" : "503 Service Unavailable");
+            peer.answer("the disk is full", healthy ? "200 OK" : "503 Service Unavailable");
     });
-    begin({offer("web", {check(Check::Type::Http, server.port())})});
-    EXPECT_TRUE(says("web", "alive=passing"));
+    begin({make_service("web", {check(Check::Type::Http, server.port())})});
+    EXPECT_TRUE(wait_for_note("web", "alive=passing"));
     EXPECT_EQ(notes["web"].front(), "here alive=critical");
     EXPECT_EQ(services.results.healthy("a1").healthy, 1);
-    well = false;
-    EXPECT_TRUE(says("web", "alive=critical: the disk is full"));
+    healthy = false;
+    EXPECT_TRUE(wait_for_note("web", "alive=critical: the disk is full"));
     const auto shown = services.results.of("a1");
     ASSERT_EQ(shown.by_id_size(), 1);
     EXPECT_EQ(shown.by_id().begin()->second.status(), "failure");
@@ -177,7 +177,7 @@ TEST_F(ServiceSetTest, ShowsWhatItsChecksSay) {
     EXPECT_EQ(services.results.of("a1").by_id_size(), 0);
 }
 
-TEST_F(ServiceSetTest, AScriptSaysItByItsExitCode) {
+TEST_F(ServiceSetTest, ScriptStatusFollowsTheExitCode) {
     auto script = [](std::vector<std::string> command) {
         auto out = check(Check::Type::Script);
         out.run.id = command[0];
@@ -187,19 +187,19 @@ TEST_F(ServiceSetTest, AScriptSaysItByItsExitCode) {
     };
     auto stuck = script({"stuck"});
     stuck.spec.set_timeout(kSecond);
-    begin(
-        {offer("zero", {script({"good", "0"})}), offer("one", {script({"so-so", "1"})}),
-         offer("two", {script({"bad", "2"})}), offer("none", {script({"missing"})}), offer("stuck", {stuck})},
-        ServiceSet::Since::Before);
-    EXPECT_TRUE(says("zero", "alive=passing"));
-    EXPECT_TRUE(says("one", "alive=warning: said so-so"));
-    EXPECT_TRUE(says("two", "alive=critical: said bad"));
-    EXPECT_TRUE(says("none", "alive=critical: no such program"));
-    EXPECT_TRUE(says("stuck", "alive=critical: timed out after 1s"));
+    begin({make_service("zero", {script({"good", "0"})}), make_service("one", {script({"so-so", "1"})}),
+           make_service("two", {script({"bad", "2"})}), make_service("none", {script({"missing"})}),
+           make_service("stuck", {stuck})},
+          ServiceSet::Since::Before);
+    EXPECT_TRUE(wait_for_note("zero", "alive=passing"));
+    EXPECT_TRUE(wait_for_note("one", "alive=warning: said so-so"));
+    EXPECT_TRUE(wait_for_note("two", "alive=critical: said bad"));
+    EXPECT_TRUE(wait_for_note("none", "alive=critical: no such program"));
+    EXPECT_TRUE(wait_for_note("stuck", "alive=critical: timed out after 1s"));
 }
 
 // An agent restart must not mark a healthy service as critical.
-TEST_F(ServiceSetTest, ARestartOfTheAgentSaysNothingBeforeItKnows) {
+TEST_F(ServiceSetTest, ARecoveredServiceIsPublishedAfterItsFirstCheck) {
     std::promise<void> go;
     auto gone = go.get_future().share();
     Server server([gone](Peer& peer) {
@@ -207,12 +207,12 @@ TEST_F(ServiceSetTest, ARestartOfTheAgentSaysNothingBeforeItKnows) {
         gone.wait();
         peer.answer("fine");
     });
-    begin({offer("web", {check(Check::Type::Http, server.port())})}, ServiceSet::Since::Before);
+    begin({make_service("web", {check(Check::Type::Http, server.port())})}, ServiceSet::Since::Before);
     on_strand([] {});
     EXPECT_EQ(holds, 1);
     EXPECT_TRUE(notes["web"].empty());
     go.set_value();
-    EXPECT_TRUE(says("web", "alive=passing"));
+    EXPECT_TRUE(wait_for_note("web", "alive=passing"));
     EXPECT_EQ(notes["web"].size(), 1u);
     on_strand([] {});
     EXPECT_EQ(holds, 0);
@@ -220,38 +220,38 @@ TEST_F(ServiceSetTest, ARestartOfTheAgentSaysNothingBeforeItKnows) {
 
 TEST_F(ServiceSetTest, AChangedJobChangesServicesInPlace) {
     Server server([](Peer& peer) { peer.read(); });
-    auto kept = offer("kept", {check(Check::Type::Tcp, server.port())});
-    begin({kept, offer("dropped")});
-    EXPECT_TRUE(says("kept", "alive=passing"));
+    auto kept = make_service("kept", {check(Check::Type::Tcp, server.port())});
+    begin({kept, make_service("dropped")});
+    EXPECT_TRUE(wait_for_note("kept", "alive=passing"));
     kept.row.set_address("there");
-    on_strand([&] { set->change({kept, offer("added")}); });
-    EXPECT_TRUE(says("added", "here"));
-    EXPECT_TRUE(says("id-dropped", "removed"));
+    on_strand([&] { set->change({kept, make_service("added")}); });
+    EXPECT_TRUE(wait_for_note("added", "here"));
+    EXPECT_TRUE(wait_for_note("id-dropped", "removed"));
     EXPECT_EQ(notes["kept"].back(), "there alive=passing");
 }
 
-TEST_F(ServiceSetTest, ATaskWhoseCheckFailsBeginsAnew) {
+TEST_F(ServiceSetTest, AFailingCheckRestartsItsTask) {
     auto dead = check(Check::Type::Tcp, 1);
     dead.spec.mutable_check_restart()->set_limit(1);
-    begin({offer("web", {dead})});
-    EXPECT_TRUE(says("restart", "service \"web\" is critical: "));
+    begin({make_service("web", {dead})});
+    EXPECT_TRUE(wait_for_note("restart", "service \"web\" is critical: "));
 }
 
 // Results of checks that Consul runs also drive health and restarts.
-TEST_F(ServiceSetTest, ACatalogueMayRunTheChecks) {
+TEST_F(ServiceSetTest, ACatalogMayRunTheChecks) {
     runs_checks = true;
     auto web = check(Check::Type::Tcp, 1);  // a closed port, which the agent must not probe
     web.spec.mutable_check_restart()->set_limit(1);
     web.spec.set_interval(0);
-    begin({offer("web", {web})}, ServiceSet::Since::Before);
-    EXPECT_TRUE(says("web", "here alive="));
+    begin({make_service("web", {web})}, ServiceSet::Since::Before);
+    EXPECT_TRUE(wait_for_note("web", "here alive="));
     EXPECT_EQ(services.results.healthy("a1").healthy, 0);
-    tell({.id = web.run.id, .status = CheckStatus::Passing, .time_ns = 1});
-    EXPECT_TRUE(says("health", ""));
+    report({.id = web.run.id, .status = CheckStatus::Passing, .time_ns = 1});
+    EXPECT_TRUE(wait_for_note("health", ""));
     EXPECT_EQ(services.results.healthy("a1").healthy, 1);
     EXPECT_TRUE(notes["restart"].empty());
-    tell({.id = web.run.id, .status = CheckStatus::Critical, .output = "refused", .time_ns = 2});
-    EXPECT_TRUE(says("restart", "service \"web\" is critical: refused"));
+    report({.id = web.run.id, .status = CheckStatus::Critical, .output = "refused", .time_ns = 2});
+    EXPECT_TRUE(wait_for_note("restart", "service \"web\" is critical: refused"));
 }
 
 }  // namespace

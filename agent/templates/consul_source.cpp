@@ -18,39 +18,40 @@ using templates::DependencyData;
 
 constexpr int kAbsent = 404;
 constexpr int64_t kWaitNs = 5 * kMinute;
-constexpr int64_t kSpreadNs = kWaitNs / 16;  // the jitter that Consul adds to the wait time
+constexpr int64_t kWaitJitterNs = kWaitNs / 16;  // the jitter that Consul adds to the wait time
 // Delays between requests when Consul returns without blocking, as some endpoints do.
 constexpr auto kPause = std::chrono::seconds(1);
 constexpr auto kPollPause = std::chrono::seconds(15);
 
 // One query to Consul. Its handlers keep it alive until it completes.
-class ConsulQuestion : public std::enable_shared_from_this<ConsulQuestion> {
+class ConsulQuery : public std::enable_shared_from_this<ConsulQuery> {
  public:
     using Done = std::function<void(uint64_t, Result<DependencyData>)>;
-    ConsulQuestion(ConsulAsker asker, const Strand& strand, Dependency question, uint64_t index, Done done)
-        : asker_(std::move(asker)),
+    ConsulQuery(ConsulAccess access, const Strand& strand, Dependency question, uint64_t index, Done done)
+        : access_(std::move(access)),
           strand_(strand),
           question_(std::move(question)),
           index_(index),
           done_(std::move(done)),
           timer_(strand) {}
 
-    void ask() {
+    void fetch() {
         auto path = consul_path(question_);
-        if (question_.kind == Dependency::Kind::ConsulNode && question_.name.empty()) return ask_own_name();
-        stale_ = asker_.max_stale_ns > 0 && !needs_leader_ && !starts_with(path, "/v1/agent/");
+        if (question_.kind == Dependency::Kind::ConsulNode && question_.name.empty())
+            return fetch_node_name();
+        stale_ = access_.max_stale_ns > 0 && !needs_leader_ && !starts_with(path, "/v1/agent/");
         if (stale_) path += path.find('?') == std::string::npos ? "?stale" : "&stale";
         if (index_ > 0 && !needs_leader_)
             path += fmt::format("{}index={}&wait={}", path.find('?') == std::string::npos ? '?' : '&', index_,
                                 format_duration(kWaitNs));
         began_ns_ = mono_now();
-        asker_.consul->call(
+        access_.consul->call(
             strand_,
             {.path = path,
-             .token = asker_.token,
-             .wait_ns = index_ > 0 ? kWaitNs + kSpreadNs : 0,
+             .token = access_.token,
+             .wait_ns = index_ > 0 ? kWaitNs + kWaitJitterNs : 0,
              .canceller = canceller_},
-            [self = shared_from_this()](const Result<http::Response>& answer) { self->answered(answer); });
+            [self = shared_from_this()](const Result<http::Response>& answer) { self->on_response(answer); });
     }
     void cancel() {
         canceller_->cancel();
@@ -59,44 +60,45 @@ class ConsulQuestion : public std::enable_shared_from_this<ConsulQuestion> {
 
  private:
     // Looks up the local Consul node's name, the default of the `node` function.
-    void ask_own_name() {
-        asker_.consul->call(
-            strand_, {.path = "/v1/agent/self", .token = asker_.token, .canceller = canceller_},
+    void fetch_node_name() {
+        access_.consul->call(
+            strand_, {.path = "/v1/agent/self", .token = access_.token, .canceller = canceller_},
             [self = shared_from_this()](const Result<http::Response>& answer) {
                 auto known = answer ? consul_attributes(answer->body)
                                     : Result<std::map<std::string, std::string>>(answer.error());
                 if (!known) return self->end(0, std::move(known).error());
                 self->question_.name = (*known)["unique.consul.name"];
-                self->ask();
+                self->fetch();
             });
     }
 
-    void answered(const Result<http::Response>& answer) {
+    void on_response(const Result<http::Response>& answer) {
         if (!answer) return end(0, answer.error());
-        if (stale_ && is_too_stale(*answer, asker_.max_stale_ns, index_)) {
+        if (stale_ && is_too_stale(*answer, access_.max_stale_ns, index_)) {
             needs_leader_ = true;
-            return ask();
+            return fetch();
         }
         const auto index = parse_uint(answer->header("X-Consul-Index")).value_or(0);
-        DependencyData said{DependencyData::State::Present, answer->body};
+        DependencyData result{DependencyData::State::Present, answer->body};
         const bool absent = answer->status == kAbsent;
         if (absent && question_.kind == Dependency::Kind::ConsulKey)
-            said = {DependencyData::State::Absent};
+            result = {DependencyData::State::Absent};
         else if (absent && question_.kind == Dependency::Kind::ConsulKeys)
-            said.text = "[]";
+            result.text = "[]";
         else if (absent)
             return end(0, make_error(Code::NotFound, "Consul answers 404: {}", trim(answer->body)));
         const bool waited = index_ == 0 || index != index_ || mono_now() - began_ns_ > kSecond;
-        if (waited && (index > 0 || index_ == 0)) return end(index < index_ ? 0 : index, std::move(said));
+        if (waited && (index > 0 || index_ == 0)) return end(index < index_ ? 0 : index, std::move(result));
         timer_.expires_after(index > 0 ? kPause : kPollPause);
-        timer_.async_wait([self = shared_from_this(), index, said](const boost::system::error_code& aborted) {
-            if (!aborted) self->end(index, said);
-        });
+        timer_.async_wait(
+            [self = shared_from_this(), index, result](const boost::system::error_code& aborted) {
+                if (!aborted) self->end(index, result);
+            });
     }
 
     void end(uint64_t index, Result<DependencyData> answer) const { done_(index, std::move(answer)); }
 
-    const ConsulAsker asker_;
+    const ConsulAccess access_;
     const Strand strand_;
     Dependency question_;
     const uint64_t index_;  // index of the previous response
@@ -108,7 +110,7 @@ class ConsulQuestion : public std::enable_shared_from_this<ConsulQuestion> {
     bool needs_leader_ = false;  // a stale read was too old
 };
 
-std::string place_of(const Dependency& question) {
+std::string endpoint_of(const Dependency& question) {
     using Kind = Dependency::Kind;
     const auto name = http::escape_segment(question.name);
     switch (question.kind) {
@@ -140,7 +142,7 @@ std::string place_of(const Dependency& question) {
 }  // namespace
 
 std::string consul_path(const Dependency& question) {
-    auto path = place_of(question);
+    auto path = endpoint_of(question);
     if (path.empty()) return path;
     std::vector<std::string> query = question.parameters;
     if (!question.place.empty()) query.push_back("dc=" + http::escape_segment(question.place));
@@ -149,15 +151,15 @@ std::string consul_path(const Dependency& question) {
     return "/v1/" + path;
 }
 
-void ask_consul(ConsulAsker asker, const Strand& strand, const Dependency& question, uint64_t index,
-                const std::shared_ptr<ports::CancelToken>& cancel,
-                std::function<void(uint64_t, Result<DependencyData>)> done) {
-    const auto asked =
-        std::make_shared<ConsulQuestion>(std::move(asker), strand, question, index, std::move(done));
-    cancel->on_cancel([weak = std::weak_ptr(asked)] {
+void fetch_from_consul(ConsulAccess access, const Strand& strand, const Dependency& question, uint64_t index,
+                       const std::shared_ptr<ports::CancelToken>& cancel,
+                       std::function<void(uint64_t, Result<DependencyData>)> done) {
+    const auto query =
+        std::make_shared<ConsulQuery>(std::move(access), strand, question, index, std::move(done));
+    cancel->on_cancel([weak = std::weak_ptr(query)] {
         if (const auto self = weak.lock()) self->cancel();
     });
-    asked->ask();
+    query->fetch();
 }
 
 }  // namespace drover::agent

@@ -22,13 +22,13 @@ std::string consul_path(const templates::Dependency& question);
 
 // fetch_from_consul() calls `done` once, asynchronously, on the strand. Passing the index of the previous
 // response makes it a blocking query.
-struct ConsulAsker {
+struct ConsulAccess {
     std::shared_ptr<const ConsulClient> consul;
     std::string token = {};    // empty selects the agent's token
     int64_t max_stale_ns = 0;  // 0: only the leader may respond
 };
-void ask_consul(ConsulAsker asker, const Strand& strand, const templates::Dependency& question,
-                uint64_t index, const std::shared_ptr<ports::CancelToken>& cancel,
-                std::function<void(uint64_t index, Result<templates::DependencyData>)> done);
+void fetch_from_consul(ConsulAccess access, const Strand& strand, const templates::Dependency& question,
+                       uint64_t index, const std::shared_ptr<ports::CancelToken>& cancel,
+                       std::function<void(uint64_t index, Result<templates::DependencyData>)> done);
 
 }  // namespace drover::agent

@@ -18,7 +18,7 @@ using templates::Dependency;
 using templates::DependencyData;
 using Kind = Dependency::Kind;
 
-TEST(ConsulSource, KnowsWhereEachQuestionIsAnswered) {
+TEST(ConsulSource, MapsDependenciesToApiPaths) {
     EXPECT_EQ(consul_path({.kind = Kind::ConsulKey, .name = "app/a b", .place = "dc2"}),
               "/v1/kv/app/a%20b?raw&dc=dc2");
     EXPECT_EQ(consul_path({.kind = Kind::ConsulKeys, .name = "app/"}), "/v1/kv/app/?recurse");
@@ -34,18 +34,18 @@ TEST(ConsulSource, KnowsWhereEachQuestionIsAnswered) {
 class ConsulSourceTest : public ::testing::Test {
  protected:
     // Returns "index: text", "index: absent" or the error message.
-    std::string ask(const Server& server, const Dependency& question, uint64_t index = 0) {
+    std::string fetch(const Server& server, const Dependency& question, uint64_t index = 0) {
         agentconfig::AgentConfig config;
         config.add_consul()->set_address(fmt::format("127.0.0.1:{}", server.port()));
         boost::asio::io_context io;
         std::string out;
-        ask_consul({*ConsulClient::create(config)}, boost::asio::make_strand(io), question, index, cancel,
-                   [&](uint64_t seen, const Result<DependencyData>& answer) {
-                       out = !answer ? answer.error().message()
-                             : answer->state == DependencyData::State::Absent
-                                 ? fmt::format("{}: absent", seen)
-                                 : fmt::format("{}: {}", seen, answer->text);
-                   });
+        fetch_from_consul({*ConsulClient::create(config)}, boost::asio::make_strand(io), question, index,
+                          cancel, [&](uint64_t seen, const Result<DependencyData>& answer) {
+                              out = !answer ? answer.error().message()
+                                    : answer->state == DependencyData::State::Absent
+                                        ? fmt::format("{}: absent", seen)
+                                        : fmt::format("{}: {}", seen, answer->text);
+                          });
         EXPECT_EQ(out, "");
         io.run();
         return out;
@@ -54,7 +54,7 @@ class ConsulSourceTest : public ::testing::Test {
     const std::shared_ptr<ports::CancelToken> cancel = std::make_shared<ports::CancelToken>();
 };
 
-TEST_F(ConsulSourceTest, WaitsForANewerAnswer) {
+TEST_F(ConsulSourceTest, UsesBlockingQueries) {
     std::string request;
     Server server([&](Peer& peer) {
         while (!(request = peer.read_request()).empty()) {
@@ -64,12 +64,12 @@ TEST_F(ConsulSourceTest, WaitsForANewerAnswer) {
         }
     });
     const Dependency key{.kind = Kind::ConsulKey, .name = "app"};
-    EXPECT_EQ(ask(server, key), "7: old");
-    EXPECT_EQ(ask(server, key, 7), "9: new");
-    EXPECT_EQ(ask(server, key, 20), "0: old");  // Consul's index went backwards
+    EXPECT_EQ(fetch(server, key), "7: old");
+    EXPECT_EQ(fetch(server, key, 7), "9: new");
+    EXPECT_EQ(fetch(server, key, 20), "0: old");  // Consul's index went backwards
 }
 
-TEST_F(ConsulSourceTest, TellsWhatIsNotThereFromWhatCannotBeRead) {
+TEST_F(ConsulSourceTest, DistinguishesMissingFromDenied) {
     Server server([&](Peer& peer) {
         for (std::string request; !(request = peer.read_request()).empty();) {
             const bool secret = request.find("secret") != std::string::npos;
@@ -77,29 +77,29 @@ TEST_F(ConsulSourceTest, TellsWhatIsNotThereFromWhatCannotBeRead) {
                         "X-Consul-Index: 3\r\n");
         }
     });
-    EXPECT_EQ(ask(server, {.kind = Kind::ConsulKey, .name = "none"}), "3: absent");
-    EXPECT_EQ(ask(server, {.kind = Kind::ConsulKeys, .name = "none"}), "3: []");
-    EXPECT_EQ(ask(server, {.kind = Kind::ConsulKey, .name = "secret"}),
+    EXPECT_EQ(fetch(server, {.kind = Kind::ConsulKey, .name = "none"}), "3: absent");
+    EXPECT_EQ(fetch(server, {.kind = Kind::ConsulKeys, .name = "none"}), "3: []");
+    EXPECT_EQ(fetch(server, {.kind = Kind::ConsulKey, .name = "secret"}),
               "Consul answers 403: Permission denied");
 }
 
-TEST_F(ConsulSourceTest, ANodeWithoutANameIsThisOne) {
+TEST_F(ConsulSourceTest, NodeDefaultsToTheLocalOne) {
     Server server([&](Peer& peer) {
         for (std::string request; !(request = peer.read_request()).empty();)
             peer.answer(request.find("/v1/agent/self ") != std::string::npos
                             ? R"({"Config": {"NodeName": "n 1", "Version": "1.20.1"}})"
                             : request.substr(0, request.find(" HTTP")));
     });
-    EXPECT_EQ(ask(server, {.kind = Kind::ConsulNode}), "0: GET /v1/catalog/node/n%201");
+    EXPECT_EQ(fetch(server, {.kind = Kind::ConsulNode}), "0: GET /v1/catalog/node/n%201");
 }
 
-TEST_F(ConsulSourceTest, NobodyWaitsForWhatNobodyWants) {
+TEST_F(ConsulSourceTest, CancelAbortsABlockingQuery) {
     Server silent([&](Peer& peer) {
         if (peer.read_request().empty()) return;
         cancel->cancel();
         while (!peer.read().empty()) continue;
     });
-    EXPECT_NE(ask(silent, {.kind = Kind::ConsulKey, .name = "a"}, 1), "");
+    EXPECT_NE(fetch(silent, {.kind = Kind::ConsulKey, .name = "a"}, 1), "");
 }
 
 }  // namespace

@@ -19,7 +19,7 @@ namespace {
 using templates::Dependency;
 using templates::DependencyData;
 
-constexpr auto kLookEvery = std::chrono::seconds(2);
+constexpr auto kFilePollInterval = std::chrono::seconds(2);
 
 DependencyData here(std::string text) {
     return {DependencyData::State::Present, std::move(text)};
@@ -51,16 +51,16 @@ std::string as_health(const cluster::ServiceInstancesResponse& response) {
             add(*(*service.mutable_fields())["Meta"].mutable_map_value(), key, value);
         auto& checks = *fields["Checks"].mutable_list_value();
         for (const auto& check : one.checks()) {
-            auto& said = *checks.add_values()->mutable_map_value();
-            add(said, "Name", check.name());
-            add(said, "Status", check.status());
+            auto& entry = *checks.add_values()->mutable_map_value();
+            add(entry, "Name", check.name());
+            add(entry, "Status", check.status());
         }
     }
     return model::json::encode_value(all);
 }
 
 // Formats the services like Consul's /v1/catalog/services.
-std::string as_catalogue(const cluster::ServiceListResponse& response) {
+std::string as_catalog(const cluster::ServiceListResponse& response) {
     model::Value all;
     auto& names = *all.mutable_map_value()->mutable_fields();
     for (const auto& space : response.namespaces())
@@ -114,67 +114,67 @@ Result<DependencyData> pick_variable(const Dependency& question, bool own,
 }  // namespace
 
 DependencyWatcher::DependencyWatcher(Strand strand, boost::asio::thread_pool& pool, Sources sources,
-                                     TaskIdentity task, FileVersion file_version, OnResult told)
+                                     TaskIdentity task, FileVersion file_version, OnResult on_result)
     : strand_(strand),
       way_back_(std::make_shared<WayBack>(strand)),
       pool_(pool),
       sources_(std::move(sources)),
       task_(std::move(task)),
       file_version_(std::move(file_version)),
-      told_(std::move(told)),
+      on_result_(std::move(on_result)),
       timer_(strand) {}
 
 DependencyWatcher::~DependencyWatcher() {
     way_back_->close();
-    for (auto& [question, followed] : followed_)
-        if (followed.cancel) followed.cancel->cancel();
+    for (auto& [question, watch] : watches_)
+        if (watch.cancel) watch.cancel->cancel();
 }
 
 void DependencyWatcher::follow(const Dependency& question) {
-    followed_[question] = {.cancel = nullptr, .serial = ++serials_, .last = std::nullopt};
+    watches_[question] = {.cancel = nullptr, .serial = ++serials_, .last = std::nullopt};
     if (question.kind == Dependency::Kind::File)
-        look_at_files();
+        poll_files();
     else
-        ask(question, 0);
+        fetch(question, 0);
 }
 
 void DependencyWatcher::forget(const Dependency& question) {
-    const auto found = followed_.find(question);
-    if (found == followed_.end()) return;
+    const auto found = watches_.find(question);
+    if (found == watches_.end()) return;
     const auto cancel = std::move(found->second.cancel);
-    followed_.erase(found);
+    watches_.erase(found);
     if (cancel) cancel->cancel();
 }
 
 template <class Response, class Request, class Convert>
 void DependencyWatcher::call(const Dependency& question, const char* method, Request request, uint64_t index,
                              Convert convert) {
-    auto& followed = followed_[question];
-    followed.cancel = std::make_shared<ports::CancelToken>();
+    auto& watch = watches_[question];
+    watch.cancel = std::make_shared<ports::CancelToken>();
     *request.mutable_query() = query_of(question, index, task_.job_namespace);
     request.mutable_query()->set_auth_token(task_.node_secret);
     std::function<void(Result<Response>)> done = [weak = weak_from_this(), way = way_back_, question, convert,
-                                                  serial = followed.serial](Result<Response> response) {
+                                                  serial = watch.serial](Result<Response> response) {
         Result<DependencyData> answer =
             response ? Result<DependencyData>(convert(*response)) : Result<DependencyData>(response.error());
         if (!response && is_transient(response.error().code()))
             answer = Error(response.error()).with_retry(Retry::Yes);
         const uint64_t seen = response ? response->meta().index() : 0;
         way->run([weak, question, serial, seen, answer = std::move(answer)] {
-            if (const auto self = weak.lock()) self->answered(question, serial, seen, answer);
+            if (const auto self = weak.lock()) self->on_response(question, serial, seen, answer);
         });
     };
-    ports::call<Response>(*sources_.cluster, method, std::move(request), std::move(done), followed.cancel);
+    ports::call<Response>(*sources_.cluster, method, std::move(request), std::move(done), watch.cancel);
 }
 
 void DependencyWatcher::refuse(const Dependency& question, Error why) {
     run_on(strand_,
-           [weak = weak_from_this(), question, serial = followed_[question].serial, why = std::move(why)] {
-               if (const auto self = weak.lock()) self->answered(question, serial, 0, why);
+           [weak = weak_from_this(), question, serial = watches_[question].serial, why = std::move(why)] {
+               if (const auto self = weak.lock()) self->on_response(question, serial, 0, why);
            });
 }
 
-void DependencyWatcher::ask_for_variables(const Dependency& question, uint64_t index) {
+void DependencyWatcher::fetch_variables(const Dependency& question, uint64_t index) {
     const bool own =
         question.place == task_.job_namespace && std::ranges::count(task_.own_variables, question.name) > 0;
     cluster::TaskVariablesRequest request;
@@ -191,37 +191,37 @@ void DependencyWatcher::ask_for_variables(const Dependency& question, uint64_t i
         [question, own](const auto& response) { return pick_variable(question, own, response); });
 }
 
-void DependencyWatcher::ask_vault(const Dependency& question, uint64_t index) {
+void DependencyWatcher::fetch_from_vault(const Dependency& question, uint64_t index) {
     if (!sources_.vault)
         return refuse(question, Error(Code::FailedPrecondition,
-                                      "a secret of Vault is asked for, and the task has no vault block"));
-    auto& followed = followed_[question];
-    followed.cancel = std::make_shared<ports::CancelToken>();
-    followed.cancel->on_cancel([vault = sources_.vault, question] { vault->forget(question); });
-    sources_.vault->ask(question, index,
-                        [weak = weak_from_this(), question, serial = followed.serial](
-                            uint64_t seen, Result<DependencyData> answer) {
-                            if (const auto self = weak.lock())
-                                self->answered(question, serial, seen, std::move(answer));
-                        });
+                                      "cannot read a Vault secret: the task has no vault block"));
+    auto& watch = watches_[question];
+    watch.cancel = std::make_shared<ports::CancelToken>();
+    watch.cancel->on_cancel([vault = sources_.vault, question] { vault->forget(question); });
+    sources_.vault->fetch(question, index,
+                          [weak = weak_from_this(), question, serial = watch.serial](
+                              uint64_t seen, Result<DependencyData> answer) {
+                              if (const auto self = weak.lock())
+                                  self->on_response(question, serial, seen, std::move(answer));
+                          });
 }
 
-void DependencyWatcher::ask(const Dependency& question, uint64_t index) {
+void DependencyWatcher::fetch(const Dependency& question, uint64_t index) {
     using Kind = Dependency::Kind;
     const auto cannot = [&](const char* why) { refuse(question, Error(Code::FailedPrecondition, why)); };
     if (sources_.consul && !consul_path(question).empty()) {
-        auto& followed = followed_[question];
-        followed.cancel = std::make_shared<ports::CancelToken>();
+        auto& watch = watches_[question];
+        watch.cancel = std::make_shared<ports::CancelToken>();
         const auto token = sources_.consul_token ? sources_.consul_token() : std::string();
-        return ask_consul({sources_.consul, token, sources_.consul_max_stale_ns}, strand_, question, index,
-                          followed.cancel,
-                          [weak = weak_from_this(), question, serial = followed.serial](
-                              uint64_t seen, Result<DependencyData> answer) {
-                              if (const auto self = weak.lock())
-                                  self->answered(question, serial, seen, std::move(answer));
-                          });
+        return fetch_from_consul({sources_.consul, token, sources_.consul_max_stale_ns}, strand_, question,
+                                 index, watch.cancel,
+                                 [weak = weak_from_this(), question, serial = watch.serial](
+                                     uint64_t seen, Result<DependencyData> answer) {
+                                     if (const auto self = weak.lock())
+                                         self->on_response(question, serial, seen, std::move(answer));
+                                 });
     }
-    if (!sources_.cluster) return cannot("no server is known here");
+    if (!sources_.cluster) return cannot("no server connection");
     switch (question.kind) {
         case Kind::Service:
         case Kind::ConsulHealth:
@@ -241,66 +241,67 @@ void DependencyWatcher::ask(const Dependency& question, uint64_t index) {
             return call<cluster::ServiceListResponse>(
                 question, "Service.List", request, index, [kind = question.kind](const auto& response) {
                     return here(kind == Kind::Services ? model::json::encode_list(response.namespaces())
-                                                       : as_catalogue(response));
+                                                       : as_catalog(response));
                 });
         }
         case Kind::Variable:
         case Kind::Variables:
-            return ask_for_variables(question, index);
+            return fetch_variables(question, index);
         case Kind::VaultSecret:
         case Kind::VaultSecrets:
         case Kind::VaultCertificate:
-            return ask_vault(question, index);
+            return fetch_from_vault(question, index);
         default:
             return cannot(
                 sources_.consul
-                    ? "the template asks for a part of Consul that this agent does not know"
-                    : "the template asks for Consul, and the agent's configuration has no consul block; "
-                      "services are known without it");
+                    ? "the template uses a Consul query that this agent does not support"
+                    : "the template needs Consul, but the agent's configuration has no consul block; "
+                      "only service lookups work without one");
     }
 }
 
-void DependencyWatcher::answered(const Dependency& question, uint64_t serial, uint64_t index,
-                                 Result<DependencyData> answer) {
-    const auto found = followed_.find(question);
-    if (found == followed_.end() || found->second.serial != serial) return;
+void DependencyWatcher::on_response(const Dependency& question, uint64_t serial, uint64_t index,
+                                    Result<DependencyData> answer) {
+    const auto found = watches_.find(question);
+    if (found == watches_.end() || found->second.serial != serial) return;
     if (!answer) {
-        followed_.erase(found);
-        return told_(question, std::move(answer));
+        watches_.erase(found);
+        return on_result_(question, std::move(answer));
     }
     auto seen = fmt::format("{} {}", static_cast<int>(answer->state), answer->text);
-    const bool news = found->second.last != seen;  // changes to other rows also wake the query
+    const bool changed = found->second.last != seen;  // changes to other rows also wake the query
     found->second.last = std::move(seen);
-    ask(question, std::max<uint64_t>(index, 1));
-    if (news) told_(question, std::move(answer));
+    fetch(question, std::max<uint64_t>(index, 1));
+    if (changed) on_result_(question, std::move(answer));
 }
 
-void DependencyWatcher::look_at_files() {
-    if (looking_) return;
+void DependencyWatcher::poll_files() {
+    if (polling_) return;
     std::map<Dependency, std::string> versions;
-    for (const auto& [question, followed] : followed_)
+    for (const auto& [question, watch] : watches_)
         if (question.kind == Dependency::Kind::File) versions[question];
     if (versions.empty()) return;
-    looking_ = true;
-    run_on(pool_, [weak = weak_from_this(), strand = strand_, look = file_version_, versions]() mutable {
-        for (auto& [question, version] : versions) version = look(question.name);
-        run_on(strand, [weak, versions = std::move(versions)] {
-            if (const auto self = weak.lock()) self->looked(versions);
-        });
-    });
+    polling_ = true;
+    run_on(pool_,
+           [weak = weak_from_this(), strand = strand_, version_of = file_version_, versions]() mutable {
+               for (auto& [question, version] : versions) version = version_of(question.name);
+               run_on(strand, [weak, versions = std::move(versions)] {
+                   if (const auto self = weak.lock()) self->files_polled(versions);
+               });
+           });
 }
 
-void DependencyWatcher::looked(const std::map<Dependency, std::string>& versions) {
-    looking_ = false;
+void DependencyWatcher::files_polled(const std::map<Dependency, std::string>& versions) {
+    polling_ = false;
     for (const auto& [question, version] : versions) {
-        const auto found = followed_.find(question);
-        if (found == followed_.end() || found->second.last == version) continue;
+        const auto found = watches_.find(question);
+        if (found == watches_.end() || found->second.last == version) continue;
         found->second.last = version;
-        told_(question, DependencyData());
+        on_result_(question, DependencyData());
     }
-    timer_.expires_after(kLookEvery);
+    timer_.expires_after(kFilePollInterval);
     timer_.async_wait([weak = weak_from_this()](const boost::system::error_code& error) {
-        if (const auto self = weak.lock(); self && !error) self->look_at_files();
+        if (const auto self = weak.lock(); self && !error) self->poll_files();
     });
 }
 

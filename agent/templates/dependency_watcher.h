@@ -55,30 +55,30 @@ class DependencyWatcher : public std::enable_shared_from_this<DependencyWatcher>
         int64_t consul_max_stale_ns = 0;
     };
     DependencyWatcher(Strand strand, boost::asio::thread_pool& pool, Sources sources, TaskIdentity task,
-                      FileVersion file_version, OnResult told);
+                      FileVersion file_version, OnResult on_result);
     ~DependencyWatcher();
 
     void follow(const templates::Dependency& question);
     void forget(const templates::Dependency& question);
 
  private:
-    struct Followed {
+    struct Watch {
         std::shared_ptr<ports::CancelToken> cancel;
         uint64_t serial = 0;              // responses to an earlier watch are dropped
         std::optional<std::string> last;  // the last reported result, or a file's version
     };
 
-    void ask(const templates::Dependency& question, uint64_t index);
+    void fetch(const templates::Dependency& question, uint64_t index);
     void refuse(const templates::Dependency& question, Error why);
-    void ask_vault(const templates::Dependency& question, uint64_t index);
-    void ask_for_variables(const templates::Dependency& question, uint64_t index);
-    void answered(const templates::Dependency& question, uint64_t serial, uint64_t index,
-                  Result<templates::DependencyData> answer);
+    void fetch_from_vault(const templates::Dependency& question, uint64_t index);
+    void fetch_variables(const templates::Dependency& question, uint64_t index);
+    void on_response(const templates::Dependency& question, uint64_t serial, uint64_t index,
+                     Result<templates::DependencyData> answer);
     template <class Response, class Request, class Convert>
     void call(const templates::Dependency& question, const char* method, Request request, uint64_t index,
               Convert convert);
-    void look_at_files();
-    void looked(const std::map<templates::Dependency, std::string>& versions);
+    void poll_files();
+    void files_polled(const std::map<templates::Dependency, std::string>& versions);
 
     const Strand strand_;
     const std::shared_ptr<WayBack> way_back_;
@@ -86,11 +86,11 @@ class DependencyWatcher : public std::enable_shared_from_this<DependencyWatcher>
     const Sources sources_;
     const TaskIdentity task_;
     const FileVersion file_version_;
-    const OnResult told_;
-    std::map<templates::Dependency, Followed> followed_;
+    const OnResult on_result_;
+    std::map<templates::Dependency, Watch> watches_;
     uint64_t serials_ = 0;
     boost::asio::steady_timer timer_;  // polls files
-    bool looking_ = false;
+    bool polling_ = false;
 };
 
 }  // namespace drover::agent

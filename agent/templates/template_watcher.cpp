@@ -12,8 +12,8 @@
 namespace drover::agent {
 namespace {
 
-constexpr int64_t kTellAfterNs = 3 * kSecond;  // delay before missing data is reported
-constexpr size_t kNamesTold = 3;
+constexpr int64_t kReportAfterNs = 3 * kSecond;  // delay before missing data is reported
+constexpr size_t kNamesReported = 3;
 // If the files already exist, a starting task waits this long for newer data, which would otherwise restart
 // it again.
 constexpr int64_t kRefreshWaitNs = 10 * kSecond;
@@ -38,7 +38,7 @@ void earlier(std::optional<int64_t>& at, const std::optional<int64_t>& other) {
 
 TemplateWatcher::TemplateWatcher(std::vector<TemplateRules> rules, SourceRetries retries)
     : retries_(retries) {
-    for (auto& one : rules) all_.push_back({.rules = std::move(one)});
+    for (auto& state : rules) templates_.push_back({.rules = std::move(state)});
 }
 
 std::vector<WatchAction> TemplateWatcher::step(const WatchInput& input, Tick tick) {
@@ -58,66 +58,69 @@ void TemplateWatcher::on(const watch_event::Begin& event) {
     changed_.clear();  // a starting task reads the current files anyway
     act_at_.reset();
     ready_ = false;
-    tell_at_ = tick_.now_ns + kTellAfterNs;
+    report_at_ = tick_.now_ns + kReportAfterNs;
     refresh_until_ = tick_.now_ns + kRefreshWaitNs;
     const bool render_all = !begun_ || event.force || event.new_environment;
     begun_ = true;
-    for (size_t i = 0; i < all_.size(); ++i) {
-        auto& one = all_[i];
-        one.written = !event.force && (one.written || event.written.contains(i));
-        if ((render_all || one.due_at) && !(one.rules.once && one.written)) render(i);
+    for (size_t i = 0; i < templates_.size(); ++i) {
+        auto& state = templates_[i];
+        state.written = !event.force && (state.written || event.written.contains(i));
+        if ((render_all || state.due_at) && !(state.rules.once && state.written)) render(i);
     }
 }
 
 void TemplateWatcher::check_ready() {
     if (refresh_until_ && *refresh_until_ <= tick_.now_ns) refresh_until_.reset();
     if (!begun_ || ready_ || !all_written()) return;
-    if (refresh_until_ && std::ranges::any_of(all_, [this](const One& one) { return refreshing(one); }))
+    if (refresh_until_ &&
+        std::ranges::any_of(templates_, [this](const TemplateState& state) { return refreshing(state); }))
         return;
     ready_ = true;
-    tell_at_.reset();
+    report_at_.reset();
     refresh_until_.reset();
     actions_.emplace_back(watch_action::Ready{});
 }
 
-bool TemplateWatcher::refreshing(const One& one) const {
-    const auto unanswered = [this](const auto& question) { return followed_.at(question).news == 0; };
-    return one.rendering || (!one.missing.empty() && std::ranges::any_of(one.asked, unanswered));
+bool TemplateWatcher::refreshing(const TemplateState& state) const {
+    const auto unanswered = [this](const auto& question) { return followed_.at(question).sequence == 0; };
+    return state.rendering || (!state.missing.empty() && std::ranges::any_of(state.dependencies, unanswered));
 }
 
 void TemplateWatcher::render(size_t which) {
-    auto& one = all_[which];
-    one.due_at.reset();
-    one.changed_at.reset();
-    if (one.rendering) {
-        one.again = true;
+    auto& state = templates_[which];
+    state.due_at.reset();
+    state.changed_at.reset();
+    if (state.rendering) {
+        state.again = true;
         return;
     }
-    one.rendering = true;
-    one.again = false;
-    one.began = news_;
-    one.began_at = tick_.now_ns;
+    state.rendering = true;
+    state.again = false;
+    state.began_sequence = sequence_;
+    state.began_at = tick_.now_ns;
     actions_.emplace_back(watch_action::Render{which});
 }
 
 void TemplateWatcher::on(const watch_event::Rendered& event) {
-    auto& one = all_[event.which];
-    one.rendering = false;
+    auto& state = templates_[event.which];
+    state.rendering = false;
     if (!event.error.empty()) return fail(event.error);
-    one.asked = event.asked;
-    one.missing = event.missing;
-    one.written |= event.missing.empty();
-    if (one.rules.once && one.written) one.asked.clear();
+    state.dependencies = event.dependencies;
+    state.missing = event.missing;
+    state.written |= event.missing.empty();
+    if (state.rules.once && state.written) state.dependencies.clear();
     follow();
     if (failed_) return;
     const auto denied = [this](const auto& question) { return followed_.at(question).denied; };
-    if (one.written && std::ranges::any_of(one.asked, denied)) tell_missing();  // the file stays as it is
+    if (state.written && std::ranges::any_of(state.dependencies, denied))
+        report_missing();  // the file stays as it is
     // Render again if a dependency shared with another template arrived during this render, unless a render
     // is already scheduled.
-    if (!one.due_at)
-        for (const auto& question : one.asked) one.again |= followed_[question].news > one.began;
+    if (!state.due_at)
+        for (const auto& question : state.dependencies)
+            state.again |= followed_[question].sequence > state.began_sequence;
     if (event.changed && (ready_ || running_)) note_change(event.which);
-    if (one.again && !(one.rules.once && one.written)) render(event.which);
+    if (state.again && !(state.rules.once && state.written)) render(event.which);
 }
 
 void TemplateWatcher::fail(const std::string& why) {
@@ -135,7 +138,7 @@ void TemplateWatcher::check_limits(size_t dependencies) {
 // Starts and stops watches to match the dependencies of all templates.
 void TemplateWatcher::follow() {
     std::set<templates::Dependency> wanted;
-    for (const auto& one : all_) wanted.insert(one.asked.begin(), one.asked.end());
+    for (const auto& state : templates_) wanted.insert(state.dependencies.begin(), state.dependencies.end());
     check_limits(wanted.size());
     if (failed_) return;
     for (auto at = followed_.begin(); at != followed_.end();) {
@@ -154,23 +157,26 @@ void TemplateWatcher::follow() {
 void TemplateWatcher::on(const watch_event::Fetched& event) {
     const auto source = followed_.find(event.question);
     if (source == followed_.end()) return;
-    if (source->second.denied && event.denial.empty()) told_.clear();  // the next denial is reported again
-    source->second = {
-        .news = ++news_, .error = event.denial, .bytes = event.bytes, .denied = !event.denial.empty()};
+    if (source->second.denied && event.denial.empty())
+        last_report_.clear();  // the next denial is reported again
+    source->second = {.sequence = ++sequence_,
+                      .error = event.denial,
+                      .bytes = event.bytes,
+                      .denied = !event.denial.empty()};
     check_limits(followed_.size());
     if (failed_) return;
-    for (size_t i = 0; i < all_.size(); ++i) {
-        auto& one = all_[i];
-        if (!one.asked.contains(event.question)) continue;
+    for (size_t i = 0; i < templates_.size(); ++i) {
+        auto& state = templates_[i];
+        if (!state.dependencies.contains(event.question)) continue;
         if (!ready_ && !running_) {  // the task is waiting to start, so render at once
             render(i);
             continue;
         }
-        if (!one.changed_at) one.changed_at = tick_.now_ns;
+        if (!state.changed_at) state.changed_at = tick_.now_ns;
         const int64_t rested =
-            std::min(tick_.now_ns + one.rules.wait_min_ns, *one.changed_at + one.rules.wait_max_ns);
-        one.due_at = std::max(rested, one.began_at + one.rules.pause_ns);
-        if (*one.due_at <= tick_.now_ns) render(i);
+            std::min(tick_.now_ns + state.rules.wait_min_ns, *state.changed_at + state.rules.wait_max_ns);
+        state.due_at = std::max(rested, state.began_at + state.rules.pause_ns);
+        if (*state.due_at <= tick_.now_ns) render(i);
     }
 }
 
@@ -181,22 +187,22 @@ void TemplateWatcher::on(const watch_event::FetchFailed& event) {
     source.error = event.error;
     ++source.attempts;
     // Once its files are written, a task survives an outage of any length.
-    const bool needed = std::any_of(all_.begin(), all_.end(), [&](const One& one) {
-        return !one.written && one.asked.contains(event.question);
+    const bool needed = std::any_of(templates_.begin(), templates_.end(), [&](const TemplateState& state) {
+        return !state.written && state.dependencies.contains(event.question);
     });
     const auto& retries = retries_for(event.question, retries_);
     const bool last =
         event.retry == Retry::No || (retries.attempts > 0 && source.attempts >= retries.attempts);
     if (needed && last) return fail(event.error);
     const int64_t delay = backoff_delay(retries.backoff_ns, retries.backoff_max_ns, source.attempts - 1);
-    source.again_at = tick_.now_ns + with_jitter(delay, tick_.random);
+    source.retry_at = tick_.now_ns + with_jitter(delay, tick_.random);
 }
 
 void TemplateWatcher::on(const watch_event::Running& event) {
     const bool started = !std::exchange(running_, true) && !event.recovered;
-    tell_at_.reset();
-    for (size_t i = 0; i < all_.size(); ++i)
-        if (started && all_[i].rules.script_at_first) actions_.emplace_back(watch_action::RunScript{i});
+    report_at_.reset();
+    for (size_t i = 0; i < templates_.size(); ++i)
+        if (started && templates_[i].rules.script_at_first) actions_.emplace_back(watch_action::RunScript{i});
     changed_.insert(event.pending.begin(), event.pending.end());
     for (const auto which : std::exchange(changed_, {})) note_change(which);
 }
@@ -209,8 +215,8 @@ void TemplateWatcher::on(const watch_event::VaultTokenReplaced&) {
         actions_.emplace_back(watch_action::Forget{question});
         actions_.emplace_back(watch_action::Follow{question});
     }
-    for (size_t i = 0; i < all_.size(); ++i)
-        if (std::ranges::any_of(all_[i].asked, reads_vault)) render(i);
+    for (size_t i = 0; i < templates_.size(); ++i)
+        if (std::ranges::any_of(templates_[i].dependencies, reads_vault)) render(i);
 }
 
 void TemplateWatcher::on(const watch_event::Ended&) {
@@ -219,11 +225,11 @@ void TemplateWatcher::on(const watch_event::Ended&) {
 }
 
 void TemplateWatcher::note_change(size_t which) {
-    if (all_[which].rules.change == TemplateChange::Noop) return;
+    if (templates_[which].rules.change == TemplateChange::Noop) return;
     changed_.insert(which);
     if (!running_ || act_at_) return;
     int64_t splay = 0;
-    for (const auto changed : changed_) splay = std::max(splay, all_[changed].rules.splay_ns);
+    for (const auto changed : changed_) splay = std::max(splay, templates_[changed].rules.splay_ns);
     act_at_ =
         tick_.now_ns + (splay > 0 ? static_cast<int64_t>(tick_.random % static_cast<uint64_t>(splay)) : 0);
 }
@@ -233,7 +239,7 @@ void TemplateWatcher::act() {
     act_at_.reset();
     const auto changed = std::exchange(changed_, {});
     const bool restart = std::any_of(changed.begin(), changed.end(), [&](size_t which) {
-        return all_[which].rules.change == TemplateChange::Restart;
+        return templates_[which].rules.change == TemplateChange::Restart;
     });
     if (restart) {
         actions_.emplace_back(watch_action::Restart{});
@@ -241,7 +247,7 @@ void TemplateWatcher::act() {
     }
     std::set<std::string> signals;
     for (const auto which : changed) {
-        const auto& rules = all_[which].rules;
+        const auto& rules = templates_[which].rules;
         if (rules.change == TemplateChange::Script) actions_.emplace_back(watch_action::RunScript{which});
         if (rules.change == TemplateChange::Signal && signals.insert(rules.signal).second)
             actions_.emplace_back(watch_action::Signal{rules.signal});
@@ -250,51 +256,54 @@ void TemplateWatcher::act() {
 
 void TemplateWatcher::on(const watch_event::TimerFired&) {
     const auto passed = [&](const std::optional<int64_t>& at) { return at && *at <= tick_.now_ns; };
-    for (size_t i = 0; i < all_.size(); ++i)
-        if (passed(all_[i].due_at)) render(i);
+    for (size_t i = 0; i < templates_.size(); ++i)
+        if (passed(templates_[i].due_at)) render(i);
     for (auto& [question, source] : followed_) {
-        if (!passed(source.again_at)) continue;
-        source.again_at.reset();
+        if (!passed(source.retry_at)) continue;
+        source.retry_at.reset();
         actions_.emplace_back(watch_action::Follow{question});
     }
-    if (!passed(tell_at_)) return;
-    tell_at_ = tick_.now_ns + kTellAfterNs;  // the missing dependencies may change
-    tell_missing();
+    if (!passed(report_at_)) return;
+    report_at_ = tick_.now_ns + kReportAfterNs;  // the missing dependencies may change
+    report_missing();
 }
 
-void TemplateWatcher::tell_missing() {
+void TemplateWatcher::report_missing() {
     std::set<std::string> names;
-    for (const auto& one : all_) names.insert(one.missing.begin(), one.missing.end());
+    for (const auto& state : templates_) names.insert(state.missing.begin(), state.missing.end());
     if (names.empty()) return;
     std::vector<std::string> shown(names.begin(), names.end());
     auto text =
         "Missing: " +
-        join({shown.begin(), shown.begin() + static_cast<int64_t>(std::min(shown.size(), kNamesTold))}, ", ");
-    if (shown.size() > kNamesTold) text += fmt::format(", and {} more", shown.size() - kNamesTold);
+        join({shown.begin(), shown.begin() + static_cast<int64_t>(std::min(shown.size(), kNamesReported))},
+             ", ");
+    if (shown.size() > kNamesReported) text += fmt::format(", and {} more", shown.size() - kNamesReported);
     for (const auto& [question, source] : followed_)
         if (!source.error.empty()) {
             text += fmt::format(" ({})", source.error);
             break;
         }
-    if (std::exchange(told_, text) != text) actions_.emplace_back(watch_action::EmitEvent{text});
+    if (std::exchange(last_report_, text) != text) actions_.emplace_back(watch_action::EmitEvent{text});
 }
 
 void TemplateWatcher::arm() {
     std::optional<int64_t> at;
-    for (const auto& one : all_) earlier(at, one.due_at);
-    for (const auto& [question, source] : followed_) earlier(at, source.again_at);
+    for (const auto& state : templates_) earlier(at, state.due_at);
+    for (const auto& [question, source] : followed_) earlier(at, source.retry_at);
     if (!rendering()) earlier(at, act_at_);
-    earlier(at, tell_at_);
+    earlier(at, report_at_);
     earlier(at, refresh_until_);
     if (at) actions_.emplace_back(watch_action::ArmTimer{*at});
 }
 
 bool TemplateWatcher::rendering() const {
-    return std::any_of(all_.begin(), all_.end(), [](const One& one) { return one.rendering; });
+    return std::any_of(templates_.begin(), templates_.end(),
+                       [](const TemplateState& state) { return state.rendering; });
 }
 
 bool TemplateWatcher::all_written() const {
-    return std::all_of(all_.begin(), all_.end(), [](const One& one) { return one.written; });
+    return std::all_of(templates_.begin(), templates_.end(),
+                       [](const TemplateState& state) { return state.written; });
 }
 
 }  // namespace drover::agent

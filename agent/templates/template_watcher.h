@@ -55,7 +55,7 @@ struct Begin {                      // the task is about to start, or was recove
 };
 struct Rendered {
     size_t which = 0;
-    std::set<templates::Dependency> asked;
+    std::set<templates::Dependency> dependencies;
     std::vector<std::string> missing;
     bool changed = false;  // rendering was complete and changed the file
     std::string error;     // fails the task
@@ -129,23 +129,23 @@ class TemplateWatcher {
     std::vector<WatchAction> step(const WatchInput& input, Tick tick);
 
  private:
-    struct One {
+    struct TemplateState {
         TemplateRules rules;
         bool rendering = false;
         bool again = false;                 // data arrived during rendering
-        uint64_t began = 0;                 // sequence_ when rendering began
+        uint64_t began_sequence = 0;        // sequence_ when rendering began
         int64_t began_at = 0;
         bool written = false;               // the file exists
         std::optional<int64_t> changed_at;  // first data change since the last render
         std::optional<int64_t> due_at;
-        std::set<templates::Dependency> asked;
+        std::set<templates::Dependency> dependencies;
         std::vector<std::string> missing;
     };
     struct Source {
-        uint64_t news = 0;     // sequence_ at its last result, or 0
+        uint64_t sequence = 0;  // sequence_ at its last result, or 0
         int64_t attempts = 0;  // consecutive failures
         std::string error;
-        std::optional<int64_t> again_at;
+        std::optional<int64_t> retry_at;
         size_t bytes = 0;
         bool denied = false;
     };
@@ -165,23 +165,23 @@ class TemplateWatcher {
     void check_limits(size_t dependencies);
     void note_change(size_t which);
     void check_ready();
-    bool refreshing(const One& one) const;
+    bool refreshing(const TemplateState& state) const;
     void act();
-    void tell_missing();
+    void report_missing();
     void arm();
     bool rendering() const;
     bool all_written() const;
 
     const SourceRetries retries_;
-    std::vector<One> all_;
+    std::vector<TemplateState> templates_;
     std::map<templates::Dependency, Source> followed_;
-    uint64_t news_ = 0;  // counts the results received
+    uint64_t sequence_ = 0;  // counts the results received
     bool begun_ = false, running_ = false, ready_ = false, failed_ = false;
     std::set<size_t> changed_;              // changed templates whose change_mode is still to be applied
     std::optional<int64_t> act_at_;         // when to apply change_mode
     std::optional<int64_t> refresh_until_;  // after this, a start uses the files as they are
-    std::optional<int64_t> tell_at_;
-    std::string told_;
+    std::optional<int64_t> report_at_;
+    std::string last_report_;
 
     Tick tick_;
     std::vector<WatchAction> actions_;

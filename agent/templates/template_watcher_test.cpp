@@ -54,7 +54,7 @@ class Watch {
     void start(size_t count) {
         (*this)(watch_event::Begin{});
         for (size_t i = 0; i < count; ++i)
-            (*this)(watch_event::Rendered{.which = i, .asked = {kKey}, .changed = true});
+            (*this)(watch_event::Rendered{.which = i, .dependencies = {kKey}, .changed = true});
         (*this)(watch_event::Running{});
     }
 
@@ -64,13 +64,13 @@ class Watch {
         std::string out;
         for (size_t i = 0; i < count; ++i) {
             EXPECT_EQ(out, "");
-            out = (*this)(watch_event::Rendered{.which = i, .asked = {kKey}, .changed = true});
+            out = (*this)(watch_event::Rendered{.which = i, .dependencies = {kKey}, .changed = true});
         }
         return out;
     }
 
     std::string change(size_t which) {
-        return (*this)(watch_event::Rendered{.which = which, .asked = {kKey}, .changed = true});
+        return (*this)(watch_event::Rendered{.which = which, .dependencies = {kKey}, .changed = true});
     }
 
  private:
@@ -83,13 +83,13 @@ TEST(TemplateWatcher, AllTemplatesShareTheLimits) {
     many(watch_event::Begin{});
     watch_event::Rendered full;
     for (size_t i = 0; i < kTemplateDependenciesMax; ++i)
-        full.asked.insert({.kind = Dependency::Kind::Service, .name = std::to_string(i)});
+        full.dependencies.insert({.kind = Dependency::Kind::Service, .name = std::to_string(i)});
     EXPECT_TRUE(many(full).starts_with("follow 0"));
     EXPECT_TRUE(many.change(1).starts_with("fail the task's templates exceed the limit of 2048"));
 
     Watch large({{}, {}});
     large.start(2);
-    large(watch_event::Rendered{.asked = {kVariable}});
+    large(watch_event::Rendered{.dependencies = {kVariable}});
     EXPECT_EQ(large(watch_event::Fetched{kKey, kTemplateDataBytesMax}), "render 1");
     EXPECT_TRUE(large(watch_event::Fetched{kVariable, 1})
                     .starts_with("fail the task's templates exceed the limit of 64 MiB"));
@@ -99,10 +99,10 @@ TEST(TemplateWatcher, ATaskStartsWhenAllItsFilesAreWritten) {
     Watch watch({{}, {}});
     EXPECT_EQ(watch(watch_event::Begin{}), "render 0, render 1");
     EXPECT_EQ(watch(watch_event::Rendered{.which = 0, .changed = true}), "");
-    EXPECT_EQ(watch(watch_event::Rendered{.which = 1, .asked = {kKey}, .missing = {"kv.block(key)"}}),
+    EXPECT_EQ(watch(watch_event::Rendered{.which = 1, .dependencies = {kKey}, .missing = {"kv.block(key)"}}),
               "follow key");
     EXPECT_EQ(watch(watch_event::Fetched{kKey}), "render 1");
-    EXPECT_EQ(watch(watch_event::Rendered{.which = 1, .asked = {kKey}, .changed = true}), "ready");
+    EXPECT_EQ(watch(watch_event::Rendered{.which = 1, .dependencies = {kKey}, .changed = true}), "ready");
     // The files are kept when the task restarts.
     watch(watch_event::Running{});
     watch(watch_event::Ended{});
@@ -111,24 +111,25 @@ TEST(TemplateWatcher, ATaskStartsWhenAllItsFilesAreWritten) {
               "render 0, render 1");  // restart { render_templates = true }
 }
 
-TEST(TemplateWatcher, TwoThatAskTheSameBothHearIt) {
+TEST(TemplateWatcher, ASharedDependencyRendersBothTemplates) {
     Watch watch({{}, {}});
     watch(watch_event::Begin{});
-    EXPECT_EQ(watch(watch_event::Rendered{.which = 0, .asked = {kKey}, .missing = {"x"}}), "follow key");
+    EXPECT_EQ(watch(watch_event::Rendered{.which = 0, .dependencies = {kKey}, .missing = {"x"}}),
+              "follow key");
     EXPECT_EQ(watch(watch_event::Fetched{kKey}), "render 0");
-    EXPECT_EQ(watch(watch_event::Rendered{.which = 1, .asked = {kKey}, .missing = {"x"}}), "render 1");
+    EXPECT_EQ(watch(watch_event::Rendered{.which = 1, .dependencies = {kKey}, .missing = {"x"}}), "render 1");
 }
 
-TEST(TemplateWatcher, WhatIsMissingIsToldAfterAMomentAndWhenItChanges) {
+TEST(TemplateWatcher, ReportsMissingDataAfterADelayAndOnChange) {
     Watch watch({{}});
     watch(watch_event::Begin{});
-    watch(
-        watch_event::Rendered{.which = 0, .asked = {kKey, kVariable}, .missing = {"d", "c", "b", "a", "e"}});
+    watch(watch_event::Rendered{
+        .which = 0, .dependencies = {kKey, kVariable}, .missing = {"d", "c", "b", "a", "e"}});
     EXPECT_EQ(watch.after(2 * kSecond), "");
     EXPECT_EQ(watch.after(kSecond), "Missing: a, b, c, and 2 more");
     EXPECT_EQ(watch.after(kMinute), "");
     EXPECT_EQ(watch(watch_event::Fetched{kKey}), "render 0");
-    watch(watch_event::Rendered{.which = 0, .asked = {kVariable}, .missing = {"a"}});
+    watch(watch_event::Rendered{.which = 0, .dependencies = {kVariable}, .missing = {"a"}});
     EXPECT_EQ(watch.after(kMinute), "Missing: a");
 }
 
@@ -146,7 +147,7 @@ TEST(TemplateWatcher, TheSameSignalIsSentOnce) {
     EXPECT_EQ(watch.change_all(4), "signal SIGHUP, script 2");
 }
 
-TEST(TemplateWatcher, DataMustBeAtRestButNotForEver) {
+TEST(TemplateWatcher, DebouncesBetweenWaitMinAndMax) {
     Watch watch({{.wait_min_ns = 5 * kSecond, .wait_max_ns = 12 * kSecond}});
     watch.start(1);
     EXPECT_EQ(watch(watch_event::Fetched{kKey}), "");
@@ -158,7 +159,7 @@ TEST(TemplateWatcher, DataMustBeAtRestButNotForEver) {
     EXPECT_EQ(watch.after(kSecond), "render 0");
 }
 
-TEST(TemplateWatcher, AfterAQuietWhileAChangeIsQuickAndAStreamOfThemIsNot) {
+TEST(TemplateWatcher, RendersOneChangeQuicklyAndThrottlesAStream) {
     Watch watch({{.wait_min_ns = kMillisecond, .wait_max_ns = 5 * kSecond, .pause_ns = 5 * kSecond}});
     watch.start(1);
     watch.after(kMinute);
@@ -174,21 +175,23 @@ TEST(TemplateWatcher, AfterAQuietWhileAChangeIsQuickAndAStreamOfThemIsNot) {
     EXPECT_EQ(renders, 4);
 }
 
-TEST(TemplateWatcher, WhatIsNotAskedAnyMoreIsNotFollowed) {
+TEST(TemplateWatcher, StopsWatchingUnusedDependencies) {
     Watch watch({{}, {.once = true}});
     watch(watch_event::Begin{});
-    EXPECT_EQ(watch(watch_event::Rendered{.which = 0, .asked = {kKey}, .changed = true}), "follow key");
-    EXPECT_EQ(watch(watch_event::Rendered{.which = 1, .asked = {kVariable}, .missing = {"x"}}), "follow app");
+    EXPECT_EQ(watch(watch_event::Rendered{.which = 0, .dependencies = {kKey}, .changed = true}),
+              "follow key");
+    EXPECT_EQ(watch(watch_event::Rendered{.which = 1, .dependencies = {kVariable}, .missing = {"x"}}),
+              "follow app");
     EXPECT_EQ(watch(watch_event::Fetched{kVariable}), "render 1");
-    EXPECT_EQ(watch(watch_event::Rendered{.which = 1, .asked = {kVariable}, .changed = true}),
+    EXPECT_EQ(watch(watch_event::Rendered{.which = 1, .dependencies = {kVariable}, .changed = true}),
               "forget app, ready");
     EXPECT_EQ(watch(watch_event::Fetched{kVariable}), "");
 }
 
-TEST(TemplateWatcher, ASourceThatDoesNotAnswerIsAskedAgainMoreAndMoreSeldom) {
+TEST(TemplateWatcher, RetriesAFailedFetchWithBackoff) {
     Watch watch({{}}, {.attempts = 3, .backoff_ns = kSecond});
     watch(watch_event::Begin{});
-    watch(watch_event::Rendered{.which = 0, .asked = {kKey}, .missing = {"kv.block(key)"}});
+    watch(watch_event::Rendered{.which = 0, .dependencies = {kKey}, .missing = {"kv.block(key)"}});
     EXPECT_EQ(watch(watch_event::FetchFailed{kKey, "nobody there"}), "");
     EXPECT_EQ(watch.after(kSecond), "follow key");
     EXPECT_EQ(watch(watch_event::FetchFailed{kKey, "nobody there"}), "");
@@ -206,12 +209,12 @@ TEST(TemplateWatcher, ARunningTaskOutlivesItsSource) {
     EXPECT_EQ(watch(watch_event::Fetched{kKey}), "render 0");
 }
 
-TEST(TemplateWatcher, AfterTheAgentsDeathOnlyAnotherTextActs) {
+TEST(TemplateWatcher, ARecoveredTaskRestartsOnlyIfTheFileChanged) {
     for (const bool changed : {false, true}) {
         Watch watch({{}});
         watch(watch_event::Running{});
         EXPECT_EQ(watch(watch_event::Begin{}), "render 0");
-        EXPECT_EQ(watch(watch_event::Rendered{.which = 0, .asked = {kKey}, .changed = changed}),
+        EXPECT_EQ(watch(watch_event::Rendered{.which = 0, .dependencies = {kKey}, .changed = changed}),
                   changed ? "follow key, ready, restart" : "follow key, ready");
     }
 }
@@ -220,7 +223,7 @@ TEST(TemplateWatcher, ARecoveredTaskRunsAndRestartsWithoutItsSource) {
     Watch watch({{}, {.once = true}}, {.attempts = 1});
     EXPECT_EQ(watch(watch_event::Begin{.written = {0, 1}}), "render 0");
     watch(watch_event::Running{.recovered = true});
-    watch(watch_event::Rendered{.which = 0, .asked = {kKey}, .missing = {"x"}});
+    watch(watch_event::Rendered{.which = 0, .dependencies = {kKey}, .missing = {"x"}});
     EXPECT_EQ(watch(watch_event::FetchFailed{kKey, "down", Retry::No}), "");
     watch(watch_event::Ended{});
     EXPECT_EQ(watch(watch_event::Begin{}), "");
@@ -236,8 +239,8 @@ TEST(TemplateWatcher, ARecoveredTaskGetsOnlyItsPendingScripts) {
 
 TEST(TemplateWatcher, TheRestartForANewVaultTokenWaitsForItsSecrets) {
     const Dependency secret{.kind = Dependency::Kind::VaultSecret, .name = "db"};
-    const watch_event::Rendered written{.which = 0, .asked = {secret}, .changed = true};
-    const watch_event::Rendered missing{.which = 0, .asked = {secret}, .missing = {"db"}};
+    const watch_event::Rendered written{.which = 0, .dependencies = {secret}, .changed = true};
+    const watch_event::Rendered missing{.which = 0, .dependencies = {secret}, .missing = {"db"}};
     Watch watch({{.wait_min_ns = kMinute}});
     watch(watch_event::Begin{});
     watch(written);
@@ -262,7 +265,7 @@ TEST(TemplateWatcher, AChangeWhileTheTaskStartsIsNotLost) {
     EXPECT_EQ(watch(watch_event::Running{}), "restart");
 }
 
-TEST(TemplateWatcher, AMistakeEndsTheTask) {
+TEST(TemplateWatcher, ARenderErrorFailsTheTask) {
     Watch watch({{}});
     watch(watch_event::Begin{});
     EXPECT_EQ(watch(watch_event::Rendered{.which = 0, .error = "no template"}), "fail no template");

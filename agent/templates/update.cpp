@@ -71,12 +71,12 @@ class FileUpdater {
         auto& event = result_.event;
         event.which = update_.which;
         event.missing = output_.missing;
-        for (const auto& [question, answer] : output_.read) event.asked.insert(question);
+        for (const auto& [question, answer] : output_.read) event.dependencies.insert(question);
         if (!output_.error.empty()) {
             fail(output_.error);
         } else if (event.missing.empty()) {
             // Before the write: a restarted agent does not render a written `once` template again.
-            if (block_.once()) renew_unwatched(store_, event.asked);
+            if (block_.once()) renew_unwatched(store_, event.dependencies);
             if (const auto written = write(); !written) fail(written.error().message());
         }
         return std::move(result_);

@@ -35,22 +35,22 @@ class VaultSource : public std::enable_shared_from_this<VaultSource> {
     // Calls `done` once, asynchronously, on the strand, unless forget() comes first. Given the index of the
     // previous result, waits until the secret may have changed.
     using Done = std::function<void(uint64_t index, Result<templates::DependencyData>)>;
-    void ask(const templates::Dependency& question, uint64_t index, Done done);
-    void forget(const templates::Dependency& question) { asked_.erase(question); }
+    void fetch(const templates::Dependency& question, uint64_t index, Done done);
+    void forget(const templates::Dependency& question) { entries_.erase(question); }
 
  private:
     struct Mount {
         std::string path;  // "secret/"
-        bool divided;      // secrets are under data/ and listed under metadata/
+        bool kv_v2;        // secrets are under data/ and listed under metadata/
         bool key_value = false;
     };
-    struct Asked {
-        explicit Asked(const Strand& strand) : timer(strand) {}
+    struct Entry {
+        explicit Entry(const Strand& strand) : timer(strand) {}
         boost::asio::steady_timer timer;
         Done done;  // null if no caller is waiting
         uint64_t serial = 0;
         uint64_t index = 0;
-        int64_t look_at = 0;  // unix ns
+        int64_t due_at = 0;  // unix ns
         std::optional<Mount> mount;
         client::HeldAnswer held;
         RetryBackoff backoff;
@@ -60,24 +60,24 @@ class VaultSource : public std::enable_shared_from_this<VaultSource> {
     // Wraps `then` in a callback that does nothing after forget() or a newer request for the dependency.
     template <class T>
     std::function<void(Result<T>)> guarded(const templates::Dependency& question,
-                                           void (VaultSource::*then)(const templates::Dependency&, Asked&,
+                                           void (VaultSource::*then)(const templates::Dependency&, Entry&,
                                                                      const Result<T>&));
-    using Then = void (VaultSource::*)(const templates::Dependency&, Asked&, const Result<http::Response>&);
+    using Then = void (VaultSource::*)(const templates::Dependency&, Entry&, const Result<http::Response>&);
     void call(const templates::Dependency& question, IntegrationClient::Request request, Then then);
     void wait(const templates::Dependency& question);
-    void look(const templates::Dependency& question, Asked& asked);
-    void read(const templates::Dependency& question, Asked& asked);
-    void found_mount(const templates::Dependency&, Asked&, const Result<http::Response>&);
-    void found(const templates::Dependency&, Asked&, const Result<http::Response>&);
-    void renewed(const templates::Dependency&, Asked&, const Result<client::Lease>&);
-    void read_failed(const templates::Dependency& question, Asked& asked, const Error& why);
-    void retry(const templates::Dependency& question, Asked& asked);
-    void hold(const templates::Dependency& question, Asked& asked);
-    void end(Asked& asked, Result<templates::DependencyData> answer);
+    void refresh(const templates::Dependency& question, Entry& entry);
+    void read(const templates::Dependency& question, Entry& entry);
+    void found_mount(const templates::Dependency&, Entry&, const Result<http::Response>&);
+    void found(const templates::Dependency&, Entry&, const Result<http::Response>&);
+    void renewed(const templates::Dependency&, Entry&, const Result<client::Lease>&);
+    void read_failed(const templates::Dependency& question, Entry& entry, const Error& why);
+    void retry(const templates::Dependency& question, Entry& entry);
+    void hold(const templates::Dependency& question, Entry& entry);
+    void end(Entry& entry, Result<templates::DependencyData> answer);
 
     const Strand strand_;
     const Task task_;
-    std::map<templates::Dependency, Asked> asked_;
+    std::map<templates::Dependency, Entry> entries_;
     uint64_t serials_ = 0;  // never reused, even after forget()
 };
 
@@ -86,6 +86,6 @@ void renew_unwatched(const TaskStore& store, const std::set<templates::Dependenc
 
 // Builds the request for a dependency on the secrets engine at `mount`.
 IntegrationClient::Request vault_request(const templates::Dependency& question, const std::string& mount,
-                                         bool divided);
+                                         bool kv_v2);
 
 }  // namespace drover::agent

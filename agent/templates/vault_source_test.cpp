@@ -12,29 +12,31 @@ namespace {
 using templates::Dependency;
 using Kind = Dependency::Kind;
 
-std::string asked(const Dependency& question, const std::string& mount, bool divided) {
-    const auto request = vault_request(question, mount, divided);
+std::string request_line(const Dependency& question, const std::string& mount, bool kv_v2) {
+    const auto request = vault_request(question, mount, kv_v2);
     return fmt::format("{} {}{}{}", request.method, request.path, request.body.empty() ? "" : " ",
                        request.body);
 }
 
 // A KV v2 path works with or without its data/ segment.
-TEST(VaultSource, KnowsWhereEachQuestionIsAnswered) {
-    EXPECT_EQ(asked({.kind = Kind::VaultSecret, .name = "kv/a b?version=2"}, "kv/", false),
+TEST(VaultSource, MapsDependenciesToApiPaths) {
+    EXPECT_EQ(request_line({.kind = Kind::VaultSecret, .name = "kv/a b?version=2"}, "kv/", false),
               "GET /v1/kv/a%20b?version=2");
-    EXPECT_EQ(asked({.kind = Kind::VaultSecret, .name = "secret/app/db"}, "secret/", true),
+    EXPECT_EQ(request_line({.kind = Kind::VaultSecret, .name = "secret/app/db"}, "secret/", true),
               "GET /v1/secret/data/app/db");
-    EXPECT_EQ(asked({.kind = Kind::VaultSecret, .name = "secret/data/app"}, "secret/", true),
+    EXPECT_EQ(request_line({.kind = Kind::VaultSecret, .name = "secret/data/app"}, "secret/", true),
               "GET /v1/secret/data/app");
-    EXPECT_EQ(asked({.kind = Kind::VaultSecrets, .name = "secret"}, "secret/", true),
+    EXPECT_EQ(request_line({.kind = Kind::VaultSecrets, .name = "secret"}, "secret/", true),
               "GET /v1/secret/metadata/?list=true");
-    EXPECT_EQ(asked({.kind = Kind::VaultSecrets, .name = "kv/app"}, "kv/", false),
+    EXPECT_EQ(request_line({.kind = Kind::VaultSecrets, .name = "kv/app"}, "kv/", false),
               "GET /v1/kv/app?list=true");
     const std::vector<std::string> pairs = {"a=1=2", "b="};
-    EXPECT_EQ(asked({.kind = Kind::VaultSecret, .name = "transit/x", .parameters = pairs}, "transit/", false),
+    EXPECT_EQ(request_line({.kind = Kind::VaultSecret, .name = "transit/x", .parameters = pairs}, "transit/",
+                           false),
               R"(PUT /v1/transit/x {"a":"1=2","b":""})");
-    EXPECT_EQ(asked({.kind = Kind::VaultSecret, .name = "secret/x", .parameters = pairs}, "secret/", true),
-              R"(PUT /v1/secret/data/x {"data":{"a":"1=2","b":""}})");
+    EXPECT_EQ(
+        request_line({.kind = Kind::VaultSecret, .name = "secret/x", .parameters = pairs}, "secret/", true),
+        R"(PUT /v1/secret/data/x {"data":{"a":"1=2","b":""}})");
 }
 
 std::string lifetime(const std::string& body, bool write = false, bool key_value = false) {

@@ -65,8 +65,8 @@ void AuditSink::write(std::string line, Done done) {
             return;
         }
     }
-    done(
-        make_error(Code::ResourceExhausted, "{}: {} lines wait already", options_.file.path, kAuditLinesMax));
+    done(make_error(Code::ResourceExhausted, "{}: the queue of {} lines is full", options_.file.path,
+                    kAuditLinesMax));
 }
 
 void AuditSink::reopen() {
@@ -90,13 +90,13 @@ void AuditSink::run() {
         }
         if (reopen && !options_.socket)
             if (const auto opened = file_.open(); !opened)
-                log::error("audit", "the file is not made anew: lines go on into the one before",
+                log::error("audit", "cannot reopen the audit log; still writing to the old file",
                            {{"sink", options_.name}, {"error", opened.error().message()}});
         if (lines.empty()) continue;
         std::string all;
         for (const auto& line : lines) all += line.text;
         const auto written = put(all);
-        tell(written, lines.size());
+        log_result(written, lines.size());
         for (const auto& line : lines) line.done(written);
     }
 }
@@ -132,14 +132,14 @@ Status AuditSink::send_all(std::string_view lines) const {
         const int64_t left = until - mono_now();
         pollfd entry{socket_.get(), POLLOUT, 0};
         if (left <= 0 || ::poll(&entry, 1, static_cast<int>(left / kMillisecond) + 1) == 0)
-            return make_error(Code::DeadlineExceeded, "{}: its reader has taken nothing for {}",
-                              options_.file.path, format_duration(options_.reader_timeout_ns));
+            return make_error(Code::DeadlineExceeded, "{}: write timed out after {}", options_.file.path,
+                              format_duration(options_.reader_timeout_ns));
     }
     return {};
 }
 
 // Logs the first failure and the recovery.
-void AuditSink::tell(const Status& written, size_t lines) {
+void AuditSink::log_result(const Status& written, size_t lines) {
     if (!written) {
         if (lost_ == 0)
             log::error("audit", "the audit trail cannot be written",

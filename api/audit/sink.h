@@ -43,7 +43,7 @@ class AuditSink {
     Status put(std::string_view lines);
     Status send(std::string_view lines);
     Status send_all(std::string_view lines) const;
-    void tell(const Status& written, size_t lines);
+    void log_result(const Status& written, size_t lines);
 
     const Options options_;
     RotatingFile file_;

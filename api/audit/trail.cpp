@@ -18,8 +18,8 @@ namespace {
 using google::protobuf::FieldDescriptor;
 
 constexpr std::string_view kReceived = "OperationReceived", kComplete = "OperationComplete";
-constexpr int64_t kWhoNs = 30 * kSecond;  // caching is safe, since only a token's name can change
-constexpr size_t kWhoMax = 16'384;
+constexpr int64_t kCallerCacheNs = 30 * kSecond;  // caching is safe, since only a token's name can change
+constexpr size_t kCallerCacheMax = 16'384;
 
 std::string text_in(const google::protobuf::Message& message, const char* name) {
     const auto* field = message.GetDescriptor()->FindFieldByName(name);
@@ -81,7 +81,7 @@ cluster::JudgeRequest namespace_lookup(const google::protobuf::Message& request,
     return lookup;
 }
 
-bool fits(const std::vector<std::string>& patterns, std::string_view text) {
+bool matches_any(const std::vector<std::string>& patterns, std::string_view text) {
     return std::any_of(patterns.begin(), patterns.end(),
                        [&](const std::string& pattern) { return glob_matches(pattern, text); });
 }
@@ -106,12 +106,13 @@ AuditRecord::AuditRecord(AuditTrail& trail, const Exchange& exchange, std::strin
       object_(exchange.args.empty() ? "" : exchange.args.front()),
       right_(right) {}
 
-void AuditRecord::find_who(const std::string& secret, const std::string& region, std::function<void()> then) {
+void AuditRecord::resolve_caller(const std::string& secret, const std::string& region,
+                                 std::function<void()> then) {
     const auto key = region + '\0' + secret;
     const auto known = [&] {
         const std::lock_guard lock(trail_.mutex_);
-        const auto found = trail_.known_.find(key);
-        if (found == trail_.known_.end() || found->second.until_ns <= mono_now()) return false;
+        const auto found = trail_.callers_.find(key);
+        if (found == trail_.callers_.end() || found->second.until_ns <= mono_now()) return false;
         accessor_ = found->second.accessor;
         name_ = found->second.name;
         return true;
@@ -133,14 +134,14 @@ void AuditRecord::find_who(const std::string& secret, const std::string& region,
             // created later.
             if (found || found.error().code() == Code::InvalidArgument) {
                 const std::lock_guard lock(self->trail_.mutex_);
-                if (self->trail_.known_.size() >= kWhoMax) self->trail_.known_.clear();
-                self->trail_.known_[key] = {self->accessor_, self->name_, mono_now() + kWhoNs};
+                if (self->trail_.callers_.size() >= kCallerCacheMax) self->trail_.callers_.clear();
+                self->trail_.callers_[key] = {self->accessor_, self->name_, mono_now() + kCallerCacheNs};
             }
             then();
         });
 }
 
-void AuditRecord::look_at(const google::protobuf::MethodDescriptor& method, const Message& request) {
+void AuditRecord::describe(const google::protobuf::MethodDescriptor& method, const Message& request) {
     right_ = method.options().GetExtension(cluster::policy).right();
     in_namespace(namespace_in(request));
     if (auto object = object_in(request); !object.empty()) object_ = std::move(object);
@@ -153,7 +154,7 @@ void AuditRecord::call(const google::protobuf::MethodDescriptor& method,
     if (&method == &ports::cluster_method("Regions.List"))
         return cluster_.call(method, std::move(request), std::move(done), std::move(cancel));
     const bool first = right_.empty();
-    if (first) look_at(method, *request);
+    if (first) describe(method, *request);
     if (!first || method.options().GetExtension(cluster::policy).in() != cluster::OBJECTS)
         return forward(method, std::move(request), std::move(done), std::move(cancel));
     ports::call<cluster::JudgeResponse>(
@@ -254,8 +255,8 @@ Result<std::unique_ptr<AuditTrail>> AuditTrail::open(const agentconfig::Audit& c
 
 bool AuditTrail::wants(std::string_view endpoint, std::string_view stage, std::string_view operation) const {
     return std::none_of(filters_.begin(), filters_.end(), [&](const Filter& filter) {
-        return fits(filter.endpoints, endpoint) && fits(filter.stages, stage) &&
-               fits(filter.operations, operation);
+        return matches_any(filter.endpoints, endpoint) && matches_any(filter.stages, stage) &&
+               matches_any(filter.operations, operation);
     });
 }
 

@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// AuditTrail: who did what to which object, one JSON object a line, in the form that Nomad gives to its own
-// (docs/operating/acls.md). The router begins a record for each request, and the exchange ends it.
+// The audit log: one JSON object per line, in Nomad's format. The router starts a record for each request,
+// and the exchange completes it.
 //
-//     who asks? (asked of the servers, kept for a while)
-//     a change:  "OperationReceived" is written, then it is done, then "OperationComplete" is written and it
-//     is answered a read:    "OperationComplete" is written before the answer goes out
+//   write:  log OperationReceived, apply the change, log OperationComplete, respond
+//   read:   log OperationComplete, respond
 //
-// With `enforced` a change whose first line cannot be written is not done, and a read that cannot be written
-// down is not answered: 503. An agent that is killed in between leaves a change that was received and has no
-// end: it may have been done. There is no body, no query and no error text in a line: those may hold secrets.
+// In enforced mode, a request whose first entry cannot be written fails with 503. After a crash, a write that
+// lacks OperationComplete may or may not have been applied. Entries omit bodies, query strings and error
+// messages, which may contain secrets.
 #pragma once
 #include <atomic>
 #include <unordered_map>
@@ -35,7 +34,7 @@ class AuditRecord final : public ports::ClusterPort, public std::enable_shared_f
     AuditRecord(AuditTrail& trail, const Exchange& exchange, std::string_view right, bool changes,
                 const std::shared_ptr<ExchangeSink>& strand);
     // Resolves the token to its accessor ID and name, then calls `then`.
-    void find_who(const std::string& secret, const std::string& region, std::function<void()> then);
+    void resolve_caller(const std::string& secret, const std::string& region, std::function<void()> then);
     bool changes() const { return changes_; }
     const std::string& id() const { return id_; }
     void in_namespace(const std::string& name) {
@@ -51,7 +50,7 @@ class AuditRecord final : public ports::ClusterPort, public std::enable_shared_f
               Done done, std::shared_ptr<ports::CancelToken> cancel) override;
 
  private:
-    void look_at(const google::protobuf::MethodDescriptor& method, const Message& request);
+    void describe(const google::protobuf::MethodDescriptor& method, const Message& request);
     void forward(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
                  Done done, std::shared_ptr<ports::CancelToken> cancel);
     bool wanted(std::string_view stage) const;
@@ -77,7 +76,7 @@ class AuditTrail {
 
  private:
     friend class AuditRecord;
-    struct Who {
+    struct Caller {
         std::string accessor, name;
         int64_t until_ns = 0;
     };
@@ -92,7 +91,7 @@ class AuditTrail {
     std::vector<Filter> filters_;
     std::unique_ptr<AuditSink> sink_;
     std::mutex mutex_;
-    std::unordered_map<std::string, Who> known_;  // cache, keyed by region and secret
+    std::unordered_map<std::string, Caller> callers_;  // cache, keyed by region and secret
 };
 
 }  // namespace drover::api

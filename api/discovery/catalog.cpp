@@ -45,29 +45,29 @@ std::string_view Instance::status() const {
     return service->status().empty() ? model::kServicePassing : std::string_view(service->status());
 }
 
-Catalog::Catalog(Services services, const Nodes& nodes, const Catalog* before, const SearchPath& path)
+Catalog::Catalog(InstanceList services, const NodeList& nodes, const Catalog* before, const SearchPath& path)
     : source_(std::move(services)) {
     index_ = std::max({index_, source_->meta().index(), nodes->meta().index()});
-    const bool anew = before != nullptr && source_->meta().index() < before->source_->meta().index();
-    if (anew) before = nullptr;
+    const bool was_reset = before != nullptr && source_->meta().index() < before->source_->meta().index();
+    if (was_reset) before = nullptr;
     // Nodes and services are read separately, so a late response may have an old index. Advance it anyway.
     if (before != nullptr) index_ = std::max(index_, before->index_ + 1);
     for (const auto& stub : nodes->nodes()) {
-        const auto node = keep(node_of(stub), before);
+        const auto node = intern(node_of(stub), before);
         nodes_.emplace(to_lower(node->name), node);
     }
     for (const auto& service : source_->services()) {
         const auto known = nodes_by_id_.find(service.node_id());
-        const auto node = known != nodes_by_id_.end() ? known->second : keep(unknown_node(service), before);
+        const auto node = known != nodes_by_id_.end() ? known->second : intern(unknown_node(service), before);
         by_namespace_[service.namespace_()][to_lower(service.service_name())].instances.push_back(
             {&service, node});
     }
     by_namespace_.insert_or_assign("", resolve_unqualified(path));
-    date_services(before);
+    assign_indexes(before);
 }
 
 // Reuses the previous snapshot's object for an unchanged node, so that pointer comparison detects changes.
-NodePtr Catalog::keep(Node node, const Catalog* before) {
+NodePtr Catalog::intern(Node node, const Catalog* before) {
     auto& kept = nodes_by_id_[node.id];
     if (before != nullptr)
         if (auto it = before->nodes_by_id_.find(node.id); it != before->nodes_by_id_.end()) kept = it->second;
@@ -90,23 +90,23 @@ ServicesByName Catalog::resolve_unqualified(const SearchPath& path) const {
     return resolved;
 }
 
-void Catalog::date_services(const Catalog* before) {
+void Catalog::assign_indexes(const Catalog* before) {
     for (auto& [ns, named] : by_namespace_)
         for (auto& [name, service] : named) {
             const Service* old = before != nullptr ? before->find(ns, name) : nullptr;
             service.index = old != nullptr && same(*old, service) ? old->index : index_;
         }
-    gone_index_ = index_;
+    removal_index_ = index_;
     if (before == nullptr) return;
     for (const auto& [ns, named] : before->by_namespace_)
         for (const auto& [name, service] : named)
             if (find(ns, name) == nullptr) return;
-    gone_index_ = before->gone_index_;
+    removal_index_ = before->removal_index_;
 }
 
 uint64_t Catalog::index_of(const std::string& ns, std::string_view service) const {
     const auto* found = find(ns, service);
-    return found != nullptr ? found->index : gone_index_;
+    return found != nullptr ? found->index : removal_index_;
 }
 
 const Service* Catalog::find(const std::string& ns, std::string_view service) const {

@@ -55,10 +55,10 @@ struct SearchPath {
 
 class Catalog {
  public:
-    using Services = std::shared_ptr<const cluster::ServiceInstancesResponse>;
-    using Nodes = std::shared_ptr<const cluster::NodeListResponse>;
+    using InstanceList = std::shared_ptr<const cluster::ServiceInstancesResponse>;
+    using NodeList = std::shared_ptr<const cluster::NodeListResponse>;
     // `before` is the previous snapshot, or null. It is used to detect which services changed.
-    Catalog(Services services, const Nodes& nodes, const Catalog* before, const SearchPath& path = {});
+    Catalog(InstanceList services, const NodeList& nodes, const Catalog* before, const SearchPath& path = {});
 
     // Increases with every change, and decreases only if the cluster's state was reset.
     uint64_t index() const { return index_; }
@@ -73,13 +73,13 @@ class Catalog {
     const std::multimap<std::string, NodePtr>& nodes() const { return nodes_; }  // by lower-case name
 
  private:
-    NodePtr keep(Node node, const Catalog* before);
+    NodePtr intern(Node node, const Catalog* before);
     ServicesByName resolve_unqualified(const SearchPath& path) const;
-    void date_services(const Catalog* before);
+    void assign_indexes(const Catalog* before);
 
-    Services source_;
+    InstanceList source_;
     uint64_t index_ = 1;
-    uint64_t gone_index_ = 1;                             // index at which a service was last removed
+    uint64_t removal_index_ = 1;                          // index at which a service was last removed
     std::map<std::string, ServicesByName> by_namespace_;  // "" holds the unqualified names
     std::multimap<std::string, NodePtr> nodes_;
     std::map<std::string, NodePtr, std::less<>> nodes_by_id_;

@@ -17,7 +17,7 @@ namespace asio = boost::asio;
 using boost::system::error_code;
 
 // Members that the mutex does not guard are accessed only on the strand.
-class Follower::Impl {
+class CatalogCache::Impl {
  public:
     Impl(asio::io_context& io, ports::ClusterPort& cluster, std::string token, SearchPath path)
         : cluster_(cluster),
@@ -34,11 +34,11 @@ class Follower::Impl {
         });
     }
     void stop();
-    CataloguePtr now() const {
+    CatalogPtr current() const {
         std::lock_guard lock(mutex_);
         return current_;
     }
-    void wait(Follower::Wait wait);
+    void wait(CatalogCache::Wait wait);
 
  private:
     using Strand = asio::strand<asio::io_context::executor_type>;
@@ -47,8 +47,8 @@ class Follower::Impl {
     template <class Request, class Response>
     struct Source {
         explicit Source(const Strand& strand) : pause(strand) {}
-        using Asked = Request;
-        using Answer = Response;
+        using RequestType = Request;
+        using ResponseType = Response;
         static constexpr const char* kMethod =
             std::is_same_v<Request, cluster::NodeListRequest> ? "Node.List" : "Service.Instances";
         uint64_t min_index = 0;  // 0 reads without blocking
@@ -57,19 +57,19 @@ class Follower::Impl {
         asio::steady_timer pause;
     };
     struct Waiter {
-        Follower::Wait what;
+        CatalogCache::Wait what;
         asio::steady_timer timer;
     };
 
     template <class S>
     void read(S& source);
     template <class S>
-    void take(S& source, Result<typename S::Answer> answer);
+    void on_response(S& source, Result<typename S::ResponseType> response);
     template <class S>
     void read_after(S& source, int64_t ns);
     void publish();
-    void add_waiter(Follower::Wait wait);
-    void answer(uint64_t waiter);
+    void add_waiter(CatalogCache::Wait wait);
+    void wake(uint64_t waiter);
 
     ports::ClusterPort& cluster_;
     const std::string token_;
@@ -80,18 +80,18 @@ class Follower::Impl {
     std::map<uint64_t, Waiter> waiters_;  // bounded by the HTTP server's connection limit
     uint64_t last_waiter_ = 0;
     bool stopping_ = false;
-    bool away_ = false;  // an outage has been logged
+    bool unreachable_ = false;  // an outage has been logged
 
     mutable std::mutex mutex_;
     std::condition_variable returned_;
     int calls_ = 0;  // RPCs in flight
-    CataloguePtr current_;
+    CatalogPtr current_;
 };
 
 template <class S>
-void Follower::Impl::read(S& source) {
+void CatalogCache::Impl::read(S& source) {
     if (stopping_) return;
-    typename S::Asked request;
+    typename S::RequestType request;
     request.mutable_query()->set_namespace_("*");
     request.mutable_query()->set_allow_stale(true);
     request.mutable_query()->set_auth_token(token_);
@@ -102,11 +102,11 @@ void Follower::Impl::read(S& source) {
         std::lock_guard lock(mutex_);
         ++calls_;
     }
-    ports::call<typename S::Answer>(
+    ports::call<typename S::ResponseType>(
         cluster_, S::kMethod, std::move(request),
-        [this, &source](Result<typename S::Answer> answer) {
-            asio::post(strand_, [this, &source, answer = std::move(answer)]() mutable {
-                take(source, std::move(answer));
+        [this, &source](Result<typename S::ResponseType> response) {
+            asio::post(strand_, [this, &source, response = std::move(response)]() mutable {
+                on_response(source, std::move(response));
             });
             std::lock_guard lock(mutex_);
             --calls_;
@@ -116,26 +116,26 @@ void Follower::Impl::read(S& source) {
 }
 
 template <class S>
-void Follower::Impl::take(S& source, Result<typename S::Answer> answer) {
+void CatalogCache::Impl::on_response(S& source, Result<typename S::ResponseType> response) {
     if (stopping_) return;
-    if (!answer) {
-        if (!std::exchange(away_, true))
-            log::warn("discovery", "the cluster does not answer: going on with what is known of its services",
-                      {{"error", answer.error().message()}});
+    if (!response) {
+        if (!std::exchange(unreachable_, true))
+            log::warn("discovery", "cannot query the servers; serving the cached catalog",
+                      {{"error", response.error().message()}});
         source.min_index = 0;  // the cluster may come back with a lower index
         return read_after(source, kRetryNs);
     }
-    if (std::exchange(away_, false)) log::info("discovery", "following the cluster's services again");
-    const uint64_t index = std::max<uint64_t>(1, answer->meta().index());
+    if (std::exchange(unreachable_, false)) log::info("discovery", "catalog updates have resumed");
+    const uint64_t index = std::max<uint64_t>(1, response->meta().index());
     const bool known =
-        source.latest && source.latest->meta().index() == answer->meta().index() &&
-        (source.min_index != 0 || source.latest->SerializeAsString() == answer->SerializeAsString());
+        source.latest && source.latest->meta().index() == response->meta().index() &&
+        (source.min_index != 0 || source.latest->SerializeAsString() == response->SerializeAsString());
     source.min_index = index;
     if (!known) {
-        if (!answer->meta().next_token().empty())
-            log::warn("discovery", "the cluster has more than is kept: some are not found",
+        if (!response->meta().next_token().empty())
+            log::warn("discovery", "the catalog exceeds the cache limit; some entries are missing",
                       {{"list", S::kMethod}, {"kept", kRowsMax}});
-        source.latest = std::make_shared<const typename S::Answer>(std::move(*answer));
+        source.latest = std::make_shared<const typename S::ResponseType>(std::move(*response));
         if (services_.latest && nodes_.latest) publish();
     }
     const int64_t size = services_.latest ? services_.latest->services_size() : 0;
@@ -143,56 +143,58 @@ void Follower::Impl::take(S& source, Result<typename S::Answer> answer) {
 }
 
 template <class S>
-void Follower::Impl::read_after(S& source, int64_t ns) {
+void CatalogCache::Impl::read_after(S& source, int64_t ns) {
     source.pause.expires_after(std::chrono::nanoseconds(ns));
     source.pause.async_wait([this, &source](error_code error) {
         if (!error) read(source);
     });
 }
 
-void Follower::Impl::publish() {
-    const auto before = now();
+void CatalogCache::Impl::publish() {
+    const auto before = current();
     const auto next = std::make_shared<const Catalog>(services_.latest, nodes_.latest, before.get(), path_);
     {
         std::lock_guard lock(mutex_);
         current_ = next;
     }
-    const bool anew = before && next->index() < before->index();
+    const bool was_reset = before && next->index() < before->index();
     std::vector<uint64_t> due;
     for (const auto& [id, waiter] : waiters_)
-        if (anew || waiter.what.index_of(*next) > waiter.what.min_index) due.push_back(id);
-    for (const uint64_t id : due) answer(id);
+        if (was_reset || waiter.what.index_of(*next) > waiter.what.min_index) due.push_back(id);
+    for (const uint64_t id : due) wake(id);
 }
 
-void Follower::Impl::answer(uint64_t waiter) {
+void CatalogCache::Impl::wake(uint64_t waiter) {
     const auto it = waiters_.find(waiter);
     if (it == waiters_.end()) return;  // the timeout raced with a change
     const auto done = std::move(it->second.what.done);
     waiters_.erase(it);
-    done(now());
+    done(current());
 }
 
-void Follower::Impl::wait(Follower::Wait wait) {
-    if (const auto known = now(); known && wait.index_of(*known) > wait.min_index) return wait.done(known);
+void CatalogCache::Impl::wait(CatalogCache::Wait wait) {
+    if (const auto known = current(); known && wait.index_of(*known) > wait.min_index)
+        return wait.done(known);
     asio::post(strand_, [this, wait = std::move(wait)]() mutable {
         if (!stopping_) add_waiter(std::move(wait));
     });
 }
 
-void Follower::Impl::add_waiter(Follower::Wait wait) {
+void CatalogCache::Impl::add_waiter(CatalogCache::Wait wait) {
     // The catalog may have changed since wait() checked.
-    if (const auto known = now(); known && wait.index_of(*known) > wait.min_index) return wait.done(known);
+    if (const auto known = current(); known && wait.index_of(*known) > wait.min_index)
+        return wait.done(known);
     const uint64_t id = ++last_waiter_;
     const auto cancel = wait.cancel;
     auto& waiter = waiters_.emplace(id, Waiter{std::move(wait), asio::steady_timer(strand_)}).first->second;
     waiter.timer.expires_after(std::chrono::nanoseconds(waiter.what.wait_ns));
     waiter.timer.async_wait([this, id](error_code error) {
-        if (!error) answer(id);
+        if (!error) wake(id);
     });
     if (cancel) cancel->on_cancel([this, id] { asio::post(strand_, [this, id] { waiters_.erase(id); }); });
 }
 
-void Follower::Impl::stop() {
+void CatalogCache::Impl::stop() {
     std::promise<void> stopped;
     asio::post(strand_, [&] {
         stopping_ = true;
@@ -208,18 +210,19 @@ void Follower::Impl::stop() {
     returned_.wait(lock, [this] { return calls_ == 0; });
 }
 
-Follower::Follower(asio::io_context& io, ports::ClusterPort& cluster, std::string token, SearchPath path)
+CatalogCache::CatalogCache(asio::io_context& io, ports::ClusterPort& cluster, std::string token,
+                           SearchPath path)
     : impl_(std::make_unique<Impl>(io, cluster, std::move(token), std::move(path))) {
     impl_->start();
 }
-Follower::~Follower() = default;
-void Follower::stop() {
+CatalogCache::~CatalogCache() = default;
+void CatalogCache::stop() {
     impl_->stop();
 }
-CataloguePtr Follower::now() const {
-    return impl_->now();
+CatalogPtr CatalogCache::current() const {
+    return impl_->current();
 }
-void Follower::wait(Wait wait) {
+void CatalogCache::wait(Wait wait) {
     impl_->wait(std::move(wait));
 }
 

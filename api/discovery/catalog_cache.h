@@ -18,17 +18,18 @@ class ClusterPort;
 
 namespace drover::discovery {
 
-using CataloguePtr = std::shared_ptr<const Catalog>;
+using CatalogPtr = std::shared_ptr<const Catalog>;
 
-class Follower {
+class CatalogCache {
  public:
     // `io` and `cluster` must outlive the cache. `io` must run until stop() returns, and be stopped before
     // the cache is destroyed.
-    Follower(boost::asio::io_context& io, ports::ClusterPort& cluster, std::string token, SearchPath path);
-    ~Follower();
+    CatalogCache(boost::asio::io_context& io, ports::ClusterPort& cluster, std::string token,
+                 SearchPath path);
+    ~CatalogCache();
     void stop();  // cancels the RPCs and drops all waiters; do not add or cancel waits afterwards
 
-    CataloguePtr now() const;  // null until the first successful read
+    CatalogPtr current() const;  // null until the first successful read
 
     struct Wait {
         uint64_t min_index = 0;                              // 0 accepts the current catalog
@@ -37,7 +38,7 @@ class Follower {
         std::shared_ptr<ports::CancelToken> cancel;
         // Called once on any thread, unless cancelled, and must not block. Receives the first catalog whose
         // index exceeds min_index or, on timeout, the current one, which may be null.
-        std::function<void(CataloguePtr)> done;
+        std::function<void(CatalogPtr)> done;
     };
     void wait(Wait wait);
 

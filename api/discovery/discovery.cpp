@@ -17,11 +17,11 @@ namespace {
 
 constexpr int kThreads = 2;  // one can build a new catalog while the other serves
 
-std::string answer_dns(const Follower& follower, std::string_view bytes, dns::Transport transport) {
+std::string answer_dns(const CatalogCache& cache, std::string_view bytes, dns::Transport transport) {
     thread_local std::minstd_rand random(std::random_device{}());
     const auto question = dns::read_question(bytes);
     if (!question) return {};
-    const auto catalog = follower.now();
+    const auto catalog = cache.current();
     return dns::write_answer(*question, dns::resolve(*question, catalog.get(), random),
                              transport == dns::Transport::Tcp ? kTcpBytesMax : question->udp_bytes_max);
 }
@@ -43,13 +43,13 @@ class Discovery::Impl {
 
     void serve(ports::ClusterPort& cluster, std::string token, consul_api::Self self, SearchPath path) {
         if (!dns_ && !http_) return;
-        follower_.emplace(io_, cluster, std::move(token), std::move(path));
+        cache_.emplace(io_, cluster, std::move(token), std::move(path));
         if (dns_)
             dns_->serve([this](std::string_view question, dns::Transport transport) {
-                return answer_dns(*follower_, question, transport);
+                return answer_dns(*cache_, question, transport);
             });
         if (http_) {
-            api_.emplace(*follower_, std::move(self));
+            api_.emplace(*cache_, std::move(self));
             api::HttpOptions options;
             options.cluster = &cluster;
             options.limits.connections_per_client_max =
@@ -74,7 +74,7 @@ class Discovery::Impl {
     // Stop the HTTP server first, since its requests wait on the cache.
     ~Impl() {
         if (http_) http_->stop();
-        if (follower_) follower_->stop();
+        if (cache_) cache_->stop();
         io_.stop();
         for (auto& thread : threads_) thread.join();
     }
@@ -83,7 +83,7 @@ class Discovery::Impl {
     boost::asio::io_context io_{kThreads};
     boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work_ =
         boost::asio::make_work_guard(io_);
-    std::optional<Follower> follower_;
+    std::optional<CatalogCache> cache_;
     std::optional<consul_api::Api> api_;
     std::unique_ptr<dns::Server> dns_;
     std::unique_ptr<api::HttpServer> http_;

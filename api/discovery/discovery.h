@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Discovery: one agent's answers to those who look for services, by DNS and by the reads of Consul's API.
-// Started by daemon/agent_process.cpp when the configuration has a `discovery` block.
+// Serves service discovery over DNS and a read-only Consul API. Enabled by the agent's `discovery` block.
 #pragma once
 #include <cstdint>
 #include <memory>

@@ -53,7 +53,7 @@ class DiscoveryTest : public ::testing::Test {
     std::unique_ptr<Discovery> discovery_;
 };
 
-TEST_F(DiscoveryTest, AnswersTheReadsOfConsul) {
+TEST_F(DiscoveryTest, ServesConsulsReadEndpoints) {
     serve();
     EXPECT_EQ(body("/v1/catalog/services"), R"({"db":[],"web":["blue","v1"]})");
     EXPECT_EQ(body("/v1/catalog/datacenters"), R"(["dc1"])");
@@ -68,7 +68,7 @@ TEST_F(DiscoveryTest, AnswersTheReadsOfConsul) {
     EXPECT_HAS(body("/v1/agent/self"), R"("Datacenter":"dc1")");
 }
 
-TEST_F(DiscoveryTest, TagsFiltersAndDatacentersNarrow) {
+TEST_F(DiscoveryTest, FiltersByTagExpressionAndDatacenter) {
     serve();
     EXPECT_HAS(body("/v1/catalog/service/web?tag=v1&tag=blue"), R"("ServiceID":"a")");
     EXPECT_EQ(body("/v1/catalog/service/web?tag=v1&tag=red"), "[]");
@@ -121,7 +121,7 @@ TEST_F(DiscoveryTest, RefusesAPageWhoseNameResolvesToTheLoopback) {
     }
 }
 
-TEST_F(DiscoveryTest, WhatItDoesNotHaveItSays) {
+TEST_F(DiscoveryTest, ExplainsUnsupportedEndpoints) {
     serve();
     EXPECT_HAS(get("/v1/kv/a/b"), "HTTP/1.1 501 ");
     EXPECT_HAS(get("/v1/kv/a/b"), "no key-value store");
@@ -130,7 +130,7 @@ TEST_F(DiscoveryTest, WhatItDoesNotHaveItSays) {
     EXPECT_HAS(get("/"), "HTTP/1.1 404 ");
 }
 
-TEST_F(DiscoveryTest, WhoWaitsForAServiceHearsOfItAlone) {
+TEST_F(DiscoveryTest, ABlockingQueryWakesOnlyForItsService) {
     serve();
     const auto index = index_of(get("/v1/health/service/web"));
     const auto all = index_of(get("/v1/catalog/services"));
@@ -157,17 +157,17 @@ TEST_F(DiscoveryTest, WhoWaitsForAServiceHearsOfItAlone) {
               index_of(answer));
 }
 
-TEST_F(DiscoveryTest, AnswersWhileTheClusterIsAway) {
+TEST_F(DiscoveryTest, ServesFromTheCacheDuringAnOutage) {
     serve();
     const auto index = index_of(get("/v1/catalog/services"));
-    cluster_.set_away(true);
+    cluster_.set_unreachable(true);
     EXPECT_EQ(index_of(get("/v1/catalog/services")), index);
     cluster_.set_services({service("web", "a", "192.0.2.1", 8001)});
-    cluster_.set_away(false);
+    cluster_.set_unreachable(false);
     EXPECT_EQ(body(fmt::format("/v1/catalog/services?index={}", index)), R"({"web":[]})");
 }
 
-TEST_F(DiscoveryTest, EndsWhileOthersWait) {
+TEST_F(DiscoveryTest, ShutdownFailsBlockedQueries) {
     serve();
     Wire waiting(discovery_->consul_port());
     waiting.send(fmt::format("GET /v1/catalog/services?index={} HTTP/1.1\r\nHost: x\r\n\r\n",
@@ -178,7 +178,7 @@ TEST_F(DiscoveryTest, EndsWhileOthersWait) {
     EXPECT_TRUE(waiting.receive().starts_with("HTTP/1.1 503 "));
 }
 
-TEST_F(DiscoveryTest, ATakenAddressIsNamed) {
+TEST_F(DiscoveryTest, ReportsAnAddressInUse) {
     const auto port = discovery_->dns_port();
     const auto second = Discovery::listen({std::nullopt, HostPort{"127.0.0.1", port}});
     ASSERT_FALSE(second);
@@ -191,7 +191,7 @@ std::string question() {
     return std::string("\x12\x34\x01\0\0\x01\0\0\0\0\0\0\3web\7service\6consul\0\0\1\0\1", 36);
 }
 
-TEST_F(DiscoveryTest, SpeaksDnsByPacketsAndConnections) {
+TEST_F(DiscoveryTest, ServesDnsOverUdpAndTcp) {
     serve();
     get("/v1/catalog/services");  // waits until the catalog is loaded
     const UniqueFd packets(::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0));

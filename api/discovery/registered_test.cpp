@@ -21,7 +21,7 @@ TEST(Registered, InstancesAreFoundUntilTheyAreGone) {
     auto discovery = Discovery::listen({HostPort{"127.0.0.1", 0}, std::nullopt});
     ASSERT_TRUE(discovery) << discovery.error().message();
     (*discovery)->serve(cluster->port(), "", {});
-    auto eventually_says = [&](const std::string& path, const std::string& body) {
+    auto eventually_returns = [&](const std::string& path, const std::string& body) {
         return test_support::eventually([&] {
             api::testing::Wire wire((*discovery)->consul_port());
             wire.send(fmt::format("GET {} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n", path));
@@ -42,16 +42,16 @@ TEST(Registered, InstancesAreFoundUntilTheyAreGone) {
     web.set_address("192.0.2.1");
     web.set_port(8080);
     EXPECT_TRUE(update().not_taken().empty());
-    EXPECT_TRUE(eventually_says("/v1/health/service/web?passing", "\"Port\":8080"));
+    EXPECT_TRUE(eventually_returns("/v1/health/service/web?passing", "\"Port\":8080"));
     auto& check = *web.add_checks();
     check.set_name("alive");
     check.set_status("critical");
     EXPECT_TRUE(update().not_taken().empty());
-    EXPECT_TRUE(eventually_says("/v1/health/service/web?passing", "\r\n\r\n[]"));
+    EXPECT_TRUE(eventually_returns("/v1/health/service/web?passing", "\r\n\r\n[]"));
     request.clear_services();
     request.add_removed("web-1");
     update();
-    EXPECT_TRUE(eventually_says("/v1/catalog/services", "\r\n\r\n{}"));
+    EXPECT_TRUE(eventually_returns("/v1/catalog/services", "\r\n\r\n{}"));
 }
 
 }  // namespace

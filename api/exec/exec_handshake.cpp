@@ -29,8 +29,8 @@ using drover::http::Stream;
 // Runs on the session's strand.
 class TokenWait final : public Upgrade, public ExchangeSink, public std::enable_shared_from_this<TokenWait> {
  public:
-    TokenWait(ExchangePtr exchange, std::function<void(const ExchangePtr&)> ask)
-        : exchange_(std::move(exchange)), ask_(std::move(ask)) {}
+    TokenWait(ExchangePtr exchange, std::function<void(const ExchangePtr&)> dispatch)
+        : exchange_(std::move(exchange)), dispatch_(std::move(dispatch)) {}
 
     void start(Stream stream, std::string read_ahead, std::function<void()> ended) override {
         ended_ = std::move(ended);
@@ -51,7 +51,7 @@ class TokenWait final : public Upgrade, public ExchangeSink, public std::enable_
         if (near_) near_->close();
         if (cancel_) cancel_->cancel();
         if (auto tunnel = std::move(tunnel_)) tunnel->close();
-        if (auto answerer = std::move(answerer_)) answerer->close();
+        if (auto handler = std::move(handler_)) handler->close();
         ended();
     }
 
@@ -59,7 +59,7 @@ class TokenWait final : public Upgrade, public ExchangeSink, public std::enable_
         post([self = shared_from_this(), response] { self->refuse(response.status, response.body); });
     }
     std::shared_ptr<BodyStream> begin_stream(Response) override {
-        send({.status = 500, .body = "the answer is no WebSocket"});
+        send({.status = 500, .body = "the response is not a WebSocket upgrade"});
         return nullptr;
     }
     void upgrade(std::shared_ptr<Upgrade> next) override {
@@ -80,7 +80,7 @@ class TokenWait final : public Upgrade, public ExchangeSink, public std::enable_
         if (!ended_) return;
         const auto frame = read_handshake_frame(first_);
         if (!frame) return refuse(400, frame.error().message());
-        if (frame->missing == 0) return ask_anew(frame->text);
+        if (frame->missing == 0) return redispatch(frame->text);
         asio::async_read(ws_->next_layer(), asio::dynamic_buffer(first_),
                          asio::transfer_exactly(frame->missing),
                          [self = shared_from_this()](error_code error, size_t) {
@@ -88,7 +88,7 @@ class TokenWait final : public Upgrade, public ExchangeSink, public std::enable_
                          });
     }
 
-    void ask_anew(const std::string& handshake) {
+    void redispatch(const std::string& handshake) {
         const auto token = decode_exec_handshake(handshake);
         if (!token) return refuse(400, token.error().message());
         close_in(kBodyTimeoutMs);
@@ -97,33 +97,33 @@ class TokenWait final : public Upgrade, public ExchangeSink, public std::enable_
         const auto second =
             std::make_shared<Exchange>(std::move(request), exchange_->services, shared_from_this());
         cancel_ = second->cancel;
-        ask_(second);
+        dispatch_(second);
     }
 
-    void join(const std::shared_ptr<Upgrade>& answerer) {
+    void join(const std::shared_ptr<Upgrade>& handler) {
         if (!ended_) return;
         std::array<int, 2> ends{};
         if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, ends.data()) != 0)
             return refuse(500, Error::from_errno("make a socket pair").message());
         near_.emplace(timer_->get_executor(), Connection(Socket(UniqueFd(ends[0]), nullptr)));
-        answerer_ = answerer;
-        answerer->start(Stream(timer_->get_executor(), Connection(Socket(UniqueFd(ends[1]), nullptr))), "",
-                        [self = shared_from_this()] { self->answerer_.reset(); });
-        asio::async_read_until(*near_, asio::dynamic_buffer(answer_, kHeaderBytesMax), "\r\n\r\n",
+        handler_ = handler;
+        handler->start(Stream(timer_->get_executor(), Connection(Socket(UniqueFd(ends[1]), nullptr))), "",
+                       [self = shared_from_this()] { self->handler_.reset(); });
+        asio::async_read_until(*near_, asio::dynamic_buffer(response_, kHeaderBytesMax), "\r\n\r\n",
                                [self = shared_from_this()](error_code error, size_t head) {
                                    error ? self->refuse(500, "the node has not answered")
-                                         : self->answered(head);
+                                         : self->on_response(head);
                                });
     }
 
     // No data can follow the 101, because the handler waits for the handshake message.
-    void answered(size_t head) {
+    void on_response(size_t head) {
         if (!ended_) return;
         constexpr size_t kBefore = 9, kStatus = 3;  // "HTTP/1.1 101"
-        const auto status = parse_int(answer_.substr(std::min(head, kBefore), kStatus)).value_or(500);
+        const auto status = parse_int(response_.substr(std::min(head, kBefore), kStatus)).value_or(500);
         if (status != 101)
-            return refuse(static_cast<int>(status), answer_.size() > head
-                                                        ? answer_.substr(head)
+            return refuse(static_cast<int>(status), response_.size() > head
+                                                        ? response_.substr(head)
                                                         : fmt::format("the node answers {}", status));
         UniqueFd near(::fcntl(near_->fd(), F_DUPFD_CLOEXEC, 0));
         if (!near.valid()) return refuse(500, Error::from_errno("keep the socket pair").message());
@@ -143,27 +143,27 @@ class TokenWait final : public Upgrade, public ExchangeSink, public std::enable_
     }
 
     const ExchangePtr exchange_;  // the original request; holding it keeps it counted as active
-    const std::function<void(const ExchangePtr&)> ask_;
+    const std::function<void(const ExchangePtr&)> dispatch_;
     std::function<void()> ended_;
     std::optional<asio::steady_timer> timer_;
     std::optional<WebSocket> ws_;  // reset when the tunnel takes over
     std::optional<Stream> near_;   // our end of the socket pair, until the tunnel takes over
     std::string first_;            // raw bytes of the client's first frame
-    std::string answer_;
+    std::string response_;
     std::shared_ptr<ports::CancelToken> cancel_;  // cancels the second request
-    std::shared_ptr<Upgrade> answerer_;
+    std::shared_ptr<Upgrade> handler_;
     std::shared_ptr<Upgrade> tunnel_;
 };
 
 }  // namespace
 
-bool token_comes_later(const Request& request) {
+bool has_deferred_token(const Request& request) {
     return request.wants_websocket() && !request.header("sec-websocket-key").empty() &&
            request.same_origin() && request.flag("ws_handshake").value_or(false) && token_of(request).empty();
 }
 
-void await_token(const ExchangePtr& exchange, std::function<void(const ExchangePtr&)> ask) {
-    exchange->upgrade(std::make_shared<TokenWait>(exchange, std::move(ask)));
+void await_token(const ExchangePtr& exchange, std::function<void(const ExchangePtr&)> dispatch) {
+    exchange->upgrade(std::make_shared<TokenWait>(exchange, std::move(dispatch)));
 }
 
 }  // namespace drover::api

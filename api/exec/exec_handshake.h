@@ -9,9 +9,9 @@
 
 namespace drover::api {
 
-bool token_comes_later(const Request& request);
+bool has_deferred_token(const Request& request);
 
 // Calls `dispatch` on the session's strand with the request and its token.
-void await_token(const ExchangePtr& exchange, std::function<void(const ExchangePtr&)> ask);
+void await_token(const ExchangePtr& exchange, std::function<void(const ExchangePtr&)> dispatch);
 
 }  // namespace drover::api

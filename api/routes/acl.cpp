@@ -11,21 +11,21 @@ void bootstrap(const ExchangePtr& exchange) {
     cluster::AccessBootstrapRequest request;
     if (!trim(exchange->request.body).empty() && !read_body(exchange, request)) return;
     read_write(exchange, *request.mutable_write());
-    write_access(exchange, "Access.Bootstrap", std::move(request), &cluster::TokenResponse::token);
+    write_acl(exchange, "Access.Bootstrap", std::move(request), &cluster::TokenResponse::token);
 }
 
 // ---- policies
 
 void list_policies(const ExchangePtr& exchange) {
-    list_access(exchange, "Access.Policies", &cluster::PolicyListResponse::policies);
+    list_acl(exchange, "Access.Policies", &cluster::PolicyListResponse::policies);
 }
 void own_policies(const ExchangePtr& exchange) {
     if (token_of(exchange->request).empty()) return exchange->fail(403, "Permission denied");
     list_policies(exchange);
 }
 void get_policy(const ExchangePtr& exchange) {
-    get_access(exchange, "Access.GetPolicy", exchange->args[0], "ACL policy not found",
-               &cluster::PolicyResponse::has_policy, &cluster::PolicyResponse::policy);
+    get_acl(exchange, "Access.GetPolicy", exchange->args[0], "ACL policy not found",
+            &cluster::PolicyResponse::has_policy, &cluster::PolicyResponse::policy);
 }
 void put_policy(const ExchangePtr& exchange) {
     cluster::PutPolicyRequest request;
@@ -35,25 +35,25 @@ void put_policy(const ExchangePtr& exchange) {
                               fmt::format("ACL policy name \"{}\" does not match that of the path, \"{}\"",
                                           request.policy().name(), exchange->args[0]));
     read_write(exchange, *request.mutable_write());
-    ask_access<cluster::WriteMeta>(exchange, "Access.PutPolicy", std::move(request), answer_done);
+    call_acl<cluster::WriteMeta>(exchange, "Access.PutPolicy", std::move(request), answer_done);
 }
 void delete_policy(const ExchangePtr& exchange) {
-    remove_access(exchange, "Access.DeletePolicy");
+    remove_acl(exchange, "Access.DeletePolicy");
 }
 
 // ---- tokens
 
 void list_tokens(const ExchangePtr& exchange) {
-    list_access(exchange, "Access.Tokens", &cluster::TokenListResponse::tokens);
+    list_acl(exchange, "Access.Tokens", &cluster::TokenListResponse::tokens);
 }
 void get_token(const ExchangePtr& exchange) {
-    get_access(exchange, "Access.GetToken", exchange->args[0], "ACL token not found",
-               &cluster::TokenResponse::has_token, &cluster::TokenResponse::token);
+    get_acl(exchange, "Access.GetToken", exchange->args[0], "ACL token not found",
+            &cluster::TokenResponse::has_token, &cluster::TokenResponse::token);
 }
 void own_token(const ExchangePtr& exchange) {
     cluster::ListRequest request;
     if (!read_query(exchange, *request.mutable_query())) return;
-    ask_access<cluster::TokenResponse>(
+    call_acl<cluster::TokenResponse>(
         exchange, "Access.WhoAmI", std::move(request), [](const ExchangePtr& on, const auto& found) {
             if (!found.has_token()) return on->fail(404, "ACL token not found", meta_headers(found.meta()));
             on->reply_json(model::json::encode(found.token()), meta_headers(found.meta()));
@@ -65,20 +65,20 @@ void put_token(const ExchangePtr& exchange) {
     if (!exchange->args.empty() && request.token().accessor_id() != exchange->args[0])
         return exchange->fail(400, "Token accessor ID does not match that of the path");
     read_write(exchange, *request.mutable_write());
-    write_access(exchange, "Access.PutToken", std::move(request), &cluster::TokenResponse::token);
+    write_acl(exchange, "Access.PutToken", std::move(request), &cluster::TokenResponse::token);
 }
 void delete_token(const ExchangePtr& exchange) {
-    remove_access(exchange, "Access.DeleteToken");
+    remove_acl(exchange, "Access.DeleteToken");
 }
 
 // ---- roles
 
 void list_roles(const ExchangePtr& exchange) {
-    list_access(exchange, "Access.Roles", &cluster::RoleListResponse::roles);
+    list_acl(exchange, "Access.Roles", &cluster::RoleListResponse::roles);
 }
 void get_role(const ExchangePtr& exchange) {
-    get_access(exchange, "Access.GetRole", exchange->args[0], "ACL role not found",
-               &cluster::RoleResponse::has_role, &cluster::RoleResponse::role);
+    get_acl(exchange, "Access.GetRole", exchange->args[0], "ACL role not found",
+            &cluster::RoleResponse::has_role, &cluster::RoleResponse::role);
 }
 void put_role(const ExchangePtr& exchange) {
     cluster::PutRoleRequest request;
@@ -86,10 +86,10 @@ void put_role(const ExchangePtr& exchange) {
     if (!exchange->args.empty() && request.role().id() != exchange->args[0])
         return exchange->fail(400, "ACL role ID does not match that of the path");
     read_write(exchange, *request.mutable_write());
-    write_access(exchange, "Access.PutRole", std::move(request), &cluster::RoleResponse::role);
+    write_acl(exchange, "Access.PutRole", std::move(request), &cluster::RoleResponse::role);
 }
 void delete_role(const ExchangePtr& exchange) {
-    remove_access(exchange, "Access.DeleteRole");
+    remove_acl(exchange, "Access.DeleteRole");
 }
 
 constexpr Route kAccessRoutes[] = {

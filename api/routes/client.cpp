@@ -64,21 +64,21 @@ void send_file(const ExchangePtr& exchange, ports::NodePort& node, const std::st
     auto file = node.open_file(exchange->args[0], path);
     if (!file) return fail_client(exchange, file.error());
     auto read = [file = std::make_shared<UniqueFd>(std::move(*file)), path, offset,
-                 limit](const std::function<void()>&) mutable -> std::optional<Piece> {
+                 limit](const std::function<void()>&) mutable -> std::optional<Chunk> {
         constexpr int64_t kPieceBytes = 64 << 10;
-        Piece piece;
-        piece.bytes.resize(static_cast<size_t>(limit < 0 ? kPieceBytes : std::min(limit, kPieceBytes)));
+        Chunk chunk;
+        chunk.bytes.resize(static_cast<size_t>(limit < 0 ? kPieceBytes : std::min(limit, kPieceBytes)));
         ssize_t got = 0;
-        do got = ::pread(file->get(), piece.bytes.data(), piece.bytes.size(), offset);
+        do got = ::pread(file->get(), chunk.bytes.data(), chunk.bytes.size(), offset);
         while (got < 0 && errno == EINTR);
-        if (got < 0) return Piece{Error::from_errno(fmt::format("read {}", path)).message(), true};
-        piece.bytes.resize(static_cast<size_t>(got));
+        if (got < 0) return Chunk{Error::from_errno(fmt::format("read {}", path)).message(), true};
+        chunk.bytes.resize(static_cast<size_t>(got));
         offset += got;
         if (limit > 0) limit -= got;
-        piece.last = got == 0 || limit == 0;
-        return piece;
+        chunk.last = got == 0 || limit == 0;
+        return chunk;
     };
-    send_pieces(exchange, "text/plain; charset=utf-8", std::move(read));
+    send_chunks(exchange, "text/plain; charset=utf-8", std::move(read));
 }
 
 void cat_file(const ExchangePtr& exchange) {
@@ -128,15 +128,15 @@ std::string frame_json(const model::StreamFrame& frame) {
 }
 
 void send_frames(const ExchangePtr& exchange, std::shared_ptr<ports::FrameStream> frames, bool plain) {
-    auto next = [frames = std::move(frames), plain](std::function<void()> more) -> std::optional<Piece> {
+    auto next = [frames = std::move(frames), plain](std::function<void()> more) -> std::optional<Chunk> {
         auto frame = frames->next(std::move(more));
         // The head is out: what went wrong can only be told in the body.
         if (!frame)
-            return Piece{frame.error().code() == Code::OutOfRange ? "" : frame.error().message(), true};
+            return Chunk{frame.error().code() == Code::OutOfRange ? "" : frame.error().message(), true};
         if (!*frame) return std::nullopt;
-        return Piece{plain ? (*frame)->data() : frame_json(**frame), false};
+        return Chunk{plain ? (*frame)->data() : frame_json(**frame), false};
     };
-    send_pieces(exchange, plain ? "text/plain; charset=utf-8" : "application/json", std::move(next));
+    send_chunks(exchange, plain ? "text/plain; charset=utf-8" : "application/json", std::move(next));
 }
 
 bool read_origin(const ExchangePtr& exchange, std::string& origin, int64_t& offset) {
@@ -252,9 +252,9 @@ void send_disk(const ExchangePtr& exchange) {
         if (!pieces && pieces.error().code() == Code::Unavailable)
             return exchange->fail(409, pieces.error().message());
         if (!pieces) return fail_client(exchange, pieces.error());
-        send_pieces(exchange, "application/x-tar", [next = std::move(*pieces)](const std::function<void()>&) {
+        send_chunks(exchange, "application/x-tar", [next = std::move(*pieces)](const std::function<void()>&) {
             auto bytes = next();
-            return std::optional(bytes ? Piece{*bytes, bytes->empty()} : Piece{"", true, true});
+            return std::optional(bytes ? Chunk{*bytes, bytes->empty()} : Chunk{"", true, true});
         });
     });
 }

@@ -12,12 +12,12 @@ constexpr int64_t kHeartbeat = 30 * kSecond;
 
 // One subscriber. It requests more events only after sending the previous ones, so it needs no thread and a
 // slow client delays no one else. Its pending callback keeps it alive.
-class Follower : public std::enable_shared_from_this<Follower> {
+class EventSubscriber : public std::enable_shared_from_this<EventSubscriber> {
  public:
-    Follower(ExchangePtr exchange, cluster::EventListRequest request)
+    EventSubscriber(ExchangePtr exchange, cluster::EventListRequest request)
         : exchange_(std::move(exchange)), request_(std::move(request)) {}
 
-    void ask() {
+    void poll() {
         // The first query does not block, so that an invalid request fails before streaming starts.
         const int64_t wait = body_ ? written_at_ + kHeartbeat - mono_now() : 0;
         request_.mutable_query()->set_max_wait_ns(std::max<int64_t>(1, wait));
@@ -25,7 +25,7 @@ class Follower : public std::enable_shared_from_this<Follower> {
             exchange_->cluster(), "Event.List", request_,
             [self = shared_from_this()](Result<cluster::EventListResponse> response) {
                 if (response)
-                    self->tell(*response);
+                    self->send(*response);
                 else
                     self->end(response.error());
             },
@@ -33,7 +33,7 @@ class Follower : public std::enable_shared_from_this<Follower> {
     }
 
  private:
-    void tell(const cluster::EventListResponse& response) {
+    void send(const cluster::EventListResponse& response) {
         request_.mutable_query()->set_min_index(response.meta().index());
         request_.set_resume(true);
         std::string lines;
@@ -44,10 +44,10 @@ class Follower : public std::enable_shared_from_this<Follower> {
             lines.insert(0, "{}\n");
         }
         if (lines.empty() && mono_now() - written_at_ >= kHeartbeat) lines = "{}\n";
-        if (lines.empty()) return ask();
+        if (lines.empty()) return poll();
         written_at_ = mono_now();
         body_->write(std::move(lines), [self = shared_from_this()](bool taken) {
-            if (taken) self->ask();
+            if (taken) self->poll();
         });
     }
 
@@ -75,7 +75,7 @@ void stream_events(const ExchangePtr& exchange) {
     // The `index` parameter is inclusive, but min_index is exclusive.
     if (const auto index = request.query().min_index(); index > 0)
         request.mutable_query()->set_min_index(index - 1);
-    std::make_shared<Follower>(exchange, std::move(request))->ask();
+    std::make_shared<EventSubscriber>(exchange, std::move(request))->poll();
 }
 
 constexpr Route kEventRoutes[] = {{"GET", "/v1/event/stream", stream_events}};

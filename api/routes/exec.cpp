@@ -37,12 +37,12 @@ bool read_exec(const ExchangePtr& exchange, ports::ExecRequest& request) {
 }
 
 // Reads the required parameter `name` of a request that applies to the whole allocation.
-bool read_reach(const ExchangePtr& exchange, std::string_view name, std::string& value) {
+bool read_alloc_param(const ExchangePtr& exchange, std::string_view name, std::string& value) {
     value = exchange->request.param_or(name, "");
     if (!exchange->request.same_origin()) exchange->fail(403, "request origin not allowed by this server");
     // With a task parameter, authorization covered only that task, but another may need alloc-node-exec.
     else if (exchange->request.param("task"))
-        exchange->fail(400, "found a task parameter; this is asked of the whole allocation, without one");
+        exchange->fail(400, "unexpected task parameter: this request applies to the whole allocation");
     else if (value.empty())
         exchange->fail(400, fmt::format("missing {} parameter", name));
     else
@@ -55,7 +55,8 @@ bool read_reach(const ExchangePtr& exchange, std::string_view name, std::string&
 void forward_port(const ExchangePtr& exchange) {
     ports::PortRequest request;
     request.alloc_id = exchange->args[0];
-    if (!read_reach(exchange, "port", request.port) || !read_flag(exchange, "check", request.check_only))
+    if (!read_alloc_param(exchange, "port", request.port) ||
+        !read_flag(exchange, "check", request.check_only))
         return;
     auto* node = exchange->services.options.node;
     if (!node || !node->has_alloc(request.alloc_id)) return forward_to_alloc(exchange, request.alloc_id);
@@ -65,7 +66,8 @@ void forward_port(const ExchangePtr& exchange) {
 void upload_file(const ExchangePtr& exchange) {
     ports::UploadRequest request;
     request.alloc_id = exchange->args[0];
-    if (!read_reach(exchange, "path", request.path) || !read_flag(exchange, "directory", request.directory))
+    if (!read_alloc_param(exchange, "path", request.path) ||
+        !read_flag(exchange, "directory", request.directory))
         return;
     const auto size = exchange->request.param_or("size", "0"),
                mode = exchange->request.param_or("mode", "644");

@@ -10,11 +10,11 @@ namespace {
 // ---- auth methods
 
 void list_auth_methods(const ExchangePtr& exchange) {
-    list_access(exchange, "Login.AuthMethods", &cluster::AuthMethodListResponse::methods);
+    list_acl(exchange, "Login.AuthMethods", &cluster::AuthMethodListResponse::methods);
 }
 void get_auth_method(const ExchangePtr& exchange) {
-    get_access(exchange, "Login.GetAuthMethod", exchange->args[0], "ACL auth-method not found",
-               &cluster::AuthMethodResponse::has_method, &cluster::AuthMethodResponse::method);
+    get_acl(exchange, "Login.GetAuthMethod", exchange->args[0], "ACL auth-method not found",
+            &cluster::AuthMethodResponse::has_method, &cluster::AuthMethodResponse::method);
 }
 void put_auth_method(const ExchangePtr& exchange) {
     cluster::PutAuthMethodRequest request;
@@ -22,20 +22,20 @@ void put_auth_method(const ExchangePtr& exchange) {
     if (!exchange->args.empty() && request.method().name() != exchange->args[0])
         return exchange->fail(400, "ACL auth method name does not match that of the path");
     read_write(exchange, *request.mutable_write());
-    write_access(exchange, "Login.PutAuthMethod", std::move(request), &cluster::AuthMethodResponse::method);
+    write_acl(exchange, "Login.PutAuthMethod", std::move(request), &cluster::AuthMethodResponse::method);
 }
 void delete_auth_method(const ExchangePtr& exchange) {
-    remove_access(exchange, "Login.DeleteAuthMethod");
+    remove_acl(exchange, "Login.DeleteAuthMethod");
 }
 
 // ---- binding rules
 
 void list_binding_rules(const ExchangePtr& exchange) {
-    list_access(exchange, "Login.BindingRules", &cluster::BindingRuleListResponse::rules);
+    list_acl(exchange, "Login.BindingRules", &cluster::BindingRuleListResponse::rules);
 }
 void get_binding_rule(const ExchangePtr& exchange) {
-    get_access(exchange, "Login.GetBindingRule", exchange->args[0], "ACL binding rule not found",
-               &cluster::BindingRuleResponse::has_rule, &cluster::BindingRuleResponse::rule);
+    get_acl(exchange, "Login.GetBindingRule", exchange->args[0], "ACL binding rule not found",
+            &cluster::BindingRuleResponse::has_rule, &cluster::BindingRuleResponse::rule);
 }
 void put_binding_rule(const ExchangePtr& exchange) {
     cluster::PutBindingRuleRequest request;
@@ -43,10 +43,10 @@ void put_binding_rule(const ExchangePtr& exchange) {
     if (!exchange->args.empty() && request.rule().id() != exchange->args[0])
         return exchange->fail(400, "ACL binding rule ID does not match that of the path");
     read_write(exchange, *request.mutable_write());
-    write_access(exchange, "Login.PutBindingRule", std::move(request), &cluster::BindingRuleResponse::rule);
+    write_acl(exchange, "Login.PutBindingRule", std::move(request), &cluster::BindingRuleResponse::rule);
 }
 void delete_binding_rule(const ExchangePtr& exchange) {
-    remove_access(exchange, "Login.DeleteBindingRule");
+    remove_acl(exchange, "Login.DeleteBindingRule");
 }
 
 // ---- logins
@@ -55,13 +55,13 @@ void jwt_login(const ExchangePtr& exchange) {
     cluster::JwtLoginRequest request;
     if (!read_body(exchange, request)) return;
     read_write(exchange, *request.mutable_write());
-    write_access(exchange, "Login.WithJwt", std::move(request), &cluster::TokenResponse::token);
+    write_acl(exchange, "Login.WithJwt", std::move(request), &cluster::TokenResponse::token);
 }
 void oidc_url(const ExchangePtr& exchange) {
     cluster::OidcUrlRequest request;
     if (!read_body(exchange, request)) return;
     read_write(exchange, *request.mutable_write());
-    ask_access<cluster::OidcUrlResponse>(
+    call_acl<cluster::OidcUrlResponse>(
         exchange, "Login.OidcUrl", std::move(request),
         [](const ExchangePtr& on, const auto& made) { on->reply_json(model::json::encode(made)); });
 }
@@ -69,23 +69,23 @@ void oidc_complete(const ExchangePtr& exchange) {
     cluster::OidcCompleteRequest request;
     if (!read_body(exchange, request)) return;
     read_write(exchange, *request.mutable_write());
-    write_access(exchange, "Login.OidcComplete", std::move(request), &cluster::TokenResponse::token);
+    write_acl(exchange, "Login.OidcComplete", std::move(request), &cluster::TokenResponse::token);
 }
 
 // ---- one-time tokens
 
 void make_one_time_token(const ExchangePtr& exchange) {
-    ask_access<cluster::OneTimeTokenResponse>(exchange, "Login.MakeOneTimeToken", about_region(exchange),
-                                              [](const ExchangePtr& on, const auto& made) {
-                                                  on->reply_json(model::json::encode(made),
-                                                                 index_header(made.meta().index()));
-                                              });
+    call_acl<cluster::OneTimeTokenResponse>(exchange, "Login.MakeOneTimeToken", about_region(exchange),
+                                            [](const ExchangePtr& on, const auto& made) {
+                                                on->reply_json(model::json::encode(made),
+                                                               index_header(made.meta().index()));
+                                            });
 }
 void exchange_one_time_token(const ExchangePtr& exchange) {
     cluster::OneTimeExchangeRequest request;
     if (!read_body(exchange, request)) return;
     read_write(exchange, *request.mutable_write());
-    ask_access<cluster::TokenResponse>(
+    call_acl<cluster::TokenResponse>(
         exchange, "Login.ExchangeOneTimeToken", std::move(request),
         [](const ExchangePtr& on, const auto& made) {
             on->reply_json(fmt::format(R"({{"Token":{}}})", model::json::encode(made.token())),

@@ -11,20 +11,20 @@
 namespace drover::api {
 namespace {
 
-using Figure = cluster::MetricsResponse::Gauge;
+using Metric = cluster::MetricsResponse::Gauge;
 
-ports::MetricLabels labels_of(const Figure& figure, const std::string& host) {
-    return ports::with_label({figure.labels().begin(), figure.labels().end()}, "host", host);
+ports::MetricLabels labels_of(const Metric& metric, const std::string& host) {
+    return ports::with_label({metric.labels().begin(), metric.labels().end()}, "host", host);
 }
 
 // Returns "x" for the counter "x.sum", or an empty string unless it belongs to a summary or histogram.
-std::string whole_of(const Figure& counter) {
+std::string family_of(const Metric& counter) {
     const auto& name = counter.name();
     const bool part = name.ends_with(".sum") || name.ends_with(".count") || name.ends_with(".bucket");
     return part ? name.substr(0, name.rfind('.')) : "";
 }
 
-void append_figure(std::string& list, const std::string& name, const ports::MetricLabels& labels,
+void append_metric(std::string& list, const std::string& name, const ports::MetricLabels& labels,
                    std::string_view values) {
     list += list.empty() ? "{\"Labels\":{" : ",{\"Labels\":{";
     for (const auto& [label, value] : labels) {
@@ -40,15 +40,15 @@ std::string prometheus_name(const std::string& name) {
     return "nomad_" + replace_all(name, ".", "_");
 }
 
-std::string prometheus_line(const Figure& figure, const std::string& host) {
+std::string prometheus_line(const Metric& metric, const std::string& host) {
     std::string labels;
-    for (const auto& [label, value] : labels_of(figure, host)) {
+    for (const auto& [label, value] : labels_of(metric, host)) {
         const auto escaped =
             replace_all(replace_all(replace_all(valid_utf8(value), "\\", "\\\\"), "\"", "\\\""), "\n", "\\n");
         labels += fmt::format("{}{}=\"{}\"", labels.empty() ? "" : ",", label, escaped);
     }
-    const auto value = std::isfinite(figure.value()) ? fmt::format("{}", figure.value()) : "NaN";
-    return fmt::format("{}{{{}}} {}\n", prometheus_name(figure.name()), labels, value);
+    const auto value = std::isfinite(metric.value()) ? fmt::format("{}", metric.value()) : "NaN";
+    return fmt::format("{}{{{}}} {}\n", prometheus_name(metric.name()), labels, value);
 }
 
 }  // namespace
@@ -57,18 +57,18 @@ std::string metrics_json(const cluster::MetricsResponse& metrics, const std::str
     std::string gauges, counters, samples;
     for (const auto& gauge : metrics.gauges())
         if (std::isfinite(gauge.value()) && gauge.labels().count("quantile") == 0)
-            append_figure(gauges, gauge.name(), labels_of(gauge, host),
+            append_metric(gauges, gauge.name(), labels_of(gauge, host),
                           fmt::format("\"Value\":{}", gauge.value()));
     double sum = 0;  // each .sum precedes its .count
     for (const auto& counter : metrics.counters()) {
         const double value = counter.value();
-        if (const auto whole = whole_of(counter); whole.empty())
-            append_figure(counters, counter.name(), labels_of(counter, host),
+        if (const auto whole = family_of(counter); whole.empty())
+            append_metric(counters, counter.name(), labels_of(counter, host),
                           fmt::format("\"Count\":{0:.0f},\"Sum\":{0}", value));
         else if (counter.name().ends_with(".sum"))
             sum = value;
         else if (counter.name().ends_with(".count"))
-            append_figure(samples, whole, labels_of(counter, host),
+            append_metric(samples, whole, labels_of(counter, host),
                           fmt::format("\"Count\":{:.0f},\"Sum\":{},\"Mean\":{}", value, sum,
                                       value > 0 ? sum / value : 0));
     }
@@ -91,7 +91,7 @@ std::string metrics_text(const cluster::MetricsResponse& metrics, const std::str
         family.lines += prometheus_line(gauge, host);
     }
     for (const auto& counter : metrics.counters()) {
-        const auto whole = whole_of(counter);
+        const auto whole = family_of(counter);
         auto& family = families[whole.empty() ? counter.name() : whole];
         if (family.type.empty()) family.type = whole.empty() ? "counter" : "histogram";
         family.lines += prometheus_line(counter, host);

@@ -9,9 +9,9 @@ namespace {
 // Calls each region in turn, starting with the request's own, so that an invalid job usually fails before any
 // region has it.
 template <class Response, class Request>
-class Tour : public std::enable_shared_from_this<Tour<Response, Request>> {
+class RegionFanout : public std::enable_shared_from_this<RegionFanout<Response, Request>> {
  public:
-    Tour(ExchangePtr exchange, std::string_view method, Request request, const model::Job& job)
+    RegionFanout(ExchangePtr exchange, std::string_view method, Request request, const model::Job& job)
         : exchange_(std::move(exchange)), method_(method), request_(std::move(request)) {
         regions_.push_back(request_.write().region());
         const auto& own = regions_[0].empty() ? job.region() : request_.write().region();
@@ -19,17 +19,17 @@ class Tour : public std::enable_shared_from_this<Tour<Response, Request>> {
             if (region.name() != own) regions_.push_back(region.name());
     }
 
-    void visit(size_t at) {
-        if (at == regions_.size()) return answer_written(exchange_, answer_);
+    void call_region(size_t at) {
+        if (at == regions_.size()) return answer_written(exchange_, response_);
         auto request = request_;
         request.mutable_write()->set_region(regions_[at]);
         if constexpr (requires { request.enforce_index(); })
             if (at > 0) request.clear_enforce_index();  // indexes differ between regions
         ports::call<Response>(exchange_->cluster(), method_, std::move(request),
-                              [self = this->shared_from_this(), at](Result<Response> said) {
-                                  if (!said) return self->fail(at, said.error());
-                                  if (at == 0) self->answer_ = std::move(*said);
-                                  self->visit(at + 1);
+                              [self = this->shared_from_this(), at](Result<Response> response) {
+                                  if (!response) return self->fail(at, response.error());
+                                  if (at == 0) self->response_ = std::move(*response);
+                                  self->call_region(at + 1);
                               });
     }
 
@@ -38,17 +38,18 @@ class Tour : public std::enable_shared_from_this<Tour<Response, Request>> {
         if (at == 0) return exchange_->fail(error);
         const std::vector<std::string> left(regions_.begin() + static_cast<std::ptrdiff_t>(at),
                                             regions_.end());
-        exchange_->fail(make_error(error.code(),
-                                   "region {:?}: {}\nIt is done in the other regions, but not in {}: "
-                                   "ask again when that is mended",
-                                   regions_[at], error.message(), join(left, ", ")));
+        exchange_->fail(
+            make_error(error.code(),
+                       "region {:?}: {}\nThe change was applied in the other regions, but not in {}: "
+                       "fix the error and retry",
+                       regions_[at], error.message(), join(left, ", ")));
     }
 
     const ExchangePtr exchange_;
     const std::string_view method_;
     const Request request_;
     std::vector<std::string> regions_;
-    Response answer_;
+    Response response_;
 };
 
 }  // namespace
@@ -61,8 +62,8 @@ void register_everywhere(const ExchangePtr& exchange, cluster::JobRegisterReques
                 if (std::ranges::find(names, region.name()) == names.end())
                     return on->fail(400, fmt::format("the multiregion block names region {:?}; there are: {}",
                                                      region.name(), join(names, ", ")));
-            using Registering = Tour<cluster::JobRegisterResponse, cluster::JobRegisterRequest>;
-            std::make_shared<Registering>(on, "Job.Register", request, request.job())->visit(0);
+            using Registering = RegionFanout<cluster::JobRegisterResponse, cluster::JobRegisterRequest>;
+            std::make_shared<Registering>(on, "Job.Register", request, request.job())->call_region(0);
         });
 }
 
@@ -74,8 +75,8 @@ void deregister_everywhere(const ExchangePtr& exchange, cluster::JobDeregisterRe
     get.mutable_query()->set_auth_token(request.write().auth_token());
     ask<cluster::JobGetResponse>(
         exchange, "Job.Get", std::move(get), [request](const ExchangePtr& on, auto& found) {
-            using Stopping = Tour<cluster::JobDeregisterResponse, cluster::JobDeregisterRequest>;
-            std::make_shared<Stopping>(on, "Job.Deregister", request, found.job())->visit(0);
+            using Stopping = RegionFanout<cluster::JobDeregisterResponse, cluster::JobDeregisterRequest>;
+            std::make_shared<Stopping>(on, "Job.Deregister", request, found.job())->call_region(0);
         });
 }
 

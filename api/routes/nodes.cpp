@@ -146,21 +146,21 @@ void put_pool(const ExchangePtr& exchange) {
         return exchange->fail(400,
                               fmt::format("Name is {:?}, but the path names {:?}", name, exchange->args[0]));
     read_write(exchange, *request.mutable_write());
-    ask_access<cluster::WriteMeta>(exchange, "NodePools.Put", std::move(request), answer_pool_written);
+    call_acl<cluster::WriteMeta>(exchange, "NodePools.Put", std::move(request), answer_pool_written);
 }
 
 void delete_pool(const ExchangePtr& exchange) {
     cluster::DeleteByNameRequest request;
     read_write(exchange, *request.mutable_write());
     request.set_name(exchange->args[0]);
-    ask_access<cluster::WriteMeta>(exchange, "NodePools.Delete", std::move(request), answer_pool_written);
+    call_acl<cluster::WriteMeta>(exchange, "NodePools.Delete", std::move(request), answer_pool_written);
 }
 
 void create_intro_token(const ExchangePtr& exchange) {
     cluster::NodeIntroductionRequest request;
     if (!exchange->request.body.empty() && !read_body(exchange, request)) return;
     read_write(exchange, *request.mutable_write());
-    ask_access<cluster::NodeTokenResponse>(
+    call_acl<cluster::NodeTokenResponse>(
         exchange, "NodeIdentities.Introduce", std::move(request),
         [](const ExchangePtr& on, auto& response) { on->reply_json(model::json::encode(response)); });
 }

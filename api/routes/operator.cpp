@@ -40,7 +40,7 @@ void transfer_leadership(const ExchangePtr& exchange) {
     request.set_id(exchange->request.param_or("id", ""));
     request.set_address(exchange->request.param_or("address", ""));
     if (request.id().empty() == request.address().empty())
-        return exchange->fail(400, "Must specify either ?id or ?address of the server that is to lead");
+        return exchange->fail(400, "Must specify either ?id or ?address of the new leader");
     ask<cluster::TransferLeadershipResponse>(
         exchange, "Operator.TransferLeadership", std::move(request),
         [](const ExchangePtr& on, auto& response) {
@@ -114,14 +114,14 @@ void save_snapshot(const ExchangePtr& exchange) {
         headers.emplace_back("Digest", "sha-256=" + saved.sha256());
         next.set_id(saved.id());
         auto& cluster = on->cluster();
-        send_pieces(
+        send_chunks(
             on, "application/x-gzip",
             [&cluster, next,
-             size = saved.size()](const std::function<void()>&) mutable -> std::optional<Piece> {
+             size = saved.size()](const std::function<void()>&) mutable -> std::optional<Chunk> {
                 auto piece = ports::call_sync<cluster::Piece>(cluster, "Operator.ReadPiece", next);
-                if (!piece || piece->data().empty()) return Piece{"", false, true};
+                if (!piece || piece->data().empty()) return Chunk{"", false, true};
                 next.set_offset(next.offset() + piece->data().size());
-                return Piece{std::move(*piece->mutable_data()), next.offset() >= size, false};
+                return Chunk{std::move(*piece->mutable_data()), next.offset() >= size, false};
             },
             std::move(headers));
     };
@@ -163,7 +163,7 @@ Result<cluster::WriteMeta> upload(const Exchange& exchange, cluster::RestoreRequ
 
 void restore_snapshot(const ExchangePtr& exchange) {
     if (!exchange->request.body_file)
-        return exchange->fail(400, "Request body is empty: a saved state is expected");
+        return exchange->fail(400, "Request body is empty: expected a snapshot");
     exchange->run_stream([exchange] {
         cluster::RestoreRequest request;
         bool force = false;

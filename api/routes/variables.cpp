@@ -88,8 +88,9 @@ void put_variable(const ExchangePtr& exchange) {
     read_write(exchange, *request.mutable_write());
     const auto path = path_of(exchange);
     if (!variable.path().empty() && variable.path() != path)
-        return exchange->fail(400, fmt::format("the body is about variable \"{}\", the address about \"{}\"",
-                                               variable.path(), path));
+        return exchange->fail(400,
+                              fmt::format("variable path \"{}\" in the body does not match \"{}\" in the URL",
+                                          variable.path(), path));
     variable.set_path(path);
     int operations = request.has_check_index();
     for (const auto& [name, action] : {std::pair("lock-acquire", VariableWriteRequest::LOCK),
@@ -100,7 +101,7 @@ void put_variable(const ExchangePtr& exchange) {
             ++operations;
         }
     if (operations > 1)
-        return exchange->fail(400, "cas, lock-acquire, lock-renew and lock-release exclude one another");
+        return exchange->fail(400, "cas, lock-acquire, lock-renew and lock-release are mutually exclusive");
     write(exchange, std::move(request));
 }
 

@@ -13,7 +13,8 @@ namespace {
 
 // Builds the Content-Security-Policy. The nonce allows the style elements that the editor and terminal
 // create; it does not cover scripts.
-std::string page_policy(const std::map<std::string, std::string>& configured, std::string_view nonce) {
+std::string content_security_policy(const std::map<std::string, std::string>& configured,
+                                    std::string_view nonce) {
     constexpr std::pair<const char*, const char*> kDefaults[] = {
         {"default-src", "'none'"}, {"script-src", "'self'"},     {"style-src", "'self'"},
         {"img-src", "'self'"},     {"connect-src", "'self'"},    {"base-uri", "'none'"},
@@ -31,7 +32,7 @@ std::string page_policy(const std::map<std::string, std::string>& configured, st
     return join(directives, "; ");
 }
 
-std::string page_file_type(std::string_view name) {
+std::string content_type_of(std::string_view name) {
     if (name.ends_with(".js")) return "text/javascript; charset=utf-8";
     if (name.ends_with(".css")) return "text/css; charset=utf-8";
     if (name.ends_with(".svg")) return "image/svg+xml";
@@ -39,7 +40,7 @@ std::string page_file_type(std::string_view name) {
 }
 
 // Decompresses a file for clients that do not accept gzip.
-std::optional<std::string> unpack_page_file(std::string_view packed) {
+std::optional<std::string> gunzip(std::string_view packed) {
     constexpr int kGzipOnly = MAX_WBITS + 16;
     z_stream stream{};
     if (inflateInit2(&stream, kGzipOnly) != Z_OK) return std::nullopt;
@@ -60,9 +61,9 @@ std::optional<std::string> unpack_page_file(std::string_view packed) {
     return plain;
 }
 
-void send_page_file(const ExchangePtr& exchange, const PageFile& file) {
+void send_ui_file(const ExchangePtr& exchange, const PageFile& file) {
     Response response;
-    response.content_type = page_file_type(file.name);
+    response.content_type = content_type_of(file.name);
     response.headers = {
         {"Cache-Control", file.name.starts_with("assets/") ? "max-age=31536000, immutable" : "no-cache"},
         {"Vary", "Accept-Encoding"},
@@ -70,20 +71,20 @@ void send_page_file(const ExchangePtr& exchange, const PageFile& file) {
     if (exchange->request.header("accept-encoding").find("gzip") != std::string::npos) {
         response.headers.emplace_back("Content-Encoding", "gzip");
         response.body = file.bytes;
-    } else if (auto plain = unpack_page_file(file.bytes)) {
+    } else if (auto plain = gunzip(file.bytes)) {
         response.body = std::move(*plain);
     } else {
-        return exchange->fail(500, fmt::format("{} of the page is damaged", file.name));
+        return exchange->fail(500, fmt::format("web UI file {} is corrupt", file.name));
     }
     exchange->reply(std::move(response));
 }
 
-void send_page_index(const ExchangePtr& exchange, const PageFile& index) {
+void send_ui_index(const ExchangePtr& exchange, const PageFile& index) {
     const auto nonce = replace_all(new_uuid(), "-", "");
     Response response;
     response.content_type = "text/html; charset=utf-8";
     response.headers = {
-        {"Content-Security-Policy", page_policy(exchange->services.options.page_policy, nonce)},
+        {"Content-Security-Policy", content_security_policy(exchange->services.options.page_policy, nonce)},
         {"Cache-Control", "no-store"},
         {"Referrer-Policy", "same-origin"},
         {"X-Content-Type-Options", "nosniff"}};
@@ -91,7 +92,7 @@ void send_page_index(const ExchangePtr& exchange, const PageFile& index) {
     exchange->reply(std::move(response));
 }
 
-void lead_to_page(const ExchangePtr& exchange) {
+void redirect_to_ui(const ExchangePtr& exchange) {
     Response response;
     response.status = 307;
     response.content_type.clear();
@@ -100,26 +101,26 @@ void lead_to_page(const ExchangePtr& exchange) {
 }
 
 // Paths that match no file get index.html, for client-side routing.
-void answer_for_page(const ExchangePtr& exchange) {
+void handle_ui_request(const ExchangePtr& exchange) {
     const auto& request = exchange->request;
     if (request.method != "GET" && request.method != "HEAD") return exchange->fail(405, "Invalid method");
-    if (request.segments.size() < 2) return lead_to_page(exchange);
+    if (request.segments.size() < 2) return redirect_to_ui(exchange);
     const auto files = exchange->services.options.page;
     const auto name = join({request.segments.begin() + 1, request.segments.end()}, "/");
     const auto index = std::ranges::find(files, std::string_view("index.html"), &PageFile::name);
     const auto file = std::ranges::find(files, std::string_view(name), &PageFile::name);
-    if (file != files.end() && file != index) return send_page_file(exchange, *file);
+    if (file != files.end() && file != index) return send_ui_file(exchange, *file);
     if (index == files.end() || name.starts_with("assets/")) return exchange->fail(404, "");
-    send_page_index(exchange, *index);
+    send_ui_index(exchange, *index);
 }
 
 }  // namespace
 
-bool serve_page(const ExchangePtr& exchange) {
+bool serve_web_ui(const ExchangePtr& exchange) {
     const auto& segments = exchange->request.segments;
     const bool root = segments.empty() || (segments.size() == 1 && segments[0].empty());
     if (exchange->services.options.page.empty() || (!root && segments[0] != "ui")) return false;
-    answer_for_page(exchange);
+    handle_ui_request(exchange);
     return true;
 }
 

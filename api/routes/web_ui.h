@@ -17,6 +17,6 @@ struct PageFile {
 inline constexpr std::string_view kPageNonce = "{nonce}";
 
 // Handles a request for / or /ui. Returns false for other paths, or if the UI is unavailable.
-bool serve_page(const std::shared_ptr<Exchange>& exchange);
+bool serve_web_ui(const std::shared_ptr<Exchange>& exchange);
 
 }  // namespace drover::api

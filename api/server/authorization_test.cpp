@@ -9,13 +9,13 @@ namespace {
 
 constexpr std::string_view kGood = "X-Nomad-Token: good\r\n";
 
-class Judged : public testing::HttpServerTest {
+class AuthorizationTest : public testing::HttpServerTest {
  protected:
     void SetUp() override {
         HttpServerTest::SetUp();
         cluster_.on<cluster::JudgeRequest, cluster::JudgeResponse>(
             "Access.Judge", [this](const auto& request) -> Result<cluster::JudgeResponse> {
-                ++asked_;
+                ++calls_;
                 const auto& query = request.query();
                 const bool on = access_control_ && query.region().empty();
                 if (on && !query.auth_token().empty() && query.auth_token() != "good")
@@ -28,16 +28,16 @@ class Judged : public testing::HttpServerTest {
             });
     }
     bool access_control_ = false;
-    std::atomic<int> asked_ = 0;
+    std::atomic<int> calls_ = 0;
 };
 
-TEST_F(Judged, WithoutAccessControlTheServersAreNotAskedForEachRequest) {
+TEST_F(AuthorizationTest, CachesThatAclsAreDisabled) {
     start();
     for (int i = 0; i < 10; ++i) EXPECT_HAS(get("/v1/client/stats"), "200 OK");
-    EXPECT_EQ(asked_, 1);
+    EXPECT_EQ(calls_, 1);
 }
 
-TEST_F(Judged, ARegionWithoutAccessControlOpensNoAgentOfAnother) {
+TEST_F(AuthorizationTest, ARegionWithoutAclsDoesNotBypassLocalAcls) {
     access_control_ = true;
     start();
     for (const auto& path :
@@ -48,10 +48,10 @@ TEST_F(Judged, ARegionWithoutAccessControlOpensNoAgentOfAnother) {
     }
 }
 
-class AtItsSocket : public Judged {
+class TaskSocketTest : public AuthorizationTest {
  protected:
     void SetUp() override {
-        Judged::SetUp();
+        AuthorizationTest::SetUp();
         ASSERT_NE(::mkdtemp(dir_.data()), nullptr);
         options_.tasks = ports::TaskSockets::create().value();
         place_ = listen("task.sock", "a/server");
@@ -68,8 +68,8 @@ class AtItsSocket : public Judged {
         return options_.tasks->add(std::move(fd), task).value();
     }
     std::string path(const std::string& name) const { return dir_ + "/" + name; }
-    std::string ask_there(std::string_view target, std::string_view headers = "",
-                          const std::string& at = "task.sock") {
+    std::string get_from_socket(std::string_view target, std::string_view headers = "",
+                                const std::string& at = "task.sock") {
         testing::Wire wire(path(at));
         wire.send(fmt::format("GET {} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n{}\r\n", target, headers));
         return wire.receive();
@@ -78,30 +78,30 @@ class AtItsSocket : public Judged {
     ports::TaskSockets::Registration place_;
 };
 
-TEST_F(AtItsSocket, ATaskNeedsATokenWhateverItAsks) {
+TEST_F(TaskSocketTest, EveryRequestNeedsAToken) {
     for (const bool on : {false, true}) {
         access_control_ = on;
         start();
         for (const auto* target : {"/v1/jobs", "/v1/regions", "/v1/nosuch"}) {
-            EXPECT_HAS(ask_there(target), "401 Unauthorized");
-            EXPECT_HAS(ask_there(target, "X-Nomad-Token: bad\r\n"), on ? "403 Forbidden" : "HTTP/1.1 ");
+            EXPECT_HAS(get_from_socket(target), "401 Unauthorized");
+            EXPECT_HAS(get_from_socket(target, "X-Nomad-Token: bad\r\n"), on ? "403 Forbidden" : "HTTP/1.1 ");
         }
-        EXPECT_HAS(ask_there("/v1/jobs", kGood), "\"ID\":\"web\"");
-        EXPECT_HAS(ask_there("/v1/jobs", "Authorization: Bearer good\r\n"), "\"ID\":\"web\"");
+        EXPECT_HAS(get_from_socket("/v1/jobs", kGood), "\"ID\":\"web\"");
+        EXPECT_HAS(get_from_socket("/v1/jobs", "Authorization: Bearer good\r\n"), "\"ID\":\"web\"");
     }
     EXPECT_HAS(get("/v1/regions"), "200 OK");
 }
 
-TEST_F(AtItsSocket, SocketsComeAndGoWhileTheServerRuns) {
+TEST_F(TaskSocketTest, SocketsComeAndGoWhileTheServerRuns) {
     auto other = listen("other.sock", "b/server");
-    EXPECT_HAS(ask_there("/v1/jobs", kGood, "other.sock"), "200 OK");
+    EXPECT_HAS(get_from_socket("/v1/jobs", kGood, "other.sock"), "200 OK");
     other.reset();
     UniqueFd fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
     sockaddr_un address{};
     address.sun_family = AF_UNIX;
     path("other.sock").copy(address.sun_path, sizeof address.sun_path - 1);
     EXPECT_NE(::connect(fd.get(), reinterpret_cast<sockaddr*>(&address), sizeof address), 0);
-    EXPECT_HAS(ask_there("/v1/jobs", kGood), "200 OK");
+    EXPECT_HAS(get_from_socket("/v1/jobs", kGood), "200 OK");
 }
 
 }  // namespace

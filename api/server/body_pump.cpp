@@ -9,7 +9,7 @@ namespace {
 // Runs on the session's strand, except that a reader thread owns `next_` while `reading_` is set.
 class BodyPump : public std::enable_shared_from_this<BodyPump> {
  public:
-    BodyPump(ExchangePtr exchange, std::shared_ptr<BodyStream> body, NextPiece next)
+    BodyPump(ExchangePtr exchange, std::shared_ptr<BodyStream> body, NextChunk next)
         : exchange_(std::move(exchange)), body_(std::move(body)), next_(std::move(next)) {}
 
     void begin() {
@@ -29,9 +29,9 @@ class BodyPump : public std::enable_shared_from_this<BodyPump> {
         more_ = reading_;
         if (std::exchange(reading_, true)) return;
         const bool taken = exchange_->services.readers.post([self = shared_from_this()] {
-            auto piece = self->next_([self] { self->post(&BodyPump::read); });
+            auto chunk = self->next_([self] { self->post(&BodyPump::read); });
             self->exchange_->post(
-                [self, piece = std::move(piece)]() mutable { self->send(std::move(piece)); });
+                [self, chunk = std::move(chunk)]() mutable { self->send(std::move(chunk)); });
         });
         if (taken) return;
         reading_ = false;
@@ -39,15 +39,15 @@ class BodyPump : public std::enable_shared_from_this<BodyPump> {
         body_->abort();
     }
 
-    void send(std::optional<Piece> piece) {
+    void send(std::optional<Chunk> chunk) {
         reading_ = false;
         if (ended_) return end();
-        if (!piece) return more_ ? read() : void();
-        if (piece->cut) {
+        if (!chunk) return more_ ? read() : void();
+        if (chunk->failed) {
             end();
             return body_->abort();
         }
-        body_->write(std::move(piece->bytes), [self = shared_from_this(), last = piece->last](bool taken) {
+        body_->write(std::move(chunk->bytes), [self = shared_from_this(), last = chunk->last](bool taken) {
             if (taken && !last) return self->read();
             self->end();
             if (taken) self->body_->finish();
@@ -62,7 +62,7 @@ class BodyPump : public std::enable_shared_from_this<BodyPump> {
 
     const ExchangePtr exchange_;
     const std::shared_ptr<BodyStream> body_;
-    NextPiece next_;
+    NextChunk next_;
     bool reading_ = false;
     bool more_ = false;  // more data was announced during a read
     bool ended_ = false;
@@ -70,7 +70,7 @@ class BodyPump : public std::enable_shared_from_this<BodyPump> {
 
 }  // namespace
 
-void send_pieces(const ExchangePtr& exchange, std::string content_type, NextPiece next,
+void send_chunks(const ExchangePtr& exchange, std::string content_type, NextChunk next,
                  std::vector<std::pair<std::string, std::string>> headers) {
     auto body = exchange->stream(std::move(content_type), std::move(headers));
     if (body) std::make_shared<BodyPump>(exchange, std::move(body), std::move(next))->begin();

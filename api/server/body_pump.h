@@ -10,17 +10,17 @@
 
 namespace drover::api {
 
-struct Piece {
+struct Chunk {
     std::string bytes;
     bool last = false;
-    bool cut = false;  // reading failed: abort the response, so that it does not look complete
+    bool failed = false;  // reading failed: abort the response, so that it does not look complete
 };
 // Returns the next chunk and may block on disk I/O. Calls never overlap. If no data is ready, returns nullopt
 // and later calls `more` once.
-using NextPiece = std::function<std::optional<Piece>(std::function<void()> more)>;
+using NextChunk = std::function<std::optional<Chunk>(std::function<void()> more)>;
 
 // Streams the chunks from `next`, and destroys it after the last one or when the client disconnects.
-void send_pieces(const ExchangePtr& exchange, std::string content_type, NextPiece next,
+void send_chunks(const ExchangePtr& exchange, std::string content_type, NextChunk next,
                  std::vector<std::pair<std::string, std::string>> headers = {});
 
 }  // namespace drover::api

@@ -55,7 +55,7 @@ ports::ClusterPort& Exchange::cluster() const {
 
 void Exchange::begin_audit(bool changes, std::function<void()> then) {
     audit = std::make_shared<AuditRecord>(*services.options.audit, *this, right, changes, sink_);
-    audit->find_who(token_of(request), request.param_or("region", ""), std::move(then));
+    audit->resolve_caller(token_of(request), request.param_or("region", ""), std::move(then));
 }
 
 void Exchange::note_answer(int status, AuditRecord::Then then) {

@@ -30,7 +30,7 @@ class HttpsTest : public HttpServerTest {
         dir_ = name;
         files_ = {dir_ + "/ca.pem", dir_ + "/cert.pem", dir_ + "/key.pem"};
         ASSERT_TRUE(write_file(files_.ca, authority_.pem()));
-        show({"localhost", "127.0.0.1", "server.global.nomad"});
+        install_certificate({"localhost", "127.0.0.1", "server.global.nomad"});
         auto identity = tls::Identity::read(files_);
         ASSERT_TRUE(identity) << identity.error().message();
         identity_ = std::move(*identity);
@@ -39,7 +39,7 @@ class HttpsTest : public HttpServerTest {
         server_.reset();
         EXPECT_TRUE(remove_tree(dir_));
     }
-    void show(const std::vector<std::string>& names) {
+    void install_certificate(const std::vector<std::string>& names) {
         const auto own = authority_.issue(names);
         ASSERT_TRUE(write_file(files_.certificate, own.pem) && write_file(files_.key, own.key_pem));
     }
@@ -51,12 +51,12 @@ class HttpsTest : public HttpServerTest {
     std::string url(std::string_view path = "") const {
         return fmt::format("https://127.0.0.1:{}{}", server_->port(), path);
     }
-    std::string ask_by(const TlsOptions& tls, std::string_view path = "/v1/jobs") const {
+    std::string get_with(const TlsOptions& tls, std::string_view path = "/v1/jobs") const {
         auto answer = Client::create({.address = url(), .tls = tls})->get(path);
         return answer ? answer->body : "!" + answer.error().message();
     }
-    TlsOptions stranger() const { return {.ca_file = files_.ca}; }
-    TlsOptions friendly() const {
+    TlsOptions without_certificate() const { return {.ca_file = files_.ca}; }
+    TlsOptions with_certificate() const {
         return {.ca_file = files_.ca, .cert_file = files_.certificate, .key_file = files_.key};
     }
 
@@ -66,21 +66,21 @@ class HttpsTest : public HttpServerTest {
     std::shared_ptr<tls::Identity> identity_;
 };
 
-TEST_F(HttpsTest, AnswersWhoSpeaksTlsAndTellsOthersTo) {
+TEST_F(HttpsTest, ServesTlsAndRejectsPlaintext) {
     secure();
     start();
-    EXPECT_HAS(ask_by(stranger()), "\"ID\":\"web\"");
-    EXPECT_HAS(ask_by({}), "!Get \"https://127.0.0.1:");  // the CA is not trusted
-    const auto told = get("/v1/jobs");
-    EXPECT_HAS(told, "HTTP/1.1 400 ");
-    EXPECT_HAS(told, "Client sent an HTTP request to an HTTPS server");
+    EXPECT_HAS(get_with(without_certificate()), "\"ID\":\"web\"");
+    EXPECT_HAS(get_with({}), "!Get \"https://127.0.0.1:");  // the CA is not trusted
+    const auto response = get("/v1/jobs");
+    EXPECT_HAS(response, "HTTP/1.1 400 ");
+    EXPECT_HAS(response, "Client sent an HTTP request to an HTTPS server");
 }
 
-TEST_F(HttpsTest, LongAnswersAndManyRequestsOfOneConnection) {
+TEST_F(HttpsTest, HandlesLargeResponsesAndPipelining) {
     node_.plugins = "[" + std::string(24 << 20, ' ') + "]";
     secure();
     start();
-    const drover::http::Client client({.tls = stranger()});
+    const drover::http::Client client({.tls = without_certificate()});
     for (int i = 0; i < 3; ++i) {
         const auto jobs = client.call({.url = url("/v1/jobs")}, kMinute);
         ASSERT_TRUE(jobs) << jobs.error().message();
@@ -110,7 +110,7 @@ TEST_F(HttpsTest, LongAnswersAndManyRequestsOfOneConnection) {
     EXPECT_NE(all.find("HTTP/1.1 200 OK"), all.rfind("HTTP/1.1 200 OK"));
 }
 
-TEST_F(HttpsTest, WithoutACertificateNobodyGetsInButByTheSocket) {
+TEST_F(HttpsTest, RequiresAClientCertificateExceptOnTheUnixSocket) {
     secure({.verify_clients = true});
     auto server = HttpServer::listen({"127.0.0.1:0"});
     ASSERT_TRUE(server);
@@ -120,12 +120,13 @@ TEST_F(HttpsTest, WithoutACertificateNobodyGetsInButByTheSocket) {
     options.cluster = &cluster_;
     (*server)->serve(std::move(options));
     server_ = std::move(*server);
-    EXPECT_HAS(ask_by(friendly()), "\"ID\":\"web\"");
-    EXPECT_HAS(ask_by(stranger()), "certificate required, and none was shown");
+    EXPECT_HAS(get_with(with_certificate()), "\"ID\":\"web\"");
+    EXPECT_HAS(get_with(without_certificate()), "certificate required, and none was shown");
     const drover::http::testing::Authority other("Other CA");
     const auto wrong = other.issue({"localhost"});
     ASSERT_TRUE(write_file(dir_ + "/wrong.pem", wrong.pem + wrong.key_pem));
-    EXPECT_HAS(ask_by({.ca_file = files_.ca, .cert_file = dir_ + "/wrong.pem"}), "!Get \"https://127.0.0.1:");
+    EXPECT_HAS(get_with({.ca_file = files_.ca, .cert_file = dir_ + "/wrong.pem"}),
+               "!Get \"https://127.0.0.1:");
 
     const auto here = Client::create({.address = local})->get("/v1/jobs");
     ASSERT_TRUE(here) << here.error().message();
@@ -138,27 +139,27 @@ TEST_F(HttpsTest, WithoutACertificateNobodyGetsInButByTheSocket) {
 TEST_F(HttpsTest, ANewCertificateIsForNewConnections) {
     secure();
     start();
-    const drover::http::Client early({.tls = stranger()});
+    const drover::http::Client early({.tls = without_certificate()});
     ASSERT_TRUE(early.call({.url = url("/v1/jobs")}, kMinute));
-    show({"new.example"});
+    install_certificate({"new.example"});
     ASSERT_TRUE(identity_->reload(files_));
     const auto again = early.call({.url = url("/v1/jobs")}, kMinute);  // reuses its connection
     EXPECT_TRUE(again) << again.error().message();
-    EXPECT_HAS(ask_by(stranger()), "new.example");  // the error lists the certificate's names
-    auto by_name = stranger();
+    EXPECT_HAS(get_with(without_certificate()), "new.example");  // the error lists the certificate's names
+    auto by_name = without_certificate();
     by_name.server_name = "new.example";
-    EXPECT_HAS(ask_by(by_name), "\"ID\":\"web\"");
+    EXPECT_HAS(get_with(by_name), "\"ID\":\"web\"");
 }
 
-TEST_F(HttpsTest, WhoSaysNothingIsCutOff) {
+TEST_F(HttpsTest, AStalledHandshakeTimesOut) {
     secure();
     start({.handshake_timeout_ms = 300});
     EXPECT_EQ(ask(""), "");
     EXPECT_EQ(ask("\x16\x03\x01"), "");
 }
 
-TEST_F(HttpsTest, AgentsKnowOneAnotherByTheirRoles) {
-    show({"client.global.nomad"});  // the certificate has no IP address
+TEST_F(HttpsTest, AgentsVerifyEachOthersRoleNames) {
+    install_certificate({"client.global.nomad"});  // the certificate has no IP address
     ASSERT_TRUE(identity_->reload(files_));
     secure({.verify_clients = true});
     std::vector<std::string> names = {"server.global.nomad", "client.global.nomad"};
@@ -193,7 +194,7 @@ TEST_F(HttpsTest, AgentsKnowOneAnotherByTheirRoles) {
     EXPECT_HAS(logs(), "client.global.nomad");  // the certificate is for another region
 }
 
-TEST_F(HttpServerTest, WhoAsksTooOftenIsToldTheLimit) {
+TEST_F(HttpServerTest, RateLimitedRequestsGet429) {
     start({.requests_per_client_max = 1});
     std::string last;
     for (int i = 0; i < 50 && last.find(" 429 ") == std::string::npos; ++i)

@@ -53,7 +53,7 @@ std::string head_of(const Response& response, const Framing& framing) {
         if (clean) add_header(out, name, value);
     }
     if (framing.body == Body::Chunked) add_header(out, "Transfer-Encoding", "chunked");
-    if (framing.body == Body::Here && (!framing.head_only || !response.body.empty()))
+    if (framing.body == Body::Sized && (!framing.head_only || !response.body.empty()))
         add_header(out, "Content-Length", std::to_string(response.body.size()));
     if (!framing.keep_alive)
         add_header(out, "Connection", "close");

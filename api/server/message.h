@@ -16,9 +16,9 @@ using Message = boost::beast::http::request<RequestBody>;
 Request to_request(Message message);
 
 // How a client knows where the body ends.
-enum class Body { Here, Chunked, UntilClose };
+enum class Body { Sized, Chunked, UntilClose };
 struct Framing {
-    Body body = Body::Here;
+    Body body = Body::Sized;
     bool http10 = false;
     bool keep_alive = false;
     bool head_only = false;  // the request's method was HEAD

@@ -11,12 +11,12 @@
 
 namespace drover::api {
 
-class Rates {
+class RateLimiter {
  public:
-    explicit Rates(int64_t per_second_max) : per_second_max_(per_second_max) {}  // 0 means unlimited
+    explicit RateLimiter(int64_t per_second_max) : per_second_max_(per_second_max) {}  // 0 means unlimited
 
     // `client` is an address or a token. Only its hash is stored.
-    bool allows(std::string_view who, int64_t now_ns);
+    bool allows(std::string_view client, int64_t now_ns);
     int64_t per_second_max() const { return per_second_max_; }
 
  private:
@@ -24,11 +24,11 @@ class Rates {
     std::mutex mutex_;
     // Each client's theoretical arrival time (GCRA). A missing or past entry allows a full burst.
     std::unordered_map<size_t, int64_t> busy_until_;
-    size_t tidy_at_ = 1024;
+    size_t sweep_at_ = 1024;
 };
 
 // Returns the error message if a limit is exceeded, or else an empty string. Each remote address and each
 // token has a limit. Loopback addresses have none, because a local proxy may serve many clients.
-std::string too_often(const Request& request, Rates& rates, int64_t now_ns);
+std::string check_rate_limit(const Request& request, RateLimiter& rate_limiter, int64_t now_ns);
 
 }  // namespace drover::api

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// RequestBody: where Beast puts the body of a request: into memory, or into a file that was made for it.
-// For api/server/session.cpp.
+// A Beast body type that stores a request body in memory or in a temporary file.
 #pragma once
 #include <cstdint>
 #include <memory>

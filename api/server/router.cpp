@@ -187,7 +187,7 @@ bool is_read(const Request& request, const RouteMatch& match) {
 
 void answer(const ExchangePtr& exchange) {
     const auto& request = exchange->request;
-    if (serve_page(exchange)) return;
+    if (serve_web_ui(exchange)) return;
     if (request.segments.empty() || (request.segments.size() == 1 && request.segments[0].empty()))
         return exchange->fail(404, "");
     auto match = find_route(request.method, request.segments);
@@ -215,7 +215,7 @@ void dispatch(const ExchangePtr& exchange) {
         if (const auto status = check_browser_host(exchange->request, hosts); !status)
             return exchange->fail(403, status.error().message());
     if (!exchange->request.of_task) {
-        if (!token_comes_later(exchange->request)) return answer(exchange);
+        if (!has_deferred_token(exchange->request)) return answer(exchange);
         const auto* route = find_route(exchange->request.method, exchange->request.segments).route;
         return route && route->right == "alloc-exec" ? await_token(exchange, answer) : answer(exchange);
     }

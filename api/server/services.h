@@ -24,7 +24,7 @@ struct Services {
     ThreadPool blocking;
     ThreadPool streams;
     ThreadPool readers;  // of what body_pump sends: at most one job for each connection
-    Rates rates{options.limits.requests_per_client_max};
+    RateLimiter rate_limiter{options.limits.requests_per_client_max};
     std::atomic<uint64_t> requests{0};
     std::atomic<uint64_t> errors{0};
     std::atomic<int64_t> connections{0};

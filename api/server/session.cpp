@@ -45,7 +45,7 @@ class Session final : public SessionHandle, public std::enable_shared_from_this<
 
     void start() override {
         deadline_.belongs_to(weak_from_this(), [this] { end(); });
-        post([self = shared_from_this()] { self->tls_ ? self->greet_client() : self->begin(); });
+        post([self = shared_from_this()] { self->tls_ ? self->begin_tls() : self->begin(); });
     }
     void close() override {
         post([self = shared_from_this()] { self->shut_down(); });
@@ -71,7 +71,7 @@ class Session final : public SessionHandle, public std::enable_shared_from_this<
     void disarm() { deadline_.disarm(); }
     void rest();  // nothing is being written
     void shut_down();  // the agent stops
-    void greet_client();
+    void begin_tls();
     void begin() { refusal_.empty() ? read_request() : refuse(429, refusal_); }
     void linger();
     void read_request();
@@ -207,13 +207,13 @@ void Session::shut_down() {
     cancel->cancel();
 }
 
-void Session::greet_client() {
+void Session::begin_tls() {
     arm(services_.options.limits.handshake_timeout_ms);
-    greet(stream_, std::exchange(tls_, nullptr), remote_, [self = shared_from_this()](Greeted greeted) {
+    start_tls(stream_, std::exchange(tls_, nullptr), remote_, [self = shared_from_this()](Handshake result) {
         if (self->closed_) return;
-        if (greeted == Greeted::Yes) return self->begin();
-        if (greeted == Greeted::Refused) return self->linger();
-        if (greeted == Greeted::Gone) return self->end();
+        if (result == Handshake::Established) return self->begin();
+        if (result == Handshake::Refused) return self->linger();
+        if (result == Handshake::Closed) return self->end();
         self->refuse(400, "Client sent an HTTP request to an HTTPS server: https:// is expected");
     });
 }
@@ -335,7 +335,7 @@ void Session::on_request() {
         std::make_shared<Exchange>(std::move(request), services_, std::make_shared<Sink>(shared_from_this()));
     cancel_ = exchange->cancel;
     if (!target) return exchange->fail(400, target.error().message());
-    if (auto why = too_often(exchange->request, services_.rates, started_ns_); !why.empty())
+    if (auto why = check_rate_limit(exchange->request, services_.rate_limiter, started_ns_); !why.empty())
         return exchange->fail(429, why, {{"Retry-After", "1"}});
     if (const auto& other = services_.options.handler)
         other(exchange);
@@ -371,7 +371,7 @@ void Session::look_for_end() {
 void Session::send(Response response) {
     if (closed_ || last_word_said_) return;
     cancel_.reset();
-    auto out = head(response, Body::Here);
+    auto out = head(response, Body::Sized);
     if (head_only_) response.body.clear();
     if (!log_path_.empty() && log::enabled(log::Level::Debug))
         log::debug("http", "request complete",
@@ -410,7 +410,7 @@ void Session::linger() {
     stream_.finish_writing();
     constexpr int64_t kLingerMs = 500;
     arm(kLingerMs);
-    await_end(stream_, [self = shared_from_this()] { self->end(); });
+    drain_input(stream_, [self = shared_from_this()] { self->end(); });
 }
 
 // ---- streams: pieces are written in order; each caller waits for its own

@@ -9,18 +9,18 @@
 
 namespace drover::api {
 
-enum class Greeted {
-    Yes,      // the stream is now encrypted
-    InPlain,  // the client sent plaintext, which is still unread
-    Refused,  // the handshake failed; the TLS alert must still reach the client
-    Gone,
+enum class Handshake {
+    Established,  // the stream is now encrypted
+    Plaintext,    // the client sent plaintext, which is still unread
+    Refused,      // the handshake failed; the TLS alert must still reach the client
+    Closed,
 };
 
 // Calls `done` once. `stream` must stay alive until then.
-void greet(drover::http::Stream& stream, std::shared_ptr<drover::http::TlsContext> tls,
-           const std::string& remote, std::function<void(Greeted)> done);
+void start_tls(drover::http::Stream& stream, std::shared_ptr<drover::http::TlsContext> tls,
+               const std::string& remote, std::function<void(Handshake)> done);
 
 // Discards raw input until the peer closes the connection, then calls `done`.
-void await_end(drover::http::Stream& stream, std::function<void()> done);
+void drain_input(drover::http::Stream& stream, std::function<void()> done);
 
 }  // namespace drover::api

@@ -37,7 +37,7 @@ TEST_P(RefusedCalls, TasksStartAndEnd) {
     EXPECT_EQ(end_of(task).exit_code, 5);
 }
 
-TEST_P(RefusedCalls, TasksOfALauncherDoToo) {
+TEST_P(RefusedCalls, PidFileTasksStartAndEnd) {
     ProcessSpec spec = shell("sleep 1000 & echo $! > '" + dir_ + "/pid'");
     spec.pid_file = dir_ + "/pid";
     auto task = start(spec);

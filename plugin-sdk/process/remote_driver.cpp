@@ -23,7 +23,7 @@ namespace {
 constexpr int32_t kRecordVersion = 1;
 constexpr uint64_t kRecordBytesMax = 1 << 20;
 constexpr int64_t kKillNs = kMinute;                // how long a killed task may take to end
-constexpr int64_t kLookSoonNs = 20 * kMillisecond;  // first polling delay while waiting for an exit
+constexpr int64_t kFirstPollNs = 20 * kMillisecond;  // first polling delay while waiting for an exit
 
 struct Record {
     std::string task_id, task_name, remote_id;  // remote_id is empty until the task is submitted
@@ -159,7 +159,7 @@ void RemoteDriver::look_at(const TaskPtr& task) {
     } else if (!now) {
         std::lock_guard lock(table_->mutex);
         if (!task->unreachable)
-            log::warn(name(), "cannot look at a task",
+            log::warn(name(), "cannot poll a task",
                       {{"task", record.task_id}, {"error", now.error().message()}});
         task->unreachable = true;
         return;
@@ -173,7 +173,7 @@ void RemoteDriver::look_at(const TaskPtr& task) {
         record.error = now->exit.error;
         // Store the result before reporting it, so that it is the same after a crash.
         if (Status saved = save({.record = record}); !saved)
-            log::warn(name(), "cannot store a task's end",
+            log::warn(name(), "cannot store a task's exit result",
                       {{"task", record.task_id}, {"error", saved.error().message()}});
     }
     {
@@ -189,7 +189,7 @@ void RemoteDriver::look_at(const TaskPtr& task) {
 
 bool RemoteDriver::await_end(const TaskPtr& task, int64_t timeout_ns) {
     const int64_t deadline = mono_now() + timeout_ns;
-    for (Backoff backoff(kLookSoonNs, look_period_ns());;) {
+    for (Backoff backoff(kFirstPollNs, look_period_ns());;) {
         look_at(task);
         std::unique_lock lock(table_->mutex);
         const int64_t left = deadline - mono_now();
@@ -223,15 +223,15 @@ Result<StartedTask> RemoteDriver::start(const TaskConfig& config) {
     if (!again) DROVER_CHECK(save(*task));
     Record& record = task->record;
     if (record.remote_id.empty()) {
-        Result<std::string> there = again ? find(config.id) : task_not_found(config.id);
-        if (!there && there.error().code() == Code::NotFound) {
-            there = submit(config);
-            if (!there) ::unlink(record_file(config.id).c_str());
+        Result<std::string> remote = again ? find(config.id) : task_not_found(config.id);
+        if (!remote && remote.error().code() == Code::NotFound) {
+            remote = submit(config);
+            if (!remote) ::unlink(record_file(config.id).c_str());
         }
-        if (!there)
+        if (!remote)
             // if find() failed, the task may be running, so its record stays
-            return std::move(there).error();
-        record.remote_id = std::move(*there);
+            return std::move(remote).error();
+        record.remote_id = std::move(*remote);
         record.started_unix_ns = unix_now();
         if (Status saved = save(*task); !saved) {
             (void)signal(record.remote_id, "SIGKILL");
@@ -264,9 +264,9 @@ Status RemoteDriver::recover_task(const TaskHandle& handle) {
     DROVER_TRY(TaskPtr task, load(id));
     if (!task) return task_not_found(id);
     if (task->record.remote_id.empty()) {
-        auto there = find(id);
-        if (!there) return std::move(there).error();
-        task->record.remote_id = std::move(*there);
+        auto remote = find(id);
+        if (!remote) return std::move(remote).error();
+        task->record.remote_id = std::move(*remote);
         task->record.started_unix_ns = unix_now();
         DROVER_CHECK(save(*task));
     }
@@ -319,9 +319,9 @@ Status RemoteDriver::destroy_task(const std::string& task_id, Force force) {
         DROVER_TRY(task, load(task_id));
         if (!*task) return {};
         if ((*task)->record.remote_id.empty()) {
-            auto there = find(task_id);
-            if (!there && there.error().code() != Code::NotFound) return std::move(there).error();
-            (*task)->record.remote_id = there.value_or("");
+            auto remote = find(task_id);
+            if (!remote && remote.error().code() != Code::NotFound) return std::move(remote).error();
+            (*task)->record.remote_id = remote.value_or("");
         }
     }
     const std::string& remote_id = (*task)->record.remote_id;

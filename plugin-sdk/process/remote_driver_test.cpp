@@ -97,7 +97,7 @@ class RemoteDriverTest : public ::testing::Test {
     Queue queue_;
 };
 
-TEST_F(RemoteDriverTest, WhatACrashedPluginHandedOverIsFoundOnceTheQueueAnswers) {
+TEST_F(RemoteDriverTest, RecoversASubmittedTaskAfterACrashAndAnOutage) {
     QueueDriver killed(queue_, dir_ + "/a"), next(queue_, dir_ + "/b");
     killed.crashed = dir_ + "/b";
     ASSERT_TRUE(killed.start_task(config_));
@@ -111,18 +111,18 @@ TEST_F(RemoteDriverTest, WhatACrashedPluginHandedOverIsFoundOnceTheQueueAnswers)
     EXPECT_TRUE(queue_.jobs.empty());
 }
 
-TEST_F(RemoteDriverTest, WhatItsQueueRefusesLeavesNothing) {
+TEST_F(RemoteDriverTest, AFailedSubmissionLeavesNoRecord) {
     QueueDriver driver(queue_, dir_);
     reach(false);
     EXPECT_EQ(driver.start_task(config_).error().code(), Code::Unavailable);
     EXPECT_EQ(list_dir(dir_ + "/tasks").value(), std::vector<std::string>());
 }
 
-TEST_F(RemoteDriverTest, ATaskRunsUntilItsQueueTellsOfAnEnd) {
+TEST_F(RemoteDriverTest, ATaskRunsUntilTheQueueReportsItsExit) {
     QueueDriver driver(queue_, dir_);
     ASSERT_TRUE(driver.start_task(config_));
-    std::promise<ExitResult> told;
-    ASSERT_TRUE(driver.wait_task(config_.id, [&](const ExitResult& exit) { told.set_value(exit); }));
+    std::promise<ExitResult> reported;
+    ASSERT_TRUE(driver.wait_task(config_.id, [&](const ExitResult& exit) { reported.set_value(exit); }));
     reach(false);
     const auto refused = [this] {
         std::lock_guard lock(queue_.mutex);
@@ -135,7 +135,7 @@ TEST_F(RemoteDriverTest, ATaskRunsUntilItsQueueTellsOfAnEnd) {
         queue_.jobs.at(config_.id) = {.ended = true, .exit = {.exit_code = 3}};
         queue_.reachable = true;
     }
-    EXPECT_EQ(told.get_future().get().exit_code, 3);
+    EXPECT_EQ(reported.get_future().get().exit_code, 3);
     EXPECT_TRUE(driver.destroy_task(config_.id, Force::No));
 }
 

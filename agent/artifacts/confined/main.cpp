@@ -60,7 +60,7 @@ int main(int argc, char** argv) {
     if (runs) appear_as_nobody();
     if (::fchdir(kDirectory) != 0 ||
         !confine(kDirectory, unpacks ? Reads::OnlyItsDirectory : Reads::Everything))
-        return fail(std::string("cannot give up its rights: ") + std::strerror(errno));
+        return fail(std::string("cannot enter the sandbox: ") + std::strerror(errno));
     ::fcntl(kDirectory, F_SETFD, FD_CLOEXEC);
     if (unpacks) return unpack_archive(argv + 2);
     ::execvp(argv[2], argv + 2);

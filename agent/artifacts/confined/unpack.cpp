@@ -26,7 +26,7 @@ constexpr uint64_t kDirectoriesPerFile = 16;
 using Reader = std::unique_ptr<archive, decltype(&archive_read_free)>;
 using Writer = std::unique_ptr<archive, decltype(&archive_write_free)>;
 
-Error said_by(archive* by, std::string_view doing) {
+Error archive_failure(archive* by, std::string_view doing) {
     const char* const why = archive_error_string(by);
     return make_error(archive_errno(by) == ENOSPC ? Code::ResourceExhausted : Code::DataLoss, "{}: {}", doing,
                       why ? why : "it is damaged");
@@ -45,7 +45,7 @@ Status open_archive(archive* in, int fd, const std::string& format) {
         archive_read_support_format_empty(in);
     }
     if (archive_read_open_fd(in, fd, kBlockBytes) != ARCHIVE_OK)
-        return said_by(in, "not a " + format + " archive");
+        return archive_failure(in, "not a " + format + " archive");
     return {};
 }
 
@@ -100,9 +100,9 @@ Status prepare(archive_entry* entry, const Unpack& what) {
     return {};
 }
 
-class Amount {
+class UnpackBudget {
  public:
-    Amount(int archive, const Unpack& what) : what_(what) {
+    UnpackBudget(int archive, const Unpack& what) : what_(what) {
         struct stat st {};
         if (::fstat(archive, &st) == 0) packed_ = std::max<uint64_t>(1, static_cast<uint64_t>(st.st_size));
     }
@@ -119,8 +119,7 @@ class Amount {
     Status add_block(uint64_t offset, uint64_t size) {
         written_ += size;
         if (written_ > kAnyRatioBytes && written_ / packed_ > kRatioMax)
-            return make_error(Code::ResourceExhausted, "unpacked, it is more than {} times as large",
-                              kRatioMax);
+            return make_error(Code::ResourceExhausted, "the compression ratio exceeds {}", kRatioMax);
         return extend_to(offset + size);
     }
 
@@ -130,7 +129,7 @@ class Amount {
         length_ = std::max(length_, length);
         if (what_.bytes_max == 0) return {};
         if (length_ <= what_.bytes_max - earlier_lengths_ && written_ <= what_.bytes_max) return {};
-        return make_error(Code::ResourceExhausted, "unpacked, it has more than {} bytes", what_.bytes_max);
+        return make_error(Code::ResourceExhausted, "the unpacked size exceeds {} bytes", what_.bytes_max);
     }
     Status add_parents(std::string_view path) {
         if (what_.files_max == 0) return {};
@@ -150,16 +149,17 @@ class Amount {
     std::set<std::string> directories_;
 };
 
-Status copy_content(archive* in, archive* out, Amount& amount) {
+Status copy_content(archive* in, archive* out, UnpackBudget& budget) {
     const void* block = nullptr;
     size_t size = 0;
     int64_t offset = 0;
     for (;;) {
         const int got = archive_read_data_block(in, &block, &size, &offset);
         if (got == ARCHIVE_EOF) return {};
-        if (got < ARCHIVE_WARN) return said_by(in, "the archive ends early or is damaged");
-        DROVER_CHECK(amount.add_block(static_cast<uint64_t>(offset), size));
-        if (archive_write_data_block(out, block, size, offset) < ARCHIVE_WARN) return said_by(out, "write");
+        if (got < ARCHIVE_WARN) return archive_failure(in, "the archive ends early or is damaged");
+        DROVER_CHECK(budget.add_block(static_cast<uint64_t>(offset), size));
+        if (archive_write_data_block(out, block, size, offset) < ARCHIVE_WARN)
+            return archive_failure(out, "write");
     }
 }
 
@@ -174,21 +174,21 @@ Status unpack(int archive_fd, const Unpack& what) {
     archive_write_disk_set_options(
         out.get(), ARCHIVE_EXTRACT_PERM | ARCHIVE_EXTRACT_TIME | ARCHIVE_EXTRACT_SECURE_SYMLINKS |
                        ARCHIVE_EXTRACT_SECURE_NODOTDOT | ARCHIVE_EXTRACT_SECURE_NOABSOLUTEPATHS);
-    Amount amount(archive_fd, what);
+    UnpackBudget budget(archive_fd, what);
     for (archive_entry* entry = nullptr;;) {
         const int got = archive_read_next_header(in.get(), &entry);
         if (got == ARCHIVE_EOF) break;
         if (got < ARCHIVE_WARN)
-            return said_by(in.get(), "not a " + what.format + " archive, or a damaged one");
-        DROVER_CHECK(amount.add_file());
+            return archive_failure(in.get(), "not a " + what.format + " archive, or a damaged one");
+        DROVER_CHECK(budget.add_file());
         DROVER_CHECK(prepare(entry, what));
         const std::string doing = entry_name(archive_entry_pathname(entry));
-        DROVER_CHECK(amount.add_header(entry).context(doing));
-        if (archive_write_header(out.get(), entry) < ARCHIVE_WARN) return said_by(out.get(), doing);
-        DROVER_CHECK(copy_content(in.get(), out.get(), amount).context(doing));
-        if (archive_write_finish_entry(out.get()) < ARCHIVE_WARN) return said_by(out.get(), doing);
+        DROVER_CHECK(budget.add_header(entry).context(doing));
+        if (archive_write_header(out.get(), entry) < ARCHIVE_WARN) return archive_failure(out.get(), doing);
+        DROVER_CHECK(copy_content(in.get(), out.get(), budget).context(doing));
+        if (archive_write_finish_entry(out.get()) < ARCHIVE_WARN) return archive_failure(out.get(), doing);
     }
-    if (archive_write_close(out.get()) < ARCHIVE_WARN) return said_by(out.get(), "write");
+    if (archive_write_close(out.get()) < ARCHIVE_WARN) return archive_failure(out.get(), "write");
     return {};
 }
 

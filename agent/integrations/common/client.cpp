@@ -8,23 +8,25 @@
 namespace drover::agent {
 namespace {
 
-constexpr size_t kSaidBytesMax = 500;
+constexpr size_t kErrorBytesMax = 500;
 
-Error refusal(const IntegrationClient::Options& who, const http::Response& answer) {
-    const auto said = who.error_of ? who.error_of(answer.body) : answer.body;
-    const auto words = valid_utf8(std::string(trim(said).substr(0, kSaidBytesMax)));
-    return {classify_response(answer),
-            fmt::format("{} answers {}{}{}", who.name, answer.status, words.empty() ? "" : ": ", words),
-            Retry::Yes};
+Error error_from(const IntegrationClient::Options& service, const http::Response& response) {
+    const auto body = service.error_of ? service.error_of(response.body) : response.body;
+    const auto message = valid_utf8(std::string(trim(body).substr(0, kErrorBytesMax)));
+    return {
+        classify_response(response),
+        fmt::format("{} answers {}{}{}", service.name, response.status, message.empty() ? "" : ": ", message),
+        Retry::Yes};
 }
 
-void note(const IntegrationClient::Options& who, std::atomic<bool>& away,
-          const Result<http::Response>& answer) {
-    if (answer) {
-        if (away.exchange(false)) log::info(who.component, fmt::format("{} answers again", who.name));
-    } else if (answer.error().code() != Code::Cancelled && !away.exchange(true)) {
-        log::warn(who.component, fmt::format("{} does not answer; {}", who.name, who.while_away),
-                  {{"error", answer.error().message()}});
+void log_reachability(const IntegrationClient::Options& service, std::atomic<bool>& unreachable,
+                      const Result<http::Response>& response) {
+    if (response) {
+        if (unreachable.exchange(false))
+            log::info(service.component, fmt::format("{} answers again", service.name));
+    } else if (response.error().code() != Code::Cancelled && !unreachable.exchange(true)) {
+        log::warn(service.component, fmt::format("{} does not answer; {}", service.name, service.outage_note),
+                  {{"error", response.error().message()}});
     }
 }
 
@@ -51,7 +53,7 @@ void send_to(const std::string& origin, const std::shared_ptr<RedirectableCall>&
 
 }  // namespace
 
-bool is_refusal(Code code) {
+bool is_rejection(Code code) {
     return code == Code::InvalidArgument || code == Code::PermissionDenied || code == Code::Internal;
 }
 
@@ -60,26 +62,28 @@ IntegrationClient::IntegrationClient(Options options)
 
 void IntegrationClient::call(const Strand& strand, Request request,
                              std::function<void(Result<http::Response>)> done) const {
-    http::AsyncRequest asked{.request = {.method = std::move(request.method),
-                                         .url = {},
-                                         .headers = options_->headers,
-                                         .body = std::move(request.body),
-                                         .canceller = request.canceller.get()},
-                             .timeout_ns = options_->timeout_ns + request.wait_ns};
-    auto& headers = asked.request.headers;
+    http::AsyncRequest outgoing{.request = {.method = std::move(request.method),
+                                            .url = {},
+                                            .headers = options_->headers,
+                                            .body = std::move(request.body),
+                                            .canceller = request.canceller.get()},
+                                .timeout_ns = options_->timeout_ns + request.wait_ns};
+    auto& headers = outgoing.request.headers;
     headers.insert(headers.end(), request.headers.begin(), request.headers.end());
     if (const auto& token = request.token.empty() ? options_->token : request.token; !token.empty())
         headers.emplace_back(options_->token_header, token);
     // The canceller has to outlive the request.
-    auto finish = [done = std::move(done), who = options_, away = away_, was_away = away_->load(),
-                   canceller = request.canceller](Result<http::Response> answer) {
+    auto finish = [done = std::move(done), service = options_, unreachable = unreachable_,
+                   was_unreachable = unreachable_->load(),
+                   canceller = request.canceller](Result<http::Response> response) {
         // Ignore a request that began before the last outage started or ended: its result is outdated.
-        if (*away == was_away) note(*who, *away, answer);
-        if (answer && answer->status >= 300 && answer->status != 404) answer = refusal(*who, *answer);
-        done(std::move(answer));
+        if (*unreachable == was_unreachable) log_reachability(*service, *unreachable, response);
+        if (response && response->status >= 300 && response->status != 404)
+            response = error_from(*service, *response);
+        done(std::move(response));
     };
     send_to(options_->url,
-            std::make_shared<RedirectableCall>(RedirectableCall{strand, client_, std::move(asked),
+            std::make_shared<RedirectableCall>(RedirectableCall{strand, client_, std::move(outgoing),
                                                                 std::move(request.path), std::move(finish)}));
 }
 

@@ -20,7 +20,7 @@ class IntegrationClient {
     struct Options {
         std::string name;        // for errors and the log: "Consul"
         std::string component;   // log component
-        std::string while_away;  // appended to the log message about an outage
+        std::string outage_note;  // appended to the log message about an outage
         std::string url;         // without the path
         http::ClientOptions http = {};
         http::Headers headers = {};  // sent with every request
@@ -51,10 +51,10 @@ class IntegrationClient {
  private:
     const std::shared_ptr<const Options> options_;
     const http::Client client_;
-    const std::shared_ptr<std::atomic<bool>> away_ = std::make_shared<std::atomic<bool>>(false);
+    const std::shared_ptr<std::atomic<bool>> unreachable_ = std::make_shared<std::atomic<bool>>(false);
 };
 
 // Whether the server was reachable but rejected the request.
-bool is_refusal(Code code);
+bool is_rejection(Code code);
 
 }  // namespace drover::agent

@@ -26,22 +26,22 @@ class IntegrationFingerprinter : public std::enable_shared_from_this<Integration
     };
     // Called asynchronously whenever the attributes change.
     using Changed = std::function<void()>;
-    static std::shared_ptr<IntegrationFingerprinter> start(boost::asio::io_context& io, Probe question,
+    static std::shared_ptr<IntegrationFingerprinter> start(boost::asio::io_context& io, Probe probe,
                                                            Changed changed);
     Attributes attributes() const;  // thread-safe
 
  private:
-    IntegrationFingerprinter(boost::asio::io_context& io, Probe question, Changed changed);
-    void ask();
-    void answered(const Result<http::Response>& answer);
+    IntegrationFingerprinter(boost::asio::io_context& io, Probe probe, Changed changed);
+    void poll();
+    void on_response(const Result<http::Response>& response);
 
     const Strand strand_;
-    const Probe question_;
+    const Probe probe_;
     const Changed changed_;
     boost::asio::steady_timer timer_;
     mutable std::mutex mutex_;
-    Attributes known_;
-    bool told_ = false;  // an unusable response has been logged
+    Attributes attributes_;
+    bool warned_ = false;  // an unusable response has been logged
 };
 
 }  // namespace drover::agent

@@ -29,7 +29,7 @@ inline int64_t renewal_time(const client::Lease& lease) {
 }
 
 // Whether the lease is so close to its maximum TTL that further renewals are pointless.
-inline bool is_worn_out(const client::Lease& renewed, int64_t first_length) {
+inline bool is_near_max_ttl(const client::Lease& renewed, int64_t first_length) {
     // Vault counts whole seconds, and 0 here means "less than one", not "unlimited".
     return renewed.length() < std::min(first_length, std::max(first_length / 10, 3 * kSecond));
 }

@@ -55,7 +55,7 @@ void LeaseRenewer::renewed(const Key& key, const client::Lease& before, const Re
             return;  // replaced meanwhile
         // A lease that is revoked or near its maximum TTL counts as expired, so that the next start requests
         // a new one.
-        const bool usable = result && !is_worn_out(*result, found->second.first_length());
+        const bool usable = result && !is_near_max_ttl(*result, found->second.first_length());
         *found->second.mutable_lease() = usable ? *result : make_lease(before.since(), 1, false);
     };
     tokens_.secrets().change(owner_, [&](client::TaskSecrets& secrets) {

@@ -40,10 +40,10 @@ TEST(RequestPolicy, AStaleReadIsBoundedAndNeverGoesBack) {
     EXPECT_TRUE(is_too_stale(response, kMinute, 8));
 }
 
-TEST(Lease, ARenewalToZeroSecondsIsWornOut) {
-    EXPECT_TRUE(is_worn_out(make_lease(0, 0, true), 10 * kSecond));
-    EXPECT_FALSE(is_worn_out(make_lease(0, 2 * kSecond, true), 2 * kSecond));
-    EXPECT_FALSE(is_worn_out(make_lease(0, 0, true), 0));
+TEST(Lease, ARenewalToZeroSecondsHasReachedMaxTtl) {
+    EXPECT_TRUE(is_near_max_ttl(make_lease(0, 0, true), 10 * kSecond));
+    EXPECT_FALSE(is_near_max_ttl(make_lease(0, 2 * kSecond, true), 2 * kSecond));
+    EXPECT_FALSE(is_near_max_ttl(make_lease(0, 0, true), 0));
 }
 
 }  // namespace

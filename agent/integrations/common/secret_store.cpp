@@ -40,7 +40,7 @@ SecretStore::SecretStore(std::string root, std::string inside)
         if (text && secrets.ParseFromString(*text) && !secrets.alloc_id().empty())
             all_[{secrets.alloc_id(), secrets.task()}] = std::move(secrets);
         else
-            log::warn("client", "cannot read what a task had from Vault or Consul", {{"file", name}});
+            log::warn("client", "cannot read a task's stored credentials", {{"file", name}});
     }
     for (const auto& [owner, secrets] : all_)
         redactor_->set(owner.first, owner.second, values_to_redact(secrets));
@@ -86,7 +86,7 @@ void SecretStore::change(const Owner& owner, const std::function<void(client::Ta
         return;
     }
     if (auto written = write(owner); !written)
-        log::warn("client", "what a task has from Vault and Consul would be lost with this agent",
+        log::warn("client", "cannot store a task's credentials; an agent restart would lose them",
                   {{"alloc_id", owner.first}, {"task", owner.second}, {"error", written.error().message()}});
 }
 

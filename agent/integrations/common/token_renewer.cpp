@@ -12,28 +12,28 @@ constexpr int64_t kTimerMaxNs = 24 * kHour;  // recheck daily, in case the wall 
 
 }  // namespace
 
-TokenRenewer::TokenRenewer(Strand strand, Options plan, Callbacks told)
+TokenRenewer::TokenRenewer(Strand strand, Options options, Callbacks callbacks)
     : strand_(strand),
       way_back_(std::make_shared<WayBack>(strand)),
-      plan_(std::move(plan)),
-      told_(std::move(told)),
+      options_(std::move(options)),
+      callbacks_(std::move(callbacks)),
       timer_(strand) {}
 
 void TokenRenewer::begin() {
     cancel();
-    token_ = plan_.tokens->find(plan_.owner, plan_.use);
+    token_ = options_.tokens->find(options_.owner, options_.use);
     if (token_ && is_over(token_->lease(), unix_now())) token_.reset();
     if (!token_) return log_in();
-    keep(*token_);
-    told_.given(*token_);
+    store(*token_);
+    callbacks_.given(*token_);
 }
 
 void TokenRenewer::resume() {
     cancel();
     resumed_ = true;
-    token_ = plan_.tokens->find(plan_.owner, plan_.use);
+    token_ = options_.tokens->find(options_.owner, options_.use);
     if (!token_) return log_in();
-    keep(*token_);
+    store(*token_);
 }
 
 void TokenRenewer::cancel() {
@@ -41,13 +41,13 @@ void TokenRenewer::cancel() {
     ++serial_;
     timer_.cancel();
     backoff_.reset();
-    said_.clear();
+    last_error_.clear();
 }
 
 // Returns a callback that runs `then` on the strand, unless a newer request has started. It is safe to call
 // after the agent has shut down.
 template <class T>
-std::function<void(Result<T>)> TokenRenewer::back(void (TokenRenewer::*then)(Result<T>)) {
+std::function<void(Result<T>)> TokenRenewer::guarded(void (TokenRenewer::*then)(Result<T>)) {
     return [weak = weak_from_this(), way = way_back_, serial = ++serial_, then](Result<T> value) {
         way->run([weak, serial, then, value = std::move(value)] {
             const auto self = weak.lock();
@@ -57,65 +57,65 @@ std::function<void(Result<T>)> TokenRenewer::back(void (TokenRenewer::*then)(Res
 }
 
 void TokenRenewer::log_in() {
-    plan_.prove(back(&TokenRenewer::ask));
+    options_.prove(guarded(&TokenRenewer::send_login));
 }
 
-void TokenRenewer::ask(Result<std::string> identity) {
+void TokenRenewer::send_login(Result<std::string> identity) {
     if (!identity) return failed(identity.error());
-    const auto issuer = plan_.tokens->issuer(plan_.issuer);
+    const auto issuer = options_.tokens->issuer(options_.issuer);
     if (!issuer)
-        return failed(make_error(Code::FailedPrecondition, "the configuration of this agent names no {}",
-                                 plan_.issuer));
-    auto login = plan_.login;
+        return failed(
+            make_error(Code::FailedPrecondition, "{} is not configured on this agent", options_.issuer));
+    auto login = options_.login;
     login.identity = std::move(*identity);
     issuer->login(strand_, login,
-                  [weak = weak_from_this(), serial = ++serial_, tokens = plan_.tokens,
-                   owner = plan_.owner](Result<client::Token> token) {
+                  [weak = weak_from_this(), serial = ++serial_, tokens = options_.tokens,
+                   owner = options_.owner](Result<client::Token> token) {
                       const auto self = weak.lock();
-                      if (self && self->serial_ == serial) return self->answered(std::move(token));
+                      if (self && self->serial_ == serial) return self->logged_in(std::move(token));
                       if (token) tokens->revoke(owner, std::move(*token));  // the login was cancelled
                   });
 }
 
 void TokenRenewer::renew() {
-    const auto issuer = plan_.tokens->issuer(plan_.issuer);
+    const auto issuer = options_.tokens->issuer(options_.issuer);
     if (!issuer) return log_in();  // log_in() reports the missing issuer
-    issuer->renew(strand_, *token_, back(&TokenRenewer::renewed));
+    issuer->renew(strand_, *token_, guarded(&TokenRenewer::renewed));
 }
 
 void TokenRenewer::renewed(Result<client::Token> token) {
-    if (token && !is_worn_out(token->lease(), token->first_length())) return keep(std::move(*token));
+    if (token && !is_near_max_ttl(token->lease(), token->first_length())) return store(std::move(*token));
     // The token was revoked or has reached its maximum TTL.
     if (token || is_revoked(token.error().code())) return log_in();
     failed(token.error());
 }
 
-void TokenRenewer::answered(Result<client::Token> token) {
+void TokenRenewer::logged_in(Result<client::Token> token) {
     if (!token) return failed(token.error());
-    keep(*token);
-    told_.given(*token_);
+    store(*token);
+    callbacks_.given(*token_);
 }
 
-void TokenRenewer::keep(client::Token token) {
+void TokenRenewer::store(client::Token token) {
     token.clear_unattended();
-    plan_.tokens->put(plan_.owner, plan_.use, token);
+    options_.tokens->put(options_.owner, options_.use, token);
     token_ = std::move(token);
     backoff_.reset();
-    said_.clear();
-    if (plan_.may_expire || token_->lease().length() == 0) return;
+    last_error_.clear();
+    if (options_.may_expire || token_->lease().length() == 0) return;
     wait_until(renewal_time(token_->lease()),
                token_->lease().renewable() ? &TokenRenewer::renew : &TokenRenewer::log_in);
 }
 
 void TokenRenewer::failed(const Error& why) {
     const bool runs = token_ || resumed_;
-    if (!runs && !plan_.retry_rejected && !is_transient(why.code())) return told_.refused(why);
-    if (std::exchange(said_, why.message()) != why.message()) {
-        if (!runs) told_.waits(why.message());
-        log::warn("client", "no token for a task yet; trying again",
-                  {{"alloc_id", plan_.owner.first},
-                   {"task", plan_.owner.second},
-                   {"of", plan_.issuer},
+    if (!runs && !options_.retry_rejected && !is_transient(why.code())) return callbacks_.refused(why);
+    if (std::exchange(last_error_, why.message()) != why.message()) {
+        if (!runs) callbacks_.waits(why.message());
+        log::warn("client", "cannot obtain or renew a task's token; retrying",
+                  {{"alloc_id", options_.owner.first},
+                   {"task", options_.owner.second},
+                   {"of", options_.issuer},
                    {"error", why.message()}});
     }
     // The issuer decides whether a token has expired: the response to a renewal may have been lost.

@@ -35,7 +35,7 @@ class TokenRenewer : public std::enable_shared_from_this<TokenRenewer> {
             waits;                           // the first login is being retried; once per new reason
         std::function<void(Error)> refused;  // the first login failed for good; begin() starts over
     };
-    TokenRenewer(Strand strand, Options plan, Callbacks told);
+    TokenRenewer(Strand strand, Options options, Callbacks callbacks);
     ~TokenRenewer() { way_back_->close(); }
 
     // Reuses the task's stored token if it has not expired, and logs in otherwise.
@@ -46,26 +46,26 @@ class TokenRenewer : public std::enable_shared_from_this<TokenRenewer> {
 
  private:
     void log_in();
-    void ask(Result<std::string> identity);
+    void send_login(Result<std::string> identity);
     void renew();
     void renewed(Result<client::Token> token);
-    void answered(Result<client::Token> token);
+    void logged_in(Result<client::Token> token);
     void failed(const Error& why);
-    void keep(client::Token token);
+    void store(client::Token token);
     void wait_until(int64_t unix_ns, void (TokenRenewer::*then)());
     template <class T>
-    std::function<void(Result<T>)> back(void (TokenRenewer::*then)(Result<T>));
+    std::function<void(Result<T>)> guarded(void (TokenRenewer::*then)(Result<T>));
 
     const Strand strand_;
     const std::shared_ptr<WayBack> way_back_;
-    const Options plan_;
-    const Callbacks told_;
+    const Options options_;
+    const Callbacks callbacks_;
     boost::asio::steady_timer timer_;
     std::optional<client::Token> token_;
     uint64_t serial_ = 0;  // identifies the current request; older responses are dropped
     RetryBackoff backoff_;
     bool resumed_ = false;
-    std::string said_;  // avoids reporting the same error twice
+    std::string last_error_;  // avoids reporting the same error twice
 };
 
 }  // namespace drover::agent

@@ -20,26 +20,26 @@ class FakeIssuer final : public TokenIssuer {
         EXPECT_EQ(login.identity, "who it is");
         client::Token token;
         token.set_issuer("vault/default");
-        if (error.code() == Code::Unknown) good.insert(fmt::format("t-{}", ++count));
+        if (error.code() == Code::Unknown) valid.insert(fmt::format("t-{}", ++count));
         token.set_secret(fmt::format("t-{}", count));
         answer(strand, std::move(token), done);
     }
     void renew(const Strand& strand, const client::Token& token, Done done) const override {
         ++renewals;
-        if (!good.contains(token.secret()))
+        if (!valid.contains(token.secret()))
             return run_on(strand, [done] { done(make_error(Code::PermissionDenied, "permission denied")); });
         answer(strand, token, done);
     }
     void revoke(const Strand& strand, const client::Token& token,
                 std::function<void(Status)> done) const override {
-        if (error.code() == Code::Unknown) good.erase(token.secret());
+        if (error.code() == Code::Unknown) valid.erase(token.secret());
         run_on(strand,
                [done, status = error.code() == Code::Unknown ? Status() : Status(error)] { done(status); });
     }
 
     Error error;  // if set, every call fails with it
     int64_t lease_ns = kHour;
-    mutable std::set<std::string> good;
+    mutable std::set<std::string> valid;
     mutable int count = 0, renewals = 0;
 
  private:
@@ -54,7 +54,7 @@ class FakeIssuer final : public TokenIssuer {
     }
 };
 
-class TokenLifeTest : public testing::Test {
+class TokenRenewerTest : public testing::Test {
  protected:
     void SetUp() override {
         log::set_level(log::Level::Off);
@@ -62,15 +62,15 @@ class TokenLifeTest : public testing::Test {
         boot();
     }
     void TearDown() override {
-        life_.reset();
+        renewer_.reset();
         ASSERT_TRUE(unmount_below(dir_));
         ASSERT_TRUE(remove_tree(dir_));
     }
     // Simulates an agent restart.
     void boot() {
-        life_.reset();
+        renewer_.reset();
         tokens_ = std::make_shared<Tokens>(io_, dir_, Tokens::Issuers{{"vault/default", issuer_}});
-        life_ = std::make_shared<TokenRenewer>(
+        renewer_ = std::make_shared<TokenRenewer>(
             boost::asio::make_strand(io_),
             TokenRenewer::Options{
                 .tokens = tokens_,
@@ -79,10 +79,10 @@ class TokenLifeTest : public testing::Test {
                 .issuer = "vault/default",
                 .prove = [](const TokenRenewer::Identity& done) { done(std::string("who it is")); }},
             TokenRenewer::Callbacks{
-                .given = [this](const auto& token) { told_.push_back(token.secret()); },
-                .waits = [this](const auto& why) { told_.push_back("waits: " + why); },
-                .refused = [this](const Error& why) { told_.push_back("refused: " + why.message()); }});
-        life_->begin();
+                .given = [this](const auto& token) { events_.push_back(token.secret()); },
+                .waits = [this](const auto& why) { events_.push_back("waits: " + why); },
+                .refused = [this](const Error& why) { events_.push_back("refused: " + why.message()); }});
+        renewer_->begin();
     }
     template <class Condition>
     bool until(Condition condition) {
@@ -92,8 +92,8 @@ class TokenLifeTest : public testing::Test {
             return true;
         });
     }
-    bool heard(const std::vector<std::string>& all) {
-        return until([&] { return told_.size() >= all.size(); }) && told_ == all;
+    bool received(const std::vector<std::string>& all) {
+        return until([&] { return events_.size() >= all.size(); }) && events_ == all;
     }
 
     const std::string dir_ = fmt::format("/tmp/drover-tokens-test-{}", new_uuid());
@@ -101,15 +101,15 @@ class TokenLifeTest : public testing::Test {
     boost::asio::io_context io_;
     std::shared_ptr<FakeIssuer> issuer_ = std::make_shared<FakeIssuer>();
     std::shared_ptr<Tokens> tokens_;
-    std::shared_ptr<TokenRenewer> life_;
-    std::vector<std::string> told_;
+    std::shared_ptr<TokenRenewer> renewer_;
+    std::vector<std::string> events_;
 };
 
-TEST_F(TokenLifeTest, ATokenIsKeptGoodAndReplacedWhenItIsLost) {
-    ASSERT_TRUE(heard({"t-1"}));
+TEST_F(TokenRenewerTest, RenewsATokenAndReplacesARevokedOne) {
+    ASSERT_TRUE(received({"t-1"}));
     issuer_->lease_ns = 100 * kMillisecond;
     boot();  // the stored token is still valid
-    ASSERT_TRUE(heard({"t-1", "t-1"}));
+    ASSERT_TRUE(received({"t-1", "t-1"}));
     tokens_->put(owner_, "vault", [&] {
         auto token = *tokens_->find(owner_, "vault");
         token.mutable_lease()->set_length(100 * kMillisecond);
@@ -118,21 +118,21 @@ TEST_F(TokenLifeTest, ATokenIsKeptGoodAndReplacedWhenItIsLost) {
     boot();
     ASSERT_TRUE(until([&] { return issuer_->renewals >= 3; }));
     const int last = issuer_->count;
-    issuer_->good.clear();
-    ASSERT_TRUE(
-        until([&] { return issuer_->count > last && told_.back() == fmt::format("t-{}", issuer_->count); }));
+    issuer_->valid.clear();
+    ASSERT_TRUE(until(
+        [&] { return issuer_->count > last && events_.back() == fmt::format("t-{}", issuer_->count); }));
 }
 
-TEST_F(TokenLifeTest, WhoIsAwayIsWaitedForAndWhoRefusesIsNot) {
+TEST_F(TokenRenewerTest, RetriesAnOutageButNotARejection) {
     issuer_->error = make_error(Code::Unavailable, "sealed");
     boot();
-    ASSERT_TRUE(heard({"waits: sealed"}));
+    ASSERT_TRUE(received({"waits: sealed"}));
     issuer_->error = make_error(Code::InvalidArgument, "no such role");
-    ASSERT_TRUE(heard({"waits: sealed", "refused: no such role"}));
+    ASSERT_TRUE(received({"waits: sealed", "refused: no such role"}));
 }
 
-TEST_F(TokenLifeTest, CurrentAndReplacedTokensAreRedactedAfterARestart) {
-    ASSERT_TRUE(heard({"t-1"}));
+TEST_F(TokenRenewerTest, CurrentAndReplacedTokensAreRedactedAfterARestart) {
+    ASSERT_TRUE(received({"t-1"}));
     for (const auto* secret : {"first", "second"}) {
         client::Token token;
         token.set_secret(secret);
@@ -142,24 +142,24 @@ TEST_F(TokenLifeTest, CurrentAndReplacedTokensAreRedactedAfterARestart) {
               "[redacted] [redacted] third");
 }
 
-TEST_F(TokenLifeTest, WhatATaskHadIsGivenBackByWhicheverAgent) {
-    ASSERT_TRUE(heard({"t-1"}));
-    life_->cancel();
+TEST_F(TokenRenewerTest, RevocationSurvivesAnAgentRestart) {
+    ASSERT_TRUE(received({"t-1"}));
+    renewer_->cancel();
     issuer_->error = make_error(Code::Unavailable, "away");
     tokens_->end(owner_);
     EXPECT_FALSE(tokens_->find(owner_, "vault"));
     io_.poll();
-    EXPECT_EQ(issuer_->good.size(), 1U);
+    EXPECT_EQ(issuer_->valid.size(), 1U);
     issuer_->error = {};
     tokens_ = std::make_shared<Tokens>(io_, dir_, Tokens::Issuers{{"vault/default", issuer_}});
     tokens_->end_unknown([](const std::string&) { return true; });
-    EXPECT_TRUE(until([&] { return issuer_->good.empty(); }));
+    EXPECT_TRUE(until([&] { return issuer_->valid.empty(); }));
     EXPECT_TRUE(until([&] { return tokens_->secrets().all().empty(); }));
     EXPECT_TRUE(mounts_below(dir_)->empty());
 }
 
-TEST_F(TokenLifeTest, TheNextAgentRemovesWhatAKilledOneLeftHalfDone) {
-    ASSERT_TRUE(heard({"t-1"}));
+TEST_F(TokenRenewerTest, CleansUpAfterACrash) {
+    ASSERT_TRUE(received({"t-1"}));
     const auto folder = join_path(dir_, "tokens");
     const auto names = list_dir(folder).value();
     ASSERT_EQ(names.size(), 1U);
@@ -176,8 +176,8 @@ TEST_F(TokenLifeTest, TheNextAgentRemovesWhatAKilledOneLeftHalfDone) {
     EXPECT_TRUE(mounts_below(dir_)->empty());
 }
 
-TEST_F(TokenLifeTest, AReplacementIsPendingAndDropsOnlyTheLeasesOfThatToken) {
-    ASSERT_TRUE(heard({"t-1"}));
+TEST_F(TokenRenewerTest, AReplacementIsPendingAndDropsOnlyTheLeasesOfThatToken) {
+    ASSERT_TRUE(received({"t-1"}));
     tokens_->secrets().change(owner_, [](client::TaskSecrets& record) {
         (*record.mutable_held())["leased"].set_lease_id("db/1");
         (*record.mutable_held())["certificate"].set_text("pem");
@@ -196,12 +196,12 @@ TEST_F(TokenLifeTest, AReplacementIsPendingAndDropsOnlyTheLeasesOfThatToken) {
     EXPECT_FALSE(record.held().contains("leased"));
 }
 
-TEST_F(TokenLifeTest, ARunningTaskKeepsATokenThatTheIssuerStillAccepts) {
-    ASSERT_TRUE(heard({"t-1"}));
+TEST_F(TokenRenewerTest, ARunningTaskKeepsATokenThatTheIssuerStillAccepts) {
+    ASSERT_TRUE(received({"t-1"}));
     auto token = *tokens_->find(owner_, "vault");
     token.mutable_lease()->set_since(1);  // the last renewal was not stored
     tokens_->put(owner_, "vault", token);
-    life_->resume();
+    renewer_->resume();
     ASSERT_TRUE(until([&] { return tokens_->find(owner_, "vault")->lease().since() > 1; }));
     EXPECT_EQ(issuer_->count, 1);
 }

@@ -38,8 +38,8 @@ class Tokens : public std::enable_shared_from_this<Tokens> {
     void put(const Owner& owner, const std::string& use, client::Token token);
     // Calls `callback` on the strand whenever the token is replaced, until the returned handle is destroyed.
     std::shared_ptr<void> on_replaced(const Owner& owner, const std::string& use, const Strand& strand,
-                                      std::function<void()> told);
-    SecretStore& secrets() { return keep_; }
+                                      std::function<void()> callback);
+    SecretStore& secrets() { return store_; }
 
     // Starts renewing the tokens and secrets of `owner` that are marked as unattended.
     void renew_unattended(const Owner& owner);
@@ -60,31 +60,31 @@ class Tokens : public std::enable_shared_from_this<Tokens> {
     void end_all(int64_t timeout_ns);
 
  private:
-    struct Over {
+    struct Revocation {
         Owner owner;
         client::Token token;
     };
-    void look_soon();
-    void look();
+    void schedule_revocations();
+    void start_revocations();
     void next();
-    void gave(const Over& one, const Status& done);
-    std::vector<Over> all_over() const;
+    void on_revoked(const Revocation& one, const Status& done);
+    std::vector<Revocation> pending_revocations() const;
 
     const Strand strand_;
     const Issuers issuers_;
-    SecretStore keep_;
+    SecretStore store_;
     std::map<Owner, std::shared_ptr<LeaseRenewer>> renewers_;  // accessed only on the strand
 
     mutable std::mutex mutex_;
     struct Listener {
         Strand strand;
-        std::function<void()> told;
+        std::function<void()> callback;
     };
     std::multimap<std::pair<Owner, std::string>, std::weak_ptr<Listener>> listeners_;
 
     // State of the current revocation pass.
-    std::vector<Over> left_;
-    bool looking_ = false, again_ = false, failed_ = false;
+    std::vector<Revocation> left_;
+    bool revoking_ = false, again_ = false, failed_ = false;
     RetryBackoff backoff_;
     boost::asio::steady_timer timer_;
     std::vector<std::shared_ptr<std::promise<void>>> waiting_;

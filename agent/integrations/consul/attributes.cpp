@@ -31,10 +31,10 @@ std::string consul_attribute(const std::string& cluster, const std::string& name
 Result<std::map<std::string, std::string>> consul_attributes(const std::string& text,
                                                              const std::string& cluster) {
     consul::AgentSelf self;
-    DROVER_CHECK(model::json::decode(text, self).context("what Consul says of itself"));
+    DROVER_CHECK(model::json::decode(text, self).context("decode Consul's /v1/agent/self"));
     const auto& config = self.config();
     if (config.version().empty())
-        return make_error(Code::FailedPrecondition, "what answers at Consul's address tells no version");
+        return make_error(Code::FailedPrecondition, "the server at Consul's address reports no version");
     std::map<std::string, std::string> out{
         {"unique." + consul_attribute(cluster, "name"), config.node_name()}};
     const auto set = [&](const char* name, const std::string& value) {

@@ -18,8 +18,8 @@ namespace {
 
 constexpr std::string_view kUnixScheme = "unix://";
 constexpr int64_t kTimeoutNs = 5 * kSecond;
-constexpr int64_t kArrivalNs = 5 * kSecond;
-constexpr auto kArrivalPause = std::chrono::milliseconds(100);
+constexpr int64_t kReplicationTimeoutNs = 5 * kSecond;
+constexpr auto kReplicationPoll = std::chrono::milliseconds(100);
 constexpr const char* kDefaultMethod = "nomad-workloads";
 
 // Falls back to the Consul CLI's environment variables, so that tokens need not be in a file.
@@ -51,7 +51,7 @@ Result<std::shared_ptr<const ConsulClient>> ConsulClient::create(const agentconf
         cluster == "default" ? "" : "_" + cluster;  // other clusters must not get the default token
     Options options{.name = cluster == "default" ? "Consul" : fmt::format("Consul {:?}", cluster),
                     .component = "client.consul",
-                    .while_away = "tasks go on, and it will be told of their services when it does",
+                    .outage_note = "tasks keep running, and their services are synced when it returns",
                     .url = {},
                     .token_header = "X-Consul-Token",
                     .token = or_environment(block.token(), "CONSUL_HTTP_TOKEN" + suffix),
@@ -82,22 +82,23 @@ Result<std::shared_ptr<const ConsulClient>> ConsulClient::create(const agentconf
 namespace {
 
 // Polls until a new token has replicated to the local Consul agent. Its handlers keep it alive.
-class Arrival : public std::enable_shared_from_this<Arrival> {
+class TokenReplicationWait : public std::enable_shared_from_this<TokenReplicationWait> {
  public:
-    Arrival(const ConsulClient& consul, const Strand& strand, client::Token token, TokenIssuer::Done done)
+    TokenReplicationWait(const ConsulClient& consul, const Strand& strand, client::Token token,
+                         TokenIssuer::Done done)
         : consul_(consul),
           strand_(strand),
           token_(std::move(token)),
           done_(std::move(done)),
           timer_(strand) {}
-    void look() {
+    void poll() {
         consul_.call(strand_, {.path = "/v1/acl/token/self", .token = token_.secret()},
-                     [self = shared_from_this()](const Result<http::Response>& answer) {
-                         const bool here = answer && answer->status == 200;
+                     [self = shared_from_this()](const Result<http::Response>& response) {
+                         const bool here = response && response->status == 200;
                          if (here || mono_now() > self->until_) return self->done_(self->token_);
-                         self->timer_.expires_after(kArrivalPause);
+                         self->timer_.expires_after(kReplicationPoll);
                          self->timer_.async_wait([self](const boost::system::error_code& aborted) {
-                             if (!aborted) self->look();
+                             if (!aborted) self->poll();
                          });
                      });
     }
@@ -108,7 +109,7 @@ class Arrival : public std::enable_shared_from_this<Arrival> {
     const client::Token token_;
     const TokenIssuer::Done done_;
     boost::asio::steady_timer timer_;
-    const int64_t until_ = mono_now() + kArrivalNs;
+    const int64_t until_ = mono_now() + kReplicationTimeoutNs;
 };
 
 }  // namespace
@@ -119,21 +120,21 @@ void ConsulClient::login(const Strand& strand, const Login& login, Done done) co
     body.set_bearer_token(login.identity);
     (*body.mutable_meta())["requested_by"] = login.purpose;
     call(strand, {.method = "POST", .path = "/v1/acl/login", .body = model::json::encode(body)},
-         [this, strand, done = std::move(done)](const Result<http::Response>& answer) {
-             if (!answer) return done(answer.error());
-             consul::Token said;
-             if (auto read = model::json::decode(answer->body, said); !read)
+         [this, strand, done = std::move(done)](const Result<http::Response>& response) {
+             if (!response) return done(response.error());
+             consul::Token parsed;
+             if (auto read = model::json::decode(response->body, parsed); !read)
                  return done(std::move(read).error());
-             if (said.secret_id().empty())
-                 return done(
-                     make_error(Code::InvalidArgument, "Consul answers {} and no token", answer->status));
+             if (parsed.secret_id().empty())
+                 return done(make_error(Code::InvalidArgument, "Consul returned {} without a token",
+                                        response->status));
              client::Token token;
              token.set_issuer(issuer());
-             token.set_secret(said.secret_id());
+             token.set_secret(parsed.secret_id());
              auto& lease = *token.mutable_lease();
              lease.set_since(unix_now());
-             if (said.expiration_time() > 0) lease.set_length(said.expiration_time() - lease.since());
-             std::make_shared<Arrival>(*this, strand, std::move(token), done)->look();
+             if (parsed.expiration_time() > 0) lease.set_length(parsed.expiration_time() - lease.since());
+             std::make_shared<TokenReplicationWait>(*this, strand, std::move(token), done)->poll();
          });
 }
 
@@ -146,16 +147,16 @@ void ConsulClient::renew(const Strand& strand, const client::Token&, Done done) 
 void ConsulClient::revoke(const Strand& strand, const client::Token& token,
                           std::function<void(Status)> done) const {
     call(strand, {.method = "POST", .path = "/v1/acl/logout", .token = token.secret()},
-         [done = std::move(done)](const Result<http::Response>& answer) {
+         [done = std::move(done)](const Result<http::Response>& response) {
              // PermissionDenied means that the token is already invalid.
-             const bool gone = answer || answer.error().code() == Code::PermissionDenied;
-             done(gone ? Status() : Status(answer.error()));
+             const bool gone = response || response.error().code() == Code::PermissionDenied;
+             done(gone ? Status() : Status(response.error()));
          });
 }
 
 namespace {
 
-std::string or_usual(const std::string& method) {
+std::string method_or_default(const std::string& method) {
     return method.empty() ? kDefaultMethod : method;
 }
 
@@ -167,8 +168,8 @@ ConsulClient::ConsulClient(const Options& options, const agentconfig::Consul& bl
       cluster_(std::move(cluster)),
       address_(options.http.unix_socket.empty() ? options.url
                                                 : std::string(kUnixScheme) + options.http.unix_socket),
-      task_method_(or_usual(block.task_auth_method())),
-      service_method_(block.has_service_identity() ? or_usual(block.service_auth_method()) : ""),
+      task_method_(method_or_default(block.task_auth_method())),
+      service_method_(block.has_service_identity() ? method_or_default(block.service_auth_method()) : ""),
       has_logins_(block.has_task_identity()) {}
 
 std::shared_ptr<const ConsulClient> find_consul(const ConsulClient::All& all, const std::string& cluster) {

@@ -29,7 +29,7 @@ std::string ask(const agentconfig::Consul& block, const std::string& path) {
     return out;
 }
 
-TEST(ConsulClient, SaysWhoItIsAndPassesOnWhatConsulSays) {
+TEST(ConsulClient, SendsCredentialsAndReturnsConsulErrors) {
     std::string request;
     Server server([&](Peer& peer) {
         request = peer.read_request();
@@ -80,7 +80,7 @@ TEST(ConsulAttributes, HaveNomadsNames) {
     EXPECT_FALSE(consul_attributes("<html>"));
 }
 
-TEST(ConsulAttributes, OfAMeshInAnotherCluster) {
+TEST(ConsulAttributes, IncludeMeshSettingsOfANamedCluster) {
     auto known = *consul_attributes(
         R"({"Config": {"Version": "1.22.0", "NodeName": "n1"},
             "xDS": {"SupportedProxies": {"envoy": ["1.35.3", "1.34.7"]}},

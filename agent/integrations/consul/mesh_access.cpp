@@ -18,7 +18,7 @@ namespace {
 constexpr int64_t kBootstrapNs = 20 * kSecond;
 constexpr size_t kPemBytesMax = 1 << 20;
 
-bool speaks_tls(const ConsulClient& consul) {
+bool uses_tls(const ConsulClient& consul) {
     return consul.address().starts_with("https://");
 }
 
@@ -27,12 +27,12 @@ std::string attribute_of(const ConsulClient& consul, const model::Node& node, co
     return found == node.attributes().end() ? "" : found->second;
 }
 
-const std::string& grpc_authority(const ConsulClient& consul) {
+const std::string& grpc_ca_file(const ConsulClient& consul) {
     return consul.block().grpc_ca_file().empty() ? consul.block().ca_file() : consul.block().grpc_ca_file();
 }
 
 // Prefers Consul's gRPC TLS port if a CA is configured to verify it.
-bool grpc_speaks_tls(const ConsulClient& consul, const model::Node& node) {
+bool grpc_uses_tls(const ConsulClient& consul, const model::Node& node) {
     const auto& block = consul.block();
     if (!block.grpc_ca_file().empty() || block.grpc_address().starts_with("https://")) return true;
     return block.grpc_address().empty() && !block.ca_file().empty() &&
@@ -60,14 +60,14 @@ std::string consul_grpc_target(const ConsulClient& consul, const model::Node& no
         if (configured.starts_with(scheme)) return configured.substr(scheme.size());
     if (!configured.empty()) return configured;
     const auto url = http::parse_url(consul.address());
-    const auto port = attribute_of(consul, node, grpc_speaks_tls(consul, node) ? "grpc_tls" : "grpc");
+    const auto port = attribute_of(consul, node, grpc_uses_tls(consul, node) ? "grpc_tls" : "grpc");
     return join_host_port(url ? url->host : "127.0.0.1", parse_int(port).value_or(8502));
 }
 
 Result<MeshAccess> envoy_bootstrap(const ConsulClient& consul, const model::Node& node,
                                    const EnvoyStart& start) {
     DROVER_TRY(const auto program, find_consul_program());
-    const bool tls = grpc_speaks_tls(consul, node);
+    const bool tls = grpc_uses_tls(consul, node);
     const char* scheme = start.grpc.starts_with("unix://") ? "" : tls ? "https://" : "http://";
     std::vector<std::string> command{program,
                                      "connect",
@@ -89,7 +89,7 @@ Result<MeshAccess> envoy_bootstrap(const ConsulClient& consul, const model::Node
              {"CONSUL_CACERT", block.ca_file()},
              {"CONSUL_CLIENT_CERT", block.cert_file()},
              {"CONSUL_CLIENT_KEY", block.key_file()},
-             {"CONSUL_GRPC_CACERT", tls ? grpc_authority(consul) : ""}})
+             {"CONSUL_GRPC_CACERT", tls ? grpc_ca_file(consul) : ""}})
         if (!value.empty()) environment.push_back(fmt::format("{}={}", name, value));
     DROVER_TRY(auto ran, run_command(command, {.timeout_ns = kBootstrapNs, .environment = &environment}));
     if (ran.exit_code == 0)
@@ -105,7 +105,7 @@ Result<MeshAccess> envoy_bootstrap(const ConsulClient& consul, const model::Node
 Result<MeshAccess> native_access(const ConsulClient& consul, const std::string& target,
                                  const std::string& secrets) {
     MeshAccess out{.env = {{"CONSUL_HTTP_ADDR", target}}, .files = {}};
-    if (!speaks_tls(consul)) return out;
+    if (!uses_tls(consul)) return out;
     const auto& block = consul.block();
     out.env["CONSUL_HTTP_SSL"] = "true";
     out.env["CONSUL_TLS_SERVER_NAME"] = http::parse_url(consul.address())->host;

@@ -23,9 +23,9 @@ constexpr size_t kRelayedMax = 200;  // per task; equals Consul's connection lim
 constexpr auto kAcceptPause = std::chrono::seconds(1);
 
 // One connection. Its handlers keep it alive.
-class Relayed : public std::enable_shared_from_this<Relayed> {
+class RelayedConnection : public std::enable_shared_from_this<RelayedConnection> {
  public:
-    Relayed(const Strand& strand, AnyStream::socket task)
+    RelayedConnection(const Strand& strand, AnyStream::socket task)
         : resolver_(strand), task_(std::move(task)), consul_(strand) {}
 
     void dial(const std::string& target) {
@@ -101,7 +101,7 @@ class ConsulRelay : public std::enable_shared_from_this<ConsulRelay> {
         }
         std::erase_if(open_, [](const auto& weak) { return weak.expired(); });
         if (open_.size() < kRelayedMax) {
-            const auto one = std::make_shared<Relayed>(strand_, std::move(task));
+            const auto one = std::make_shared<RelayedConnection>(strand_, std::move(task));
             open_.push_back(one);
             one->dial(target_());
         }
@@ -112,7 +112,7 @@ class ConsulRelay : public std::enable_shared_from_this<ConsulRelay> {
     LocalStream::acceptor acceptor_;
     boost::asio::steady_timer pause_;
     const std::function<std::string()> target_;
-    std::vector<std::weak_ptr<Relayed>> open_;
+    std::vector<std::weak_ptr<RelayedConnection>> open_;
 };
 
 }  // namespace

@@ -19,11 +19,11 @@ constexpr const char* kDefaultAddress = "https://vault.service.consul:8200";
 constexpr const char* kDefaultMethod = "jwt-nomad";
 
 // Joins the messages of {"errors": [...]} into one line.
-std::string said_errors(const std::string& body) {
-    vault::Answer said;
-    if (!model::json::decode(body, said)) return body;
-    return replace_all(replace_all(join({said.errors().begin(), said.errors().end()}, "; "), "\n", " "), "\t",
-                       "");
+std::string error_messages(const std::string& body) {
+    vault::Answer parsed;
+    if (!model::json::decode(body, parsed)) return body;
+    return replace_all(replace_all(join({parsed.errors().begin(), parsed.errors().end()}, "; "), "\n", " "),
+                       "\t", "");
 }
 
 // Retryable, because a proxy in front of Vault may have sent the response.
@@ -40,11 +40,11 @@ Result<IntegrationClient::Options> options_of(const agentconfig::Vault& block) {
     const auto shown = name == kDefaultCluster ? "Vault" : fmt::format("Vault {:?}", name);
     IntegrationClient::Options options{.name = shown,
                                        .component = "client.vault",
-                                       .while_away = "tasks that need it wait, those that run go on",
+                                       .outage_note = "new tasks that need it wait, running tasks continue",
                                        .url = {},
                                        .token_header = "X-Vault-Token",
                                        .timeout_ns = kTimeoutNs,
-                                       .error_of = said_errors};
+                                       .error_of = error_messages};
     options.headers.emplace_back("X-Vault-Request", "true");
     options.http.tls = {.ca_file = block.ca_file(),
                         .ca_dir = block.ca_path(),
@@ -68,35 +68,37 @@ Result<VaultClient::All> VaultClient::create(const agentconfig::AgentConfig& con
         if (!block.enabled()) continue;
         DROVER_TRY(auto options, options_of(block));
         const auto& method = block.jwt_auth_backend_path();
-        Own own{.name = cluster_of(block),
-                .login_path = fmt::format("/v1/auth/{}/login",
-                                          http::escape_path(method.empty() ? kDefaultMethod : method)),
-                .role = block.create_from_role(),
-                .space = block.namespace_()};
-        const auto name = own.name;
-        all[name] = std::shared_ptr<const VaultClient>(new VaultClient(std::move(options), std::move(own)));
+        LoginConfig login_config{
+            .name = cluster_of(block),
+            .login_path =
+                fmt::format("/v1/auth/{}/login", http::escape_path(method.empty() ? kDefaultMethod : method)),
+            .role = block.create_from_role(),
+            .space = block.namespace_()};
+        const auto name = login_config.name;
+        all[name] =
+            std::shared_ptr<const VaultClient>(new VaultClient(std::move(options), std::move(login_config)));
     }
     return all;
 }
 
-http::Headers VaultClient::in_space(const std::string& space) {
+http::Headers VaultClient::namespace_header(const std::string& space) {
     if (space.empty()) return {};
     return {{"X-Vault-Namespace", space}};
 }
 
-void VaultClient::ask_token(const Strand& strand, Request request, client::Token known, Done done) const {
-    request.headers = in_space(known.space());
+void VaultClient::request_token(const Strand& strand, Request request, client::Token known, Done done) const {
+    request.headers = namespace_header(known.space());
     call(strand, std::move(request),
-         [known = std::move(known), done = std::move(done)](const Result<http::Response>& answer) mutable {
-             if (!answer) return done(answer.error());
-             vault::Answer said;
-             if (auto read = model::json::decode(answer->body, said); !read)
+         [known = std::move(known), done = std::move(done)](const Result<http::Response>& response) mutable {
+             if (!response) return done(response.error());
+             vault::Answer parsed;
+             if (auto read = model::json::decode(response->body, parsed); !read)
                  return done(malformed(read.error()));
-             const auto& auth = said.auth();
+             const auto& auth = parsed.auth();
              if (auth.client_token().empty())
-                 return done(make_error(Code::InvalidArgument, "Vault answers {} and no token{}{}",
-                                        answer->status, said.errors().empty() ? "" : ": ",
-                                        said_errors(answer->body)));
+                 return done(make_error(Code::InvalidArgument, "Vault returned {} without a token{}{}",
+                                        response->status, parsed.errors().empty() ? "" : ": ",
+                                        error_messages(response->body)));
              known.set_secret(auth.client_token());
              auto& lease = *known.mutable_lease();
              lease.set_since(unix_now());
@@ -109,19 +111,21 @@ void VaultClient::ask_token(const Strand& strand, Request request, client::Token
 
 void VaultClient::login(const Strand& strand, const Login& login, Done done) const {
     vault::Login body;
-    body.set_role(login.role.empty() ? own_.role : login.role);
+    body.set_role(login.role.empty() ? login_config_.role : login.role);
     body.set_jwt(login.identity);
     client::Token token;
-    token.set_issuer("vault/" + own_.name);
-    token.set_space(login.space.empty() ? own_.space : login.space);
-    ask_token(strand, {.method = "POST", .path = own_.login_path, .body = model::json::encode(body)},
-              std::move(token), std::move(done));
+    token.set_issuer("vault/" + login_config_.name);
+    token.set_space(login.space.empty() ? login_config_.space : login.space);
+    request_token(strand,
+                  {.method = "POST", .path = login_config_.login_path, .body = model::json::encode(body)},
+                  std::move(token), std::move(done));
 }
 
 void VaultClient::renew(const Strand& strand, const client::Token& token, Done done) const {
-    ask_token(strand,
-              {.method = "POST", .path = "/v1/auth/token/renew-self", .body = "{}", .token = token.secret()},
-              token, std::move(done));
+    request_token(
+        strand,
+        {.method = "POST", .path = "/v1/auth/token/renew-self", .body = "{}", .token = token.secret()}, token,
+        std::move(done));
 }
 
 void VaultClient::renew_secret(const Strand& strand, const client::Token& token,
@@ -141,7 +145,7 @@ void VaultClient::renew_secret(const Strand& strand, const client::Token& token,
           .path = "/v1/sys/leases/renew",
           .body = model::json::encode(body),
           .token = token.secret(),
-          .headers = in_space(token.space())},
+          .headers = namespace_header(token.space())},
          [done = std::move(done)](const Result<http::Response>& response) {
              if (!response) return done(response.error());
              vault::Answer renewed;
@@ -158,26 +162,26 @@ void VaultClient::revoke(const Strand& strand, const client::Token& token,
           .path = "/v1/auth/token/revoke-self",
           .body = "{}",
           .token = token.secret(),
-          .headers = in_space(token.space())},
-         [done = std::move(done)](const Result<http::Response>& answer) {
+          .headers = namespace_header(token.space())},
+         [done = std::move(done)](const Result<http::Response>& response) {
              // PermissionDenied means that the token is already invalid.
-             const bool gone = answer || answer.error().code() == Code::PermissionDenied;
-             done(gone ? Status() : Status(answer.error()));
+             const bool gone = response || response.error().code() == Code::PermissionDenied;
+             done(gone ? Status() : Status(response.error()));
          });
 }
 
 Result<std::map<std::string, std::string>> vault_attributes(const std::string& cluster,
                                                             const std::string& text) {
-    vault::SealStatus said;
-    DROVER_CHECK(model::json::decode(text, said).context("what Vault says of itself"));
-    if (said.version().empty())
-        return make_error(Code::FailedPrecondition, "what answers at Vault's address tells no version");
-    if (said.sealed() || !said.initialized()) return make_error(Code::Unavailable, "Vault is sealed");
+    vault::SealStatus parsed;
+    DROVER_CHECK(model::json::decode(text, parsed).context("decode Vault's seal status"));
+    if (parsed.version().empty())
+        return make_error(Code::FailedPrecondition, "the server at Vault's address reports no version");
+    if (parsed.sealed() || !parsed.initialized()) return make_error(Code::Unavailable, "Vault is sealed");
     const std::string prefix = cluster == kDefaultCluster ? "vault." : fmt::format("vault.{}.", cluster);
     std::map<std::string, std::string> out{{prefix + "accessible", "true"},
-                                           {prefix + "version", said.version()},
-                                           {prefix + "cluster_id", said.cluster_id()},
-                                           {prefix + "cluster_name", said.cluster_name()}};
+                                           {prefix + "version", parsed.version()},
+                                           {prefix + "cluster_id", parsed.cluster_id()},
+                                           {prefix + "cluster_name", parsed.cluster_name()}};
     std::erase_if(out, [](const auto& entry) { return entry.second.empty(); });
     return out;
 }

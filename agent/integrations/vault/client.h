@@ -30,22 +30,23 @@ class VaultClient final : public IntegrationClient, public TokenIssuer {
                 std::function<void(Status)> done) const override;
 
     // Returns the X-Vault-Namespace header, or none for the root namespace.
-    static http::Headers in_space(const std::string& space);
+    static http::Headers namespace_header(const std::string& space);
 
  private:
-    struct Own {
+    struct LoginConfig {
         std::string name;         // cluster name
         std::string login_path;   // "/v1/auth/jwt-nomad/login"
         std::string role, space;  // default role and Vault namespace
     };
-    VaultClient(Options options, Own own) : IntegrationClient(std::move(options)), own_(std::move(own)) {}
-    void ask_token(const Strand& strand, Request request, client::Token known, Done done) const;
+    VaultClient(Options options, LoginConfig login_config)
+        : IntegrationClient(std::move(options)), login_config_(std::move(login_config)) {}
+    void request_token(const Strand& strand, Request request, client::Token known, Done done) const;
 
-    const Own own_;
+    const LoginConfig login_config_;
 };
 
 // Derives node attributes from the response of /v1/sys/seal-status. Their names match Nomad's.
 Result<std::map<std::string, std::string>> vault_attributes(const std::string& cluster,
-                                                            const std::string& said);
+                                                            const std::string& parsed);
 
 }  // namespace drover::agent

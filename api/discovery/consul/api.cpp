@@ -32,12 +32,12 @@ struct Query {
     const Self& self;
     const Catalog& catalog;
     const api::Request& request;
-    std::string of;  // the last path segment: a service, node or state
+    std::string subject;  // the last path segment: a service, node or state
     std::string ns;
     std::string datacenter;
     std::vector<std::pair<std::string, std::string>> node_meta;
 
-    bool takes(const Node& node) const {
+    bool matches(const Node& node) const {
         return (datacenter.empty() || node.datacenter == datacenter) &&
                std::all_of(node_meta.begin(), node_meta.end(), [&](const auto& wanted) {
                    const auto found = node.meta.find(wanted.first);
@@ -47,7 +47,7 @@ struct Query {
     // Returns the matching instances of the requested service.
     std::vector<const Instance*> instances() const {
         std::vector<const Instance*> out;
-        const auto* service = catalog.find(ns, of);
+        const auto* service = catalog.find(ns, subject);
         if (service == nullptr) return out;
         const auto tags = request.params("tag");
         for (const auto& instance : service->instances) {
@@ -57,7 +57,7 @@ struct Query {
                            return to_lower(one) == to_lower(tag);
                        });
             });
-            if (tagged && takes(*instance.node)) out.push_back(&instance);
+            if (tagged && matches(*instance.node)) out.push_back(&instance);
         }
         return out;
     }
@@ -71,7 +71,7 @@ struct Query {
     // Finds the requested node by name or ID, or returns null.
     const Node* node() const {
         for (const auto& [name, node] : catalog.nodes())
-            if ((name == to_lower(of) || node->id == of) && takes(*node)) return node.get();
+            if ((name == to_lower(subject) || node->id == subject) && matches(*node)) return node.get();
         return nullptr;
     }
 };
@@ -110,7 +110,7 @@ std::string json_texts(const std::set<std::string>& texts) {
 Body catalog_nodes(const Query& query) {
     std::vector<consul::Node> nodes;
     for (const auto& [name, node] : query.catalog.nodes())
-        if (query.takes(*node)) nodes.push_back(view_node(*node));
+        if (query.matches(*node)) nodes.push_back(view_node(*node));
     return list(query, std::move(nodes));
 }
 
@@ -119,7 +119,7 @@ Body catalog_services(const Query& query) {
     std::vector<consul::CatalogService> services;
     for (const auto& [name, service] : query.catalog.services(query.ns))
         for (const auto& instance : service.instances)
-            if (query.takes(*instance.node)) services.push_back(view_catalogue_service(instance));
+            if (query.matches(*instance.node)) services.push_back(view_catalog_service(instance));
     DROVER_TRY(const auto taken, filtered(query, std::move(services)));
     std::map<std::string, std::set<std::string>> names;
     for (const auto& service : taken)
@@ -135,7 +135,7 @@ Body catalog_services(const Query& query) {
 
 Body catalog_service(const Query& query) {
     std::vector<consul::CatalogService> services;
-    for (const auto* instance : query.instances()) services.push_back(view_catalogue_service(*instance));
+    for (const auto* instance : query.instances()) services.push_back(view_catalog_service(*instance));
     return list(query, std::move(services));
 }
 
@@ -195,17 +195,18 @@ Body health_node(const Query& query) {
 }
 
 Body health_state(const Query& query) {
-    if (query.of != "any" && query.of != model::kServicePassing && query.of != model::kServiceWarning &&
-        query.of != model::kServiceCritical)
+    if (query.subject != "any" && query.subject != model::kServicePassing &&
+        query.subject != model::kServiceWarning && query.subject != model::kServiceCritical)
         return make_error(Code::InvalidArgument,
-                          "state \"{}\": any, passing, warning or critical is expected", query.of);
+                          "state \"{}\": any, passing, warning or critical is expected", query.subject);
     std::vector<consul::Check> checks;
     for (const auto& [name, node] : query.catalog.nodes())
-        if (query.takes(*node)) checks.push_back(view_node_check(*node));
+        if (query.matches(*node)) checks.push_back(view_node_check(*node));
     for (const auto& [name, service] : query.catalog.services(query.ns))
         for (const auto& instance : service.instances)
-            if (query.takes(*instance.node)) append(checks, view_checks(instance));
-    std::erase_if(checks, [&](const auto& check) { return query.of != "any" && check.status() != query.of; });
+            if (query.matches(*instance.node)) append(checks, view_checks(instance));
+    std::erase_if(
+        checks, [&](const auto& check) { return query.subject != "any" && check.status() != query.subject; });
     return list(query, std::move(checks));
 }
 
@@ -261,12 +262,12 @@ constexpr Route kRoutes[] = {
     {"health/state/", health_state},
 };
 
-const Route* find_route(const std::string& path, std::string& of) {
+const Route* find_route(const std::string& path, std::string& subject) {
     for (const auto& route : kRoutes) {
         const bool open = route.path.ends_with('/');
         if (open ? path.size() <= route.path.size() || !path.starts_with(route.path) : path != route.path)
             continue;
-        of = api::unescape(path.substr(route.path.size()), false).value_or("");
+        subject = api::unescape(path.substr(route.path.size()), false).value_or("");
         return &route;
     }
     return nullptr;
@@ -278,21 +279,21 @@ void refuse(const ExchangePtr& exchange, const std::string& path) {
         {"coordinate/", "its nodes have no coordinates"},
         {"agent/service/", "services are registered by the jobs that have them"},
         {"agent/check/", "checks are registered by the jobs that have them"},
-        {"catalog/", "it is only read here"},
+        {"catalog/", "it is read-only"},
     };
-    std::string_view why = "of Consul's API it answers the catalogue, health and agent/self";
+    std::string_view why = "it serves only Consul's catalog, health and agent/self endpoints";
     for (const auto& [prefix, reason] : kMissing)
         if (path.starts_with(prefix)) why = reason;
-    exchange->fail(501,
-                   fmt::format("{} /v1/{}: not supported: this is drover's catalogue of services, and {}",
-                               exchange->request.method, path, why));
+    exchange->fail(501, fmt::format("{} /v1/{}: not supported: this is drover's service catalog, and {}",
+                                    exchange->request.method, path, why));
 }
 
-void answer(const ExchangePtr& exchange, const Route& route, const std::string& of, const Self& self,
-            const CataloguePtr& catalog) {
-    if (!catalog) return exchange->fail(500, "No cluster leader: no server of drover has answered yet");
+void answer(const ExchangePtr& exchange, const Route& route, const std::string& subject, const Self& self,
+            const CatalogPtr& catalog) {
+    if (!catalog) return exchange->fail(500, "No cluster leader: no drover server has responded yet");
     const auto& request = exchange->request;
-    Query query{self, *catalog, request, of, requested_namespace(request), request.param_or("dc", ""), {}};
+    Query query{self, *catalog, request, subject, requested_namespace(request), request.param_or("dc", ""),
+                {}};
     for (const auto& pair : request.params("node-meta")) {
         const auto colon = pair.find(':');
         query.node_meta.emplace_back(pair.substr(0, colon),
@@ -302,7 +303,7 @@ void answer(const ExchangePtr& exchange, const Route& route, const std::string& 
         return exchange->fail(500, "No path to datacenter");
     auto body = route.answer(query);
     if (!body) return exchange->fail(400, body.error().message());
-    const uint64_t index = route.of_service ? catalog->index_of(query.ns, of) : catalog->index();
+    const uint64_t index = route.of_service ? catalog->index_of(query.ns, subject) : catalog->index();
     exchange->reply_json(std::move(*body), {{"X-Consul-Index", std::to_string(index)},
                                             {"X-Consul-KnownLeader", "true"},
                                             {"X-Consul-LastContact", "0"}});
@@ -314,8 +315,8 @@ void Api::handle(const ExchangePtr& exchange) {
     const auto& request = exchange->request;
     if (request.segments.size() < 2 || request.segments[0] != "v1") return exchange->fail(404, "");
     const std::string path = join({request.segments.begin() + 1, request.segments.end()}, "/");
-    std::string of;
-    const Route* route = find_route(path, of);
+    std::string subject;
+    const Route* route = find_route(path, subject);
     if (route == nullptr || (request.method != "GET" && request.method != "HEAD"))
         return refuse(exchange, path);
 
@@ -323,7 +324,7 @@ void Api::handle(const ExchangePtr& exchange) {
     if (ns == "*")
         return exchange->fail(400, "ns is \"*\", expected one namespace: namespaces are never merged");
 
-    Follower::Wait wait;
+    CatalogCache::Wait wait;
     wait.wait_ns = kFirstWaitNs;
     if (const auto text = request.param_or("index", ""); !text.empty() && text != "0") {
         const auto index = parse_uint(text);
@@ -335,20 +336,20 @@ void Api::handle(const ExchangePtr& exchange) {
         if (!wait_ns || *wait_ns < 0) return exchange->fail(400, "Invalid wait time");
         wait.wait_ns = *wait_ns == 0 ? kWaitNsDefault : std::min(*wait_ns, kWaitNsMax);
     }
-    wait.index_of = [ns, of = route->of_service ? of : ""](const Catalog& catalog) {
-        return of.empty() ? catalog.index() : catalog.index_of(ns, of);
+    wait.index_of = [ns, subject = route->of_service ? subject : ""](const Catalog& catalog) {
+        return subject.empty() ? catalog.index() : catalog.index_of(ns, subject);
     };
     wait.cancel = exchange->cancel;
-    wait.done = [this, exchange, route, of](const CataloguePtr& catalog) {
+    wait.done = [this, exchange, route, subject](const CatalogPtr& catalog) {
         // Serialize on the HTTP server's threads, so that a long list does not delay the cache.
-        const auto respond = [this, exchange, route, of, catalog] {
-            answer(exchange, *route, of, self_, catalog);
+        const auto respond = [this, exchange, route, subject, catalog] {
+            answer(exchange, *route, subject, self_, catalog);
         };
         if (exchange->request.param_or("filter", "").empty()) return exchange->post(respond);
         // A filter can take seconds, which would stall other connections.
         exchange->post([exchange, respond] { exchange->run_blocking(respond); });
     };
-    follower_.wait(std::move(wait));
+    cache_.wait(std::move(wait));
 }
 
 }  // namespace drover::discovery::consul_api

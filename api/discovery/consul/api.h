@@ -11,7 +11,7 @@ class Exchange;
 }
 
 namespace drover::discovery {
-class Follower;
+class CatalogCache;
 }
 
 namespace drover::discovery::consul_api {
@@ -27,11 +27,11 @@ struct Self {
 
 class Api {
  public:
-    Api(Follower& follower, Self self) : follower_(follower), self_(std::move(self)) {}
+    Api(CatalogCache& cache, Self self) : cache_(cache), self_(std::move(self)) {}
     void handle(const std::shared_ptr<api::Exchange>& exchange);
 
  private:
-    Follower& follower_;
+    CatalogCache& cache_;
     const Self self_;
 };
 

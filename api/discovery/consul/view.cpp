@@ -39,7 +39,7 @@ consul::Service view_service(const Instance& instance) {
     return out;
 }
 
-consul::CatalogService view_catalogue_service(const Instance& instance) {
+consul::CatalogService view_catalog_service(const Instance& instance) {
     const auto node = view_node(*instance.node);
     const ServiceRegistration& service = *instance.service;
     consul::CatalogService out;

@@ -31,7 +31,7 @@ std::string question(const std::string& name, ns_type type, uint16_t edns_bytes 
 
 struct Reply {
     std::string code;
-    bool cut = false;
+    bool truncated = false;
     size_t bytes = 0;
     std::vector<std::string> answers, authority, additional;  // "web.service.consul. A 192.0.2.1", sorted
 };
@@ -83,8 +83,8 @@ class DnsTest : public ::testing::Test {
         services->set_acl_enabled(servers_have_acls_);
         auto nodes = std::make_shared<cluster::NodeListResponse>();
         nodes->mutable_nodes()->Assign(nodes_.begin(), nodes_.end());
-        catalogue_ = std::make_unique<Catalog>(services, nodes, nullptr, path_);
-        return *catalogue_;
+        catalog_ = std::make_unique<Catalog>(services, nodes, nullptr, path_);
+        return *catalog_;
     }
     static std::vector<std::string> records(ns_msg& message, ns_sect section) {
         std::vector<std::string> out;
@@ -107,7 +107,7 @@ class DnsTest : public ::testing::Test {
     }
 
     std::minstd_rand random_{7};
-    std::unique_ptr<Catalog> catalogue_;
+    std::unique_ptr<Catalog> catalog_;
 };
 
 class DnsNamespaceTest : public DnsTest {
@@ -178,7 +178,7 @@ TEST_F(DnsTest, HealthyInstancesHaveAddresses) {
     EXPECT_EQ(answers("down.service.consul"), "NXDOMAIN");
 }
 
-TEST_F(DnsTest, ANodeThatIsAwayHasNoHealthyInstance) {
+TEST_F(DnsTest, ADisconnectedNodeHasNoHealthyInstance) {
     nodes_[0].set_status("disconnected");
     EXPECT_EQ(answers("web.service.consul"), "NXDOMAIN");
 }
@@ -189,7 +189,7 @@ TEST_F(DnsTest, TagsNarrowAService) {
     EXPECT_EQ(answers("v3.web.service.consul"), "NXDOMAIN");
 }
 
-TEST_F(DnsTest, SrvTellsPortsAndComesWithAddresses) {
+TEST_F(DnsTest, SrvIncludesPortsAndAdditionalRecords) {
     const auto reply = ask("_web._tcp.service.consul", ns_t_srv, 4096);
     EXPECT_EQ(join(reply.answers, "\n"),
               "_web._tcp.service.consul. SRV 1 1 8001 c0000201.addr.consul.\n"
@@ -204,7 +204,7 @@ TEST_F(DnsTest, SrvTellsPortsAndComesWithAddresses) {
     EXPECT_EQ(answers("db.service.consul", ns_t_srv), "db.service.consul. SRV 1 1 5432 db.example.com.");
 }
 
-TEST_F(DnsTest, AnAddressThatIsANameIsAnAlias) {
+TEST_F(DnsTest, AHostNameBecomesACname) {
     EXPECT_EQ(answers("db.service.consul"), "db.service.consul. CNAME db.example.com.");
 }
 
@@ -213,7 +213,7 @@ TEST_F(DnsTest, NodesHaveNames) {
     EXPECT_EQ(answers("worker-2.node.consul"), "NXDOMAIN");
 }
 
-TEST_F(DnsTest, WhatIsNotThereComesWithTheZone) {
+TEST_F(DnsTest, NegativeResponsesIncludeTheSoa) {
     for (const char* name : {"nosuch.service.consul", "nosuch.consul"}) {
         const auto reply = ask(name, ns_t_a);
         EXPECT_EQ(reply.code, "NXDOMAIN") << name;
@@ -232,26 +232,26 @@ TEST_F(DnsTest, OtherNamesAreRefused) {
         EXPECT_EQ(ask(name, ns_t_a).code, "REFUSED") << name;
 }
 
-TEST_F(DnsTest, WhatDoesNotFitIsCutAndMarked) {
+TEST_F(DnsTest, TruncatesOversizedResponses) {
     services_.clear();
     for (int i = 0; i < 200; ++i)
         services_.push_back(service("web", fmt::format("i{}", i), fmt::format("192.0.2.{}", i), 8000 + i));
     const auto plain = ask("web.service.consul", ns_t_a);
-    EXPECT_TRUE(plain.cut);
+    EXPECT_TRUE(plain.truncated);
     EXPECT_LE(plain.bytes, 512u);
     EXPECT_GT(plain.answers.size(), 20u);
     const auto large = ask("web.service.consul", ns_t_a, 4096);
-    EXPECT_FALSE(large.cut);
+    EXPECT_FALSE(large.truncated);
     EXPECT_EQ(large.answers.size(), 200u);
     // Omitting additional records does not count as truncation.
     const auto ports = ask("web.service.consul", ns_t_srv, 7000);
-    EXPECT_FALSE(ports.cut);
+    EXPECT_FALSE(ports.truncated);
     EXPECT_EQ(ports.answers.size(), 200u);
     EXPECT_LT(ports.additional.size(), 200u);
     EXPECT_EQ(ask(question("web.service.consul", ns_t_srv), 65535).additional.size(), 200u);
 }
 
-TEST_F(DnsTest, EachInstanceIsFirstAtTimes) {
+TEST_F(DnsTest, ShufflesInstances) {
     std::set<std::string> first;
     for (int i = 0; i < 100; ++i) {
         const auto bytes = question("web.service.consul", ns_t_a);
@@ -265,7 +265,7 @@ TEST_F(DnsTest, EachInstanceIsFirstAtTimes) {
     EXPECT_EQ(first.size(), 2u);
 }
 
-TEST_F(DnsTest, BrokenQuestionsAreToldSo) {
+TEST_F(DnsTest, RejectsMalformedQueries) {
     const auto good = question("web.service.consul", ns_t_a, 4096);
     EXPECT_FALSE(read_question(""));
     EXPECT_FALSE(read_question(good.substr(0, 11)));

@@ -191,7 +191,7 @@ std::optional<Question> read_question(std::string_view bytes) {
     if (questions == 1) {
         question.name = in.plain_name();
         question.type = static_cast<Type>(in.number());
-        question.network = in.number();
+        question.qclass = in.number();
         read_additional(in, others, question);
     }
     if (questions != 1 || in.failed()) {
@@ -214,13 +214,13 @@ std::string write_answer(const Question& question, const Answer& answer, size_t 
         out.set_number(4, 1);
         out.name(question.name);
         out.number(static_cast<size_t>(question.type));
-        out.number(question.network);
+        out.number(question.qclass);
     }
     if (question.edns) out.reserve(kOptBytes);
     const size_t answers = out.records(answer.answers);
-    const bool cut = answers < answer.answers.size();
-    const size_t authority = cut ? 0 : out.records(answer.authority);
-    const size_t additional = cut ? 0 : out.records(answer.additional);
+    const bool truncated = answers < answer.answers.size();
+    const size_t authority = truncated ? 0 : out.records(answer.authority);
+    const size_t additional = truncated ? 0 : out.records(answer.additional);
     if (question.edns) {
         out.byte(0);
         out.number(static_cast<size_t>(Type::OPT));
@@ -234,7 +234,7 @@ std::string write_answer(const Question& question, const Answer& answer, size_t 
     out.set_number(8, authority);
     out.set_number(10, additional + (question.edns ? 1 : 0));
     auto bytes = out.take();
-    if (cut) bytes[2] = static_cast<char>(static_cast<uint8_t>(bytes[2]) | 2);
+    if (truncated) bytes[2] = static_cast<char>(static_cast<uint8_t>(bytes[2]) | 2);
     return bytes;
 }
 

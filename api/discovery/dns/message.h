@@ -33,7 +33,7 @@ struct Question {
     Rcode fault = Rcode::NoError;  // if this is an error, the fields below may be unset
     Name name;                     // case is preserved
     Type type = Type::A;
-    uint16_t network = kInternet;
+    uint16_t qclass = kInternet;
     bool edns = false;
     size_t udp_bytes_max = 0;  // largest UDP response that the client accepts
 };

@@ -7,7 +7,7 @@
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     using namespace drover::discovery;
-    static const Catalog* const kCatalogue = [] {
+    static const Catalog* const kCatalog = [] {
         auto services = std::make_shared<drover::cluster::ServiceInstancesResponse>();
         for (int i = 1; i < 100; ++i) {
             auto& service = *services->add_services();
@@ -21,7 +21,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     static std::minstd_rand random;
     const auto question = dns::read_question({reinterpret_cast<const char*>(data), size});
     if (!question) return 0;
-    const auto answer = dns::resolve(*question, kCatalogue, random);
+    const auto answer = dns::resolve(*question, kCatalog, random);
     DROVER_ASSERT(dns::write_answer(*question, answer, question->udp_bytes_max).size() <=
                   question->udp_bytes_max);
     return 0;

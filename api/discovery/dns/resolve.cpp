@@ -78,7 +78,7 @@ std::optional<Scope> parse_scope(const Name& name) {
 class Resolver {
  public:
     Resolver(const Question& question, const Catalog& catalog, std::minstd_rand& random)
-        : question_(question), catalogue_(catalog), random_(random), domain_(question.name.back()) {}
+        : question_(question), catalog_(catalog), random_(random), domain_(question.name.back()) {}
 
     Answer run() {
         const Name& name = question_.name;
@@ -97,7 +97,7 @@ class Resolver {
     bool asks_for(Type type) const { return question_.type == type || question_.type == Type::ANY; }
 
     Soa soa() const {
-        return {{"ns", domain_}, {"hostmaster", domain_}, static_cast<uint32_t>(catalogue_.index())};
+        return {{"ns", domain_}, {"hostmaster", domain_}, static_cast<uint32_t>(catalog_.index())};
     }
 
     void find() {
@@ -114,7 +114,7 @@ class Resolver {
         if (what.empty()) {
             exists_ = true;  // an empty non-terminal
         } else if (kind == "service") {
-            find_service(catalogue_.namespace_of_label(scope->ns), what);
+            find_service(catalog_.namespace_of_label(scope->ns), what);
         } else if (kind == "node") {
             find_node(join(what, "."));
         } else if (const auto bytes = from_hex(what[0]); !bytes.empty() && what.size() == 1) {
@@ -129,7 +129,7 @@ class Resolver {
             name = what[0].substr(1);
             tag = same_text(what[1], "_tcp") ? "" : what[1].substr(1);
         }
-        const Service* service = catalogue_.find(ns, name);
+        const Service* service = catalog_.find(ns, name);
         if (service == nullptr) return;
         std::vector<const Instance*> healthy;
         for (const auto& instance : service->instances) {
@@ -137,7 +137,7 @@ class Resolver {
             const bool tagged =
                 tag.empty() || std::any_of(tags.begin(), tags.end(),
                                            [&](const std::string& own) { return same_text(own, tag); });
-            if (tagged && instance.status() != model::kServiceCritical && is_near(*instance.node))
+            if (tagged && instance.status() != model::kServiceCritical && in_datacenter(*instance.node))
                 healthy.push_back(&instance);
         }
         exists_ = !healthy.empty();
@@ -150,12 +150,12 @@ class Resolver {
     }
 
     void find_node(const std::string& name) {
-        const auto [begin, end] = catalogue_.nodes().equal_range(to_lower(name));
+        const auto [begin, end] = catalog_.nodes().equal_range(to_lower(name));
         for (auto it = begin; it != end; ++it)
-            if (is_near(*it->second)) add_host(it->second->address);
+            if (in_datacenter(*it->second)) add_host(it->second->address);
     }
 
-    bool is_near(const Node& node) const {
+    bool in_datacenter(const Node& node) const {
         return datacenter_.empty() || same_text(node.datacenter, datacenter_);
     }
 
@@ -188,7 +188,7 @@ class Resolver {
     }
 
     const Question& question_;
-    const Catalog& catalogue_;
+    const Catalog& catalog_;
     std::minstd_rand& random_;
     const std::string domain_;  // in the query's letter case
     std::string datacenter_;
@@ -209,7 +209,7 @@ Answer refusal(Rcode code) {
 Answer resolve(const Question& question, const Catalog* catalog, std::minstd_rand& random) {
     if (question.fault != Rcode::NoError) return refusal(question.fault);
     const bool ours =
-        question.network == kInternet && !question.name.empty() &&
+        question.qclass == kInternet && !question.name.empty() &&
         (same_text(question.name.back(), "consul") || same_text(question.name.back(), "drover"));
     if (!ours) return refusal(Rcode::Refused);
     if (catalog == nullptr) return refusal(Rcode::ServFail);

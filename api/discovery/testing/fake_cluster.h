@@ -68,8 +68,8 @@ class FakeCluster final : public ports::ClusterPort {
         });
     }
     // Makes all calls fail, including blocked ones.
-    void set_away(bool away) {
-        change([&] { away_ = away; });
+    void set_unreachable(bool unreachable) {
+        change([&] { unreachable_ = unreachable; });
     }
 
     void call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
@@ -112,7 +112,7 @@ class FakeCluster final : public ports::ClusterPort {
         using Answer = Result<std::unique_ptr<Message>>;
         if (waiting.cancel && waiting.cancel->cancelled())
             return std::make_shared<Answer>(make_error(Code::Cancelled, "cancelled"));
-        if (away_) return std::make_shared<Answer>(make_error(Code::Unavailable, "no server"));
+        if (unreachable_) return std::make_shared<Answer>(make_error(Code::Unavailable, "no server"));
         const auto& meta = waiting.of_nodes ? nodes_.meta() : services_.meta();
         if (meta.index() <= waiting.min_index && waiting.min_index > 0) return nullptr;
         if (waiting.of_nodes)
@@ -123,7 +123,7 @@ class FakeCluster final : public ports::ClusterPort {
     std::mutex mutex_;
     std::list<Waiting> waiting_;
     uint64_t index_ = 10;
-    bool away_ = false;
+    bool unreachable_ = false;
     cluster::ServiceInstancesResponse services_;
     cluster::NodeListResponse nodes_;
 };
