@@ -57,8 +57,9 @@ Result<std::string> with_scheme(const std::string& address, std::string& getter)
     // scp-style address: "git@host:path".
     if (at != std::string::npos && colon != std::string::npos && at < colon && colon < slash) {
         getter = "git";
-        std::string path = address.substr(colon + 1);
-        return fmt::format("ssh://{}/{}", address.substr(0, colon), path.substr(path.find_first_not_of('/')));
+        const size_t path = address.find_first_not_of('/', colon + 1);
+        if (path == std::string::npos) return make_error(Code::InvalidArgument, "expected USER@HOST:PATH");
+        return fmt::format("ssh://{}/{}", address.substr(0, colon), address.substr(path));
     }
     if (host.find("amazonaws.com") != std::string::npos) {
         getter = "s3";

@@ -67,6 +67,7 @@ TEST(ArtifactSource, ErrorsExplainTheRejection) {
     EXPECT_EQ(meaning("hg::http://h/r"), "hg:: cannot be fetched" + expected);
     EXPECT_EQ(meaning(""), "a path cannot be fetched" + expected);
     EXPECT_EQ(meaning("github.com/u"), "expected github.com/USER/PROJECT");
+    for (const char* no_path : {"git@h:", "git@h:/"}) EXPECT_EQ(meaning(no_path), "expected USER@HOST:PATH");
     EXPECT_EQ(meaning("https://h/a.zip//../x"), "folder \"../x\": \"..\" is not allowed");
     EXPECT_EQ(meaning("https://h/a", {{"filename", "../x"}}), "filename \"../x\" is not the name of a file");
 }
