@@ -199,7 +199,7 @@ void ConsulCatalog::send_next() {
     // A service's token may have expired or been deleted, so the agent's is tried next.
     const bool falls_back = !token.empty() && deregisters_service(call);
     const auto done = [weak = weak_from_this()](const Result<http::Response>& response) {
-        if (const auto self = weak.lock()) self->is_ttl(response);
+        if (const auto self = weak.lock()) self->on_response(response);
     };
     consul_->call(strand_, {.method = "PUT", .path = call.path, .body = call.body, .token = token},
                   [weak = weak_from_this(), falls_back, done](const Result<http::Response>& response) {
