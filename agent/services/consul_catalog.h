@@ -63,8 +63,8 @@ class ConsulCatalog final : public Catalog, public std::enable_shared_from_this<
     // State of the current sync.
     bool syncing_ = false;
     int64_t began_ns_ = 0;
-    int64_t took_ns_ = 0;  // time spent reading Consul's state
-    bool again_ = false;   // a change arrived during the sync
+    int64_t took_ns_ = 0;     // time spent reading Consul's state
+    bool again_ = false;      // a change arrived during the sync
     bool unhealthy_ = false;  // some check is not passing
     ConsulState state_;
     std::set<std::string> removing_;

@@ -27,7 +27,7 @@ struct ConsulService {
         consul::CheckUpdate update;
     };
     consul::Registration registration;
-    std::vector<Check> checks;  // in the order of registration.checks
+    std::vector<Check> checks;        // in the order of registration.checks
     bool needs_registration = false;  // register again even if Consul's copy looks current
 };
 // `owner` goes into the metadata, so that a restarted agent recognizes its services.

@@ -17,8 +17,8 @@ struct NodeServices {
     NodeServices(boost::asio::io_context& io, Registry::Send send, const ConsulClient::All& clients,
                  const std::string& node_id, const ServiceLogins& logins);
 
-    std::shared_ptr<Registry> table;                                  // the built-in catalog
-    std::map<std::string, std::shared_ptr<ConsulCatalog>> consuls;    // by cluster name
+    std::shared_ptr<Registry> table;                                // the built-in catalog
+    std::map<std::string, std::shared_ptr<ConsulCatalog>> consuls;  // by cluster name
     // Keyed by provider, or by "consul/CLUSTER" for a non-default Consul cluster.
     std::map<std::string, std::shared_ptr<Catalog>> catalogs;
     CheckResults results;

@@ -132,8 +132,8 @@ class TemplateWatcher {
     struct TemplateState {
         TemplateRules rules;
         bool rendering = false;
-        bool again = false;                 // data arrived during rendering
-        uint64_t began_sequence = 0;        // sequence_ when rendering began
+        bool again = false;           // data arrived during rendering
+        uint64_t began_sequence = 0;  // sequence_ when rendering began
         int64_t began_at = 0;
         bool written = false;               // the file exists
         std::optional<int64_t> changed_at;  // first data change since the last render
@@ -143,7 +143,7 @@ class TemplateWatcher {
     };
     struct Source {
         uint64_t sequence = 0;  // sequence_ at its last result, or 0
-        int64_t attempts = 0;  // consecutive failures
+        int64_t attempts = 0;   // consecutive failures
         std::string error;
         std::optional<int64_t> retry_at;
         size_t bytes = 0;

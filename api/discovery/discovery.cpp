@@ -52,8 +52,7 @@ class Discovery::Impl {
             api_.emplace(*cache_, std::move(self));
             api::HttpOptions options;
             options.cluster = &cluster;
-            options.limits.connections_per_client_max =
-                0;  // clients open one connection per watched service
+            options.limits.connections_per_client_max = 0;  // clients open one connection per watched service
             options.handler = [this, loopback_only = !http_->beyond_this_machine()](const auto& exchange) {
                 if (loopback_only && !api::check_browser_host(exchange->request, {}))
                     return exchange->fail(403, "browsers must use localhost or an IP address");

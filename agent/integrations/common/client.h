@@ -18,8 +18,8 @@ namespace drover::agent {
 class IntegrationClient {
  public:
     struct Options {
-        std::string name;        // for errors and the log: "Consul"
-        std::string component;   // log component
+        std::string name;         // for errors and the log: "Consul"
+        std::string component;    // log component
         std::string outage_note;  // appended to the log message about an outage
         std::string url;         // without the path
         http::ClientOptions http = {};
@@ -38,7 +38,7 @@ class IntegrationClient {
         std::string body = {};
         std::string token = {};  // empty selects the agent's token
         http::Headers headers = {};
-        int64_t wait_ns = 0;                              // added to the timeout, for blocking queries
+        int64_t wait_ns = 0;  // added to the timeout, for blocking queries
         std::shared_ptr<http::Canceller> canceller = {};
     };
     // Calls `done` once, asynchronously, on the strand. Statuses below 300 and 404 are responses; others
