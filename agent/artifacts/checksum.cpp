@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/artifacts/checksum.h"
 
-#include <openssl/evp.h>
 #include <unistd.h>
 
-#include <memory>
 #include <vector>
 
 #include "base/hex.h"
 #include "base/strings.h"
+#include "crypto/digest.h"
 
 namespace drover::agent {
 namespace {
@@ -37,7 +36,7 @@ Result<Checksum> parse_checksum(std::string_view text) {
         return sum;
     }
     return make_error(Code::InvalidArgument,
-                      "checksum \"{}\": expected md5:, sha1:, sha256: or sha512: and the digits of one",
+                      "checksum \"{}\": expected md5:, sha1:, sha256: or sha512: followed by a hex digest",
                       text);
 }
 
@@ -61,29 +60,23 @@ Result<Checksum> find_checksum(std::string_view sums, const std::string& name) {
         if (starts_with(file, "*")) file.remove_prefix(1);
         if (base_name(file) == name) return parse_checksum(line.substr(0, blank));
     }
-    return make_error(Code::NotFound, "the file of checksums has none for \"{}\"", name);
+    return make_error(Code::NotFound, "the checksum file has no entry for \"{}\"", name);
 }
 
 Status check_file(int fd, const Checksum& expected) {
-    const std::unique_ptr<EVP_MD_CTX, decltype(&EVP_MD_CTX_free)> context(EVP_MD_CTX_new(), EVP_MD_CTX_free);
-    const EVP_MD* const kind = EVP_get_digestbyname(expected.kind.c_str());
-    if (!context || kind == nullptr || EVP_DigestInit_ex(context.get(), kind, nullptr) != 1)
-        return make_error(Code::Unimplemented, "{} is not available here", expected.kind);
+    DROVER_TRY(auto hasher, crypto::Hasher::create(expected.kind));
     std::vector<char> buffer(1u << 20);
     for (off_t at = 0;;) {
         const ssize_t got = ::pread(fd, buffer.data(), buffer.size(), at);
         if (got < 0 && errno == EINTR) continue;
-        if (got < 0) return Error::from_errno("read what was downloaded");
+        if (got < 0) return Error::from_errno("read the downloaded file");
         if (got == 0) break;
-        EVP_DigestUpdate(context.get(), buffer.data(), static_cast<size_t>(got));
+        hasher.update({buffer.data(), static_cast<size_t>(got)});
         at += got;
     }
-    unsigned char bytes[EVP_MAX_MD_SIZE];
-    unsigned length = 0;
-    EVP_DigestFinal_ex(context.get(), bytes, &length);
-    const auto found = hex({reinterpret_cast<const char*>(bytes), length});
+    const auto found = hex(hasher.finish());
     if (found == expected.hex) return {};
-    return make_error(Code::FailedPrecondition, "the file has another checksum: expected {}, found {}:{}",
+    return make_error(Code::FailedPrecondition, "checksum mismatch: expected {}, found {}:{}",
                       expected.text(), expected.kind, found);
 }
 

@@ -16,7 +16,7 @@ namespace {
 // Root is about to change the entry's owner, so it must not be a hard link to another user's file.
 Status check_staged_owner(const Directory& root, const Directory::Entry& entry, const std::string& path) {
     if (entry.owner.uid == root.self().owner.uid || entry.owner.uid == ::geteuid()) return {};
-    return make_error(Code::PermissionDenied, "\"{}\" belongs to somebody else", visible(path));
+    return make_error(Code::PermissionDenied, "\"{}\" is owned by another user", visible(path));
 }
 
 Status check_staged(const Directory& root, const Directory& dir, const std::string& prefix, size_t depth) {
@@ -72,7 +72,7 @@ class Mover {
         if (to.subdir(name))
             return make_error(Code::FailedPrecondition,
                               "\"{}\" is a directory in the destination, not a file", visible(name));
-        // secrets/ is another file system.
+        // Fall back to copying, since secrets/ is a separate file system.
         const auto temporary = fmt::format(".{}.drover", name.substr(0, 200));
         DROVER_CHECK(to.remove(temporary));  // left by a crash
         Status copied = copy_entry(entry, to, temporary);
@@ -111,17 +111,18 @@ Status place_directory(const Directory& from, const Placement& to) {
     const Mover mover(to);
     DROVER_TRY(const auto place, mover.open_destination(to.path));
     DROVER_CHECK(mover.move_all(from, place));
-    // The owner of a task's directory could replace private/.
+    // Never chown the task directory itself: its owner could replace private/.
     return to.owner && !mover.is_task_directory(place) ? place.self().set_owner(*to.owner) : Status();
 }
 
 Status place_file(const Directory& from, const std::string& path, const Placement& to) {
     const size_t slash = to.path.rfind('/');
     if (slash == std::string::npos)
-        return make_error(Code::InvalidArgument,
-                          "destination \"{}\" is a directory, and a file is to be there", to.path);
+        return make_error(Code::InvalidArgument, "destination \"{}\" is a directory, expected a file path",
+                          to.path);
     DROVER_TRY(const auto entry, from.find(path));
-    if (!S_ISREG(entry.mode)) return make_error(Code::FailedPrecondition, "\"{}\" is no file", visible(path));
+    if (!S_ISREG(entry.mode))
+        return make_error(Code::FailedPrecondition, "\"{}\" is not a regular file", visible(path));
     DROVER_CHECK(check_staged_owner(from, entry, path));
     const Mover mover(to);
     DROVER_TRY(const auto place, mover.open_destination(to.path.substr(0, slash)));

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a program may do that handles what came from outside.
+// Tests the restrictions of the artifact sandbox.
 #include "agent/artifacts/run_confined.h"
 
 #include <gtest/gtest.h>
@@ -41,7 +41,7 @@ class RunConfinedTest : public ::testing::Test {
     std::string dir_;
     UserPool users_{80'000, 80'100};
     std::optional<Staging> staging_;
-    Confined where_;
+    Sandbox where_;
 };
 
 TEST_F(RunConfinedTest, WritesIntoItsDirectoryAlone) {
@@ -53,7 +53,7 @@ TEST_F(RunConfinedTest, WritesIntoItsDirectoryAlone) {
     EXPECT_FALSE(path_exists(dir_ + "/open/x"));
 }
 
-TEST_F(RunConfinedTest, IsNobodyWithoutRights) {
+TEST_F(RunConfinedTest, RunsAsNobodyWithoutPrivileges) {
     if (::geteuid() != 0) GTEST_SKIP() << "needs root";
     EXPECT_EQ(shell("grep -q 'CapPrm:.0*$' /proc/self/status && grep -q 'NoNewPrivs:.1' /proc/self/status"),
               "ok");
@@ -61,17 +61,17 @@ TEST_F(RunConfinedTest, IsNobodyWithoutRights) {
     struct stat st {};
     ASSERT_EQ(::stat((staging_->dir() + "/mine").c_str(), &st), 0);
     EXPECT_EQ(st.st_uid, staging_->user());
-    EXPECT_EQ(shell("whoami >&2; exit 1"), "nobody");  // as whom ssh works
+    EXPECT_EQ(shell("whoami >&2; exit 1"), "nobody");  // ssh needs a user name
 }
 
 TEST_F(RunConfinedTest, LeavesNothingBehind) {
     EXPECT_EQ(shell("echo first >&2; echo fatal: why >&2; echo hint >&2; exit 3"), "fatal: why");
     where_.timeout_ns = 300 * kMillisecond;
-    EXPECT_EQ(shell("sleep 1000 & sleep 1000"), "no end after 300ms");
+    EXPECT_EQ(shell("sleep 1000 & sleep 1000"), "timed out after 300ms");
     http::Canceller canceller;
     canceller.cancel();
     where_.canceller = &canceller;
-    EXPECT_EQ(shell("sleep 1000"), "given up");
+    EXPECT_EQ(shell("sleep 1000"), "cancelled");
 }
 
 }  // namespace

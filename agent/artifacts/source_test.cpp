@@ -8,7 +8,7 @@ namespace {
 
 using Options = std::map<std::string, std::string>;
 
-// "kind url //folder name format checksum {parameters}", as far as there is any.
+// Formats the result as "kind url //folder name format checksum parameters", omitting empty parts.
 std::string meaning(const std::string& text, const Options& options = {}) {
     const auto source = parse_source(text, options);
     if (!source) return source.error().message();
@@ -58,7 +58,7 @@ TEST(ArtifactSource, Buckets) {
               "s3 http://127.0.0.1:9000/b/k k aws_access_key_id=i aws_access_key_secret=s region=x");
 }
 
-TEST(ArtifactSource, WhatIsRefusedIsNamed) {
+TEST(ArtifactSource, ErrorsExplainTheRejection) {
     const std::string expected = ": expected an address that begins with http://, https://, git:: or s3::";
     EXPECT_EQ(meaning("/etc/passwd"), "a path cannot be fetched" + expected);
     EXPECT_EQ(meaning("file:///etc/passwd"), "file:// cannot be fetched" + expected);
@@ -67,6 +67,7 @@ TEST(ArtifactSource, WhatIsRefusedIsNamed) {
     EXPECT_EQ(meaning("hg::http://h/r"), "hg:: cannot be fetched" + expected);
     EXPECT_EQ(meaning(""), "a path cannot be fetched" + expected);
     EXPECT_EQ(meaning("github.com/u"), "expected github.com/USER/PROJECT");
+    for (const char* no_path : {"git@h:", "git@h:/"}) EXPECT_EQ(meaning(no_path), "expected USER@HOST:PATH");
     EXPECT_EQ(meaning("https://h/a.zip//../x"), "folder \"../x\": \"..\" is not allowed");
     EXPECT_EQ(meaning("https://h/a", {{"filename", "../x"}}), "filename \"../x\" is not the name of a file");
 }

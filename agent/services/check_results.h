@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// CheckResults: what the checks of this node's services have said last, for the API and for those who judge
-// whether an allocation is healthy. One for the agent; any thread.
+// The latest results of the node's health checks, for the API and for allocation health. Thread-safe.
 #pragma once
 #include <cstdint>
 #include <map>
@@ -12,23 +11,23 @@
 
 namespace drover::agent {
 
-struct ShownCheck {
+struct CheckReport {
     model::AllocCheckStatus status;
-    int64_t healthy_since_ns = 0;  // as deployments see it; 0: it is not
+    int64_t healthy_since_ns = 0;  // 0 unless the check counts as healthy for deployments
 };
 
 class CheckResults {
  public:
-    void set(const std::string& alloc_id, ShownCheck check);
+    void set(const std::string& alloc_id, CheckReport check);
     void remove(const std::string& alloc_id, const std::string& check_id);
 
     model::AllocChecks of(const std::string& alloc_id) const;
-    // Of the checks that deployments wait for.
+    // Summarizes the checks that deployments wait for.
     ChecksView healthy(const std::string& alloc_id) const;
 
  private:
     mutable std::mutex mutex_;
-    std::map<std::string, std::map<std::string, ShownCheck>> checks_;  // by allocation and check
+    std::map<std::string, std::map<std::string, CheckReport>> checks_;  // by allocation and check
 };
 
 }  // namespace drover::agent

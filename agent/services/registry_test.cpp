@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The registry against a table in memory that does what Node.UpdateServices says.
+// Tests Registry against an in-memory fake of Node.UpdateServices.
 #include "agent/services/registry.h"
 
 #include <gtest/gtest.h>
@@ -54,7 +54,7 @@ class RegistryTest : public ::testing::Test {
         std::unique_lock lock(mutex);
         return changed.wait_for(lock, std::chrono::seconds(30), [&] { return table == wanted; });
     }
-    // Whatever was on its way has arrived: the registry tells one thing after the other.
+    // Waits for all earlier updates by sending a marker after them.
     void settle() {
         put("last", "");
         std::unique_lock lock(mutex);
@@ -73,7 +73,7 @@ class RegistryTest : public ::testing::Test {
     std::thread thread;
 };
 
-TEST_F(RegistryTest, WhatIsOfferedStandsInTheTable) {
+TEST_F(RegistryTest, SyncsUpdatesAndRemovals) {
     put("a", "1");
     put("b", "1");
     registry->renew();
@@ -83,14 +83,14 @@ TEST_F(RegistryTest, WhatIsOfferedStandsInTheTable) {
     EXPECT_TRUE(becomes({{"a", "2"}}));
 }
 
-TEST_F(RegistryTest, AServerThatWasAwayHearsAllThatChangedMeanwhile) {
+TEST_F(RegistryTest, ResendsChangesAfterAnOutage) {
     registry->renew();
     put("a", "1");
     EXPECT_TRUE(becomes({{"a", "1"}}));
     {
         std::lock_guard lock(mutex);
         up = false;
-        forgets_answers = true;  // the worst case: done, but nobody was told
+        forgets_answers = true;  // updates are applied, but their responses are lost
     }
     put("b", "1");
     EXPECT_TRUE(becomes({{"a", "1"}, {"b", "1"}}));
@@ -116,7 +116,7 @@ TEST_F(RegistryTest, AServerThatHasLostTheNodeGetsTheWholeSet) {
     EXPECT_TRUE(becomes({{"a", "1"}, {"b", "1"}}));
 }
 
-TEST_F(RegistryTest, ANewAgentRemovesWhatItDoesNotOfferOnceItKnowsWhatRuns) {
+TEST_F(RegistryTest, RemovesStaleServicesAfterRecovery) {
     {
         std::lock_guard lock(mutex);
         table = {{"renamed", "0"}, {"found", "0"}};
@@ -130,7 +130,7 @@ TEST_F(RegistryTest, ANewAgentRemovesWhatItDoesNotOfferOnceItKnowsWhatRuns) {
     EXPECT_TRUE(becomes({{"found", "0"}, {"last", ""}}));
 }
 
-TEST_F(RegistryTest, NothingNewIsNoReasonToCall) {
+TEST_F(RegistryTest, SendsNoRedundantRequests) {
     registry->renew();
     put("a", "1");
     EXPECT_TRUE(becomes({{"a", "1"}}));

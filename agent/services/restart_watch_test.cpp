@@ -18,7 +18,7 @@ model::ServiceCheck check(int64_t limit, int64_t grace_ns = 0, bool ignore_warni
     return out;
 }
 
-// At which of its runs, ten seconds apart and the first after five, the task would begin anew; 0: at none.
+// Returns the number of the run that triggers a restart, or 0. Runs are at 5 s, 15 s, 25 s and so on.
 size_t restart_at(const model::ServiceCheck& check, std::string_view runs) {
     constexpr int64_t kBegan = 1000 * kSecond;
     RestartWatch watch(check, kBegan);
@@ -32,7 +32,7 @@ size_t restart_at(const model::ServiceCheck& check, std::string_view runs) {
     return 0;
 }
 
-TEST(RestartWatch, ComesWhenTheCheckHasFailedAsOftenAsTheLimitSays) {
+TEST(RestartWatch, RestartsAtTheFailureLimit) {
     EXPECT_EQ(restart_at(check(1), "ppc"), 3u);
     EXPECT_EQ(restart_at(check(3), "ccpccpccc"), 9u);
     EXPECT_EQ(restart_at(check(0), "cccccccc"), 0u);
@@ -47,8 +47,8 @@ TEST(RestartWatch, WarningsCountUnlessTheyAreIgnored) {
     EXPECT_EQ(restart_at(check(1, 0, true), "pwc"), 3u);
 }
 
-// Who has time enough to start with Nomad has it here: a service that starts is asked sooner and more often.
-TEST(RestartWatch, EarlyRunsDoNotBringItSooner) {
+// A starting service is checked more often than in Nomad, but must get as much time to start.
+TEST(RestartWatch, EarlyRetriesDoNotHastenTheRestart) {
     RestartWatch watch(check(2), kSecond);
     for (const int64_t second : {1, 2, 4, 8, 15})
         EXPECT_FALSE(watch.due(CheckStatus::Critical, second * kSecond));

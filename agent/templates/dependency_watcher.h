@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Follower: the data that templates ask for, and each change of it. The cluster is asked by calls that wait
-// for a newer answer; files are looked at. Where there is no Consul, the cluster's own services are its
-// catalogue.
+// Fetches the data that templates depend on and reports each change, using blocking queries or polling.
+// Without Consul, its service functions read the built-in catalog.
 #pragma once
 #include <functional>
 #include <map>
@@ -29,7 +28,7 @@ namespace drover::agent {
 class ConsulClient;
 class VaultSource;
 
-// For whom the cluster is asked.
+// The task on whose behalf the servers are queried.
 struct TaskIdentity {
     std::string node_id;
     std::string node_secret;
@@ -42,44 +41,44 @@ struct TaskIdentity {
 class DependencyWatcher : public std::enable_shared_from_this<DependencyWatcher> {
  public:
     using OnResult = std::function<void(const templates::Dependency&, Result<templates::DependencyData>)>;
-    // What changes when the file does; on the pool.
+    // Returns a string that changes whenever the file does. Runs on the pool.
     using FileVersion = std::function<std::string(const std::string& name)>;
 
-    // Lives on the strand; `told` is called there, never inside of a call. After an error the question is no
-    // longer followed. A variable that the task may not read stays followed: its answer is Unknown, with
-    // the reason as its text.
+    // The watcher runs on the strand and calls `on_result` there, asynchronously. An error ends the watch of
+    // that dependency. A variable that the task may not read stays watched; its result is Unknown, with the
+    // reason as text.
     struct Sources {  // each may be null
         ports::ClusterPort* cluster;
         std::shared_ptr<const ConsulClient> consul;
-        std::function<std::string()> consul_token;  // the task's; empty: it has none, the agent's is used
+        std::function<std::string()> consul_token;  // the task's token, or empty to use the agent's
         std::shared_ptr<VaultSource> vault;
         int64_t consul_max_stale_ns = 0;
     };
     DependencyWatcher(Strand strand, boost::asio::thread_pool& pool, Sources sources, TaskIdentity task,
-                      FileVersion file_version, OnResult told);
+                      FileVersion file_version, OnResult on_result);
     ~DependencyWatcher();
 
     void follow(const templates::Dependency& question);
     void forget(const templates::Dependency& question);
 
  private:
-    struct Followed {
+    struct Watch {
         std::shared_ptr<ports::CancelToken> cancel;
-        uint64_t serial = 0;              // an answer to an earlier call is dropped
-        std::optional<std::string> last;  // what was told; of files their version
+        uint64_t serial = 0;              // responses to an earlier watch are dropped
+        std::optional<std::string> last;  // the last reported result, or a file's version
     };
 
-    void ask(const templates::Dependency& question, uint64_t index);
+    void fetch(const templates::Dependency& question, uint64_t index);
     void refuse(const templates::Dependency& question, Error why);
-    void ask_vault(const templates::Dependency& question, uint64_t index);
-    void ask_for_variables(const templates::Dependency& question, uint64_t index);
-    void answered(const templates::Dependency& question, uint64_t serial, uint64_t index,
-                  Result<templates::DependencyData> answer);
+    void fetch_from_vault(const templates::Dependency& question, uint64_t index);
+    void fetch_variables(const templates::Dependency& question, uint64_t index);
+    void on_response(const templates::Dependency& question, uint64_t serial, uint64_t index,
+                     Result<templates::DependencyData> answer);
     template <class Response, class Request, class Convert>
     void call(const templates::Dependency& question, const char* method, Request request, uint64_t index,
               Convert convert);
-    void look_at_files();
-    void looked(const std::map<templates::Dependency, std::string>& versions);
+    void poll_files();
+    void files_polled(const std::map<templates::Dependency, std::string>& versions);
 
     const Strand strand_;
     const std::shared_ptr<WayBack> way_back_;
@@ -87,11 +86,11 @@ class DependencyWatcher : public std::enable_shared_from_this<DependencyWatcher>
     const Sources sources_;
     const TaskIdentity task_;
     const FileVersion file_version_;
-    const OnResult told_;
-    std::map<templates::Dependency, Followed> followed_;
+    const OnResult on_result_;
+    std::map<templates::Dependency, Watch> watches_;
     uint64_t serials_ = 0;
-    boost::asio::steady_timer timer_;  // for files
-    bool looking_ = false;
+    boost::asio::steady_timer timer_;  // polls files
+    bool polling_ = false;
 };
 
 }  // namespace drover::agent

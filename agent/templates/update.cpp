@@ -6,9 +6,9 @@
 #include "agent/common/failpoint.h"
 #include "agent/templates/vault_source.h"
 #include "base/uuid.h"
+#include "crypto/digest.h"
 #include "model/json/json.h"
 #include "proto/model/model.pb.h"
-#include "template/digest.h"
 
 namespace drover::agent {
 namespace {
@@ -48,15 +48,15 @@ std::string stable_part(Dependency::Kind kind, const std::string& text) {
 }
 
 client::TemplateDigests digests_of(const TemplateOutput& output, const std::string& key) {
-    auto input = templates::hmac_sha256(key, output.vault_token);
+    auto input = crypto::hmac_sha256(key, output.vault_token);
     for (const auto& [question, answer] : output.read) {
-        input += templates::hmac_sha256(key, question.name);
+        input += crypto::hmac_sha256(key, question.name);
         input += answer.state == DependencyData::State::Present ? '+' : '-';
-        input += templates::hmac_sha256(key, stable_part(question.kind, answer.text));
+        input += crypto::hmac_sha256(key, stable_part(question.kind, answer.text));
     }
     client::TemplateDigests digests;
-    digests.set_input(templates::hmac_sha256(key, input));
-    digests.set_output(templates::hmac_sha256(key, output.text));
+    digests.set_input(crypto::hmac_sha256(key, input));
+    digests.set_output(crypto::hmac_sha256(key, output.text));
     return digests;
 }
 
@@ -71,12 +71,12 @@ class FileUpdater {
         auto& event = result_.event;
         event.which = update_.which;
         event.missing = output_.missing;
-        for (const auto& [question, answer] : output_.read) event.asked.insert(question);
+        for (const auto& [question, answer] : output_.read) event.dependencies.insert(question);
         if (!output_.error.empty()) {
             fail(output_.error);
         } else if (event.missing.empty()) {
             // Before the write: a restarted agent does not render a written `once` template again.
-            if (block_.once()) renew_unwatched(store_, event.asked);
+            if (block_.once()) renew_unwatched(store_, event.dependencies);
             if (const auto written = write(); !written) fail(written.error().message());
         }
         return std::move(result_);
@@ -86,7 +86,7 @@ class FileUpdater {
     uint32_t index() const { return static_cast<uint32_t>(update_.which); }
     bool has_digests() const { return stored_.digests().contains(index()); }
 
-    // An existing file outlasts errors that only an outage or an agent restart has exposed.
+    // Keeps an existing file if the error appeared only because of an outage or an agent restart.
     void fail(const std::string& error) {
         const bool incomplete = std::ranges::any_of(output_.read, [](const auto& entry) {
             return entry.second.state == DependencyData::State::Unknown;

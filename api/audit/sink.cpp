@@ -14,7 +14,7 @@
 namespace drover::api {
 namespace {
 
-// Behind what an agent could not finish.
+// Terminates a partial line left by a crash.
 Status end_last_line(const std::string& path, RotatingFile& file) {
     const UniqueFd reader(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
     const auto size = ::lseek(reader.get(), 0, SEEK_END);
@@ -65,8 +65,8 @@ void AuditSink::write(std::string line, Done done) {
             return;
         }
     }
-    done(
-        make_error(Code::ResourceExhausted, "{}: {} lines wait already", options_.file.path, kAuditLinesMax));
+    done(make_error(Code::ResourceExhausted, "{}: the queue of {} lines is full", options_.file.path,
+                    kAuditLinesMax));
 }
 
 void AuditSink::reopen() {
@@ -90,13 +90,13 @@ void AuditSink::run() {
         }
         if (reopen && !options_.socket)
             if (const auto opened = file_.open(); !opened)
-                log::error("audit", "the file is not made anew: lines go on into the one before",
+                log::error("audit", "cannot reopen the audit log; still writing to the old file",
                            {{"sink", options_.name}, {"error", opened.error().message()}});
         if (lines.empty()) continue;
         std::string all;
         for (const auto& line : lines) all += line.text;
         const auto written = put(all);
-        tell(written, lines.size());
+        log_result(written, lines.size());
         for (const auto& line : lines) line.done(written);
     }
 }
@@ -105,12 +105,12 @@ Status AuditSink::put(std::string_view lines) {
     return options_.socket ? send(lines) : file_.append(lines);
 }
 
-// That a reader has gone is only seen when something is sent. The next one may be there already.
+// A closed connection shows only when sending, so reconnect and retry once.
 Status AuditSink::send(std::string_view lines) {
     if (socket_) {
         const auto sent = send_all(lines);
         if (sent) return {};
-        socket_.reset();  // perhaps behind half a line: its reader must see an end
+        socket_.reset();  // a partial line may have been sent, so the reader must see EOF
         if (sent.error().code() == Code::DeadlineExceeded) return sent;
     }
     DROVER_TRY(socket_, connect_to(options_.file.path));
@@ -132,14 +132,14 @@ Status AuditSink::send_all(std::string_view lines) const {
         const int64_t left = until - mono_now();
         pollfd entry{socket_.get(), POLLOUT, 0};
         if (left <= 0 || ::poll(&entry, 1, static_cast<int>(left / kMillisecond) + 1) == 0)
-            return make_error(Code::DeadlineExceeded, "{}: its reader has taken nothing for {}",
-                              options_.file.path, format_duration(options_.reader_timeout_ns));
+            return make_error(Code::DeadlineExceeded, "{}: write timed out after {}", options_.file.path,
+                              format_duration(options_.reader_timeout_ns));
     }
     return {};
 }
 
-// Once when it begins to fail, and once when it is over.
-void AuditSink::tell(const Status& written, size_t lines) {
+// Logs the first failure and the recovery.
+void AuditSink::log_result(const Status& written, size_t lines) {
     if (!written) {
         if (lost_ == 0)
             log::error("audit", "the audit trail cannot be written",

@@ -18,8 +18,8 @@ namespace {
 using google::protobuf::FieldDescriptor;
 
 constexpr std::string_view kReceived = "OperationReceived", kComplete = "OperationComplete";
-constexpr int64_t kWhoNs = 30 * kSecond;  // that an owner of a secret is remembered: only the name can change
-constexpr size_t kWhoMax = 16'384;
+constexpr int64_t kCallerCacheNs = 30 * kSecond;  // caching is safe, since only a token's name can change
+constexpr size_t kCallerCacheMax = 16'384;
 
 std::string text_in(const google::protobuf::Message& message, const char* name) {
     const auto* field = message.GetDescriptor()->FindFieldByName(name);
@@ -38,7 +38,7 @@ std::string text_in_part(const google::protobuf::Message& message, const char* p
     return inner ? text_in(*inner, name) : "";
 }
 
-// By the names that requests have for it; never by one that a secret has.
+// Finds the ID or name of the request's target object. None of these fields holds a secret.
 std::string object_in(const google::protobuf::Message& request) {
     for (const char* name : {"job_id", "alloc_id", "eval_id", "deployment_id", "node_id", "service_name",
                              "path", "name", "key_id"})
@@ -55,7 +55,7 @@ std::string object_in(const google::protobuf::Message& request) {
     return "";
 }
 
-// As the servers choose it, when they judge the caller.
+// Picks the namespace in the same order as the servers' authorization.
 std::string namespace_in(const google::protobuf::Message& request) {
     for (const auto& [part, name] : {std::pair{"job", "namespace"},
                                      {"query", "namespace"},
@@ -81,14 +81,14 @@ cluster::JudgeRequest namespace_lookup(const google::protobuf::Message& request,
     return lookup;
 }
 
-bool fits(const std::vector<std::string>& patterns, std::string_view text) {
+bool matches_any(const std::vector<std::string>& patterns, std::string_view text) {
     return std::any_of(patterns.begin(), patterns.end(),
                        [&](const std::string& pattern) { return glob_matches(pattern, text); });
 }
 
 }  // namespace
 
-// ---- one request
+// ---- AuditRecord
 
 AuditRecord::AuditRecord(AuditTrail& trail, const Exchange& exchange, std::string_view right, bool changes,
                          const std::shared_ptr<ExchangeSink>& strand)
@@ -106,12 +106,13 @@ AuditRecord::AuditRecord(AuditTrail& trail, const Exchange& exchange, std::strin
       object_(exchange.args.empty() ? "" : exchange.args.front()),
       right_(right) {}
 
-void AuditRecord::find_who(const std::string& secret, const std::string& region, std::function<void()> then) {
+void AuditRecord::resolve_caller(const std::string& secret, const std::string& region,
+                                 std::function<void()> then) {
     const auto key = region + '\0' + secret;
     const auto known = [&] {
         const std::lock_guard lock(trail_.mutex_);
-        const auto found = trail_.known_.find(key);
-        if (found == trail_.known_.end() || found->second.until_ns <= mono_now()) return false;
+        const auto found = trail_.callers_.find(key);
+        if (found == trail_.callers_.end() || found->second.until_ns <= mono_now()) return false;
         accessor_ = found->second.accessor;
         name_ = found->second.name;
         return true;
@@ -129,18 +130,18 @@ void AuditRecord::find_who(const std::string& secret, const std::string& region,
                 self->accessor_ = found->token().accessor_id();
                 self->name_ = found->has_token() ? found->token().name() : found->bearer();
             }
-            // Without access control there is nobody to know. Who has a wrong secret is asked for again: it
-            // may be made.
+            // InvalidArgument means that ACLs are disabled. An unknown token is not cached, since it may be
+            // created later.
             if (found || found.error().code() == Code::InvalidArgument) {
                 const std::lock_guard lock(self->trail_.mutex_);
-                if (self->trail_.known_.size() >= kWhoMax) self->trail_.known_.clear();
-                self->trail_.known_[key] = {self->accessor_, self->name_, mono_now() + kWhoNs};
+                if (self->trail_.callers_.size() >= kCallerCacheMax) self->trail_.callers_.clear();
+                self->trail_.callers_[key] = {self->accessor_, self->name_, mono_now() + kCallerCacheNs};
             }
             then();
         });
 }
 
-void AuditRecord::look_at(const google::protobuf::MethodDescriptor& method, const Message& request) {
+void AuditRecord::describe(const google::protobuf::MethodDescriptor& method, const Message& request) {
     right_ = method.options().GetExtension(cluster::policy).right();
     in_namespace(namespace_in(request));
     if (auto object = object_in(request); !object.empty()) object_ = std::move(object);
@@ -153,7 +154,7 @@ void AuditRecord::call(const google::protobuf::MethodDescriptor& method,
     if (&method == &ports::cluster_method("Regions.List"))
         return cluster_.call(method, std::move(request), std::move(done), std::move(cancel));
     const bool first = right_.empty();
-    if (first) look_at(method, *request);
+    if (first) describe(method, *request);
     if (!first || method.options().GetExtension(cluster::policy).in() != cluster::OBJECTS)
         return forward(method, std::move(request), std::move(done), std::move(cancel));
     ports::call<cluster::JudgeResponse>(
@@ -197,7 +198,7 @@ void AuditRecord::received(Then then) {
 
 void AuditRecord::complete(int status, Then then) {
     if (!refused_ || !wanted(kComplete)) return then(refused_);
-    // What was done is answered as it is: the trail has that it was asked for.
+    // A change that was already logged as received keeps its real response, even if this entry is lost.
     const bool must = trail_.enforced_ && !received_;
     trail_.sink_->write(line(kComplete, status), [must, then = std::move(then)](const Status& written) {
         then(must ? written : Status());
@@ -226,7 +227,7 @@ std::string AuditRecord::line(std::string_view stage, int status) const {
     return event.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n";
 }
 
-// ---- all of them
+// ---- AuditTrail
 
 Result<std::unique_ptr<AuditTrail>> AuditTrail::open(const agentconfig::Audit& config,
                                                      const std::string& data_dir, std::string agent) {
@@ -254,8 +255,8 @@ Result<std::unique_ptr<AuditTrail>> AuditTrail::open(const agentconfig::Audit& c
 
 bool AuditTrail::wants(std::string_view endpoint, std::string_view stage, std::string_view operation) const {
     return std::none_of(filters_.begin(), filters_.end(), [&](const Filter& filter) {
-        return fits(filter.endpoints, endpoint) && fits(filter.stages, stage) &&
-               fits(filter.operations, operation);
+        return matches_any(filter.endpoints, endpoint) && matches_any(filter.stages, stage) &&
+               matches_any(filter.operations, operation);
     });
 }
 

@@ -15,13 +15,13 @@
 namespace drover::discovery {
 namespace {
 
-constexpr int kThreads = 2;  // one may read a new catalogue while the other answers
+constexpr int kThreads = 2;  // one can build a new catalog while the other serves
 
-std::string answer_dns(const Follower& follower, std::string_view bytes, dns::Transport transport) {
+std::string answer_dns(const CatalogCache& cache, std::string_view bytes, dns::Transport transport) {
     thread_local std::minstd_rand random(std::random_device{}());
     const auto question = dns::read_question(bytes);
     if (!question) return {};
-    const auto catalog = follower.now();
+    const auto catalog = cache.current();
     return dns::write_answer(*question, dns::resolve(*question, catalog.get(), random),
                              transport == dns::Transport::Tcp ? kTcpBytesMax : question->udp_bytes_max);
 }
@@ -43,17 +43,16 @@ class Discovery::Impl {
 
     void serve(ports::ClusterPort& cluster, std::string token, consul_api::Self self, SearchPath path) {
         if (!dns_ && !http_) return;
-        follower_.emplace(io_, cluster, std::move(token), std::move(path));
+        cache_.emplace(io_, cluster, std::move(token), std::move(path));
         if (dns_)
             dns_->serve([this](std::string_view question, dns::Transport transport) {
-                return answer_dns(*follower_, question, transport);
+                return answer_dns(*cache_, question, transport);
             });
         if (http_) {
-            api_.emplace(*follower_, std::move(self));
+            api_.emplace(*cache_, std::move(self));
             api::HttpOptions options;
             options.cluster = &cluster;
-            options.limits.connections_per_client_max =
-                0;  // each watched service is one, mostly from this machine
+            options.limits.connections_per_client_max = 0;  // clients open one connection per watched service
             options.handler = [this, loopback_only = !http_->beyond_this_machine()](const auto& exchange) {
                 if (loopback_only && !api::check_browser_host(exchange->request, {}))
                     return exchange->fail(403, "browsers must use localhost or an IP address");
@@ -71,19 +70,19 @@ class Discovery::Impl {
             });
     }
 
-    // Who waits first, then whom they wait for.
+    // Stop the HTTP server first, since its requests wait on the cache.
     ~Impl() {
         if (http_) http_->stop();
-        if (follower_) follower_->stop();
+        if (cache_) cache_->stop();
         io_.stop();
         for (auto& thread : threads_) thread.join();
     }
 
-    // Destroyed last: all but the HTTP server belongs to it.
+    // Destroyed last, because the cache and the DNS server use it.
     boost::asio::io_context io_{kThreads};
     boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work_ =
         boost::asio::make_work_guard(io_);
-    std::optional<Follower> follower_;
+    std::optional<CatalogCache> cache_;
     std::optional<consul_api::Api> api_;
     std::unique_ptr<dns::Server> dns_;
     std::unique_ptr<api::HttpServer> http_;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// /v1/operator/raft/*, autopilot/* and snapshot: the servers of a cluster, and copies of its state.
+// /v1/operator routes for Raft peers, autopilot and snapshots.
 #include <unistd.h>
 
 #include "api/server/body_pump.h"
@@ -14,7 +14,7 @@ namespace {
 
 constexpr size_t kUploadPieceBytes = 1u << 20;
 constexpr size_t kDataKeyBytes = 32;
-constexpr int kUploadTries = 3;  // each at the leader that there is by then
+constexpr int kUploadTries = 3;  // the upload restarts if the leader changes
 
 void raft_configuration(const ExchangePtr& exchange) {
     cluster::ListRequest request;
@@ -40,7 +40,7 @@ void transfer_leadership(const ExchangePtr& exchange) {
     request.set_id(exchange->request.param_or("id", ""));
     request.set_address(exchange->request.param_or("address", ""));
     if (request.id().empty() == request.address().empty())
-        return exchange->fail(400, "Must specify either ?id or ?address of the server that is to lead");
+        return exchange->fail(400, "Must specify either ?id or ?address of the new leader");
     ask<cluster::TransferLeadershipResponse>(
         exchange, "Operator.TransferLeadership", std::move(request),
         [](const ExchangePtr& on, auto& response) {
@@ -103,7 +103,7 @@ bool read_data_key(const ExchangePtr& exchange, std::string& key) {
     return false;
 }
 
-// Piece after piece from the server that has made the file.
+// Streams the snapshot in chunks from the server that created it.
 void save_snapshot(const ExchangePtr& exchange) {
     cluster::ListRequest request;
     if (!read_query(exchange, *request.mutable_query())) return;
@@ -114,14 +114,14 @@ void save_snapshot(const ExchangePtr& exchange) {
         headers.emplace_back("Digest", "sha-256=" + saved.sha256());
         next.set_id(saved.id());
         auto& cluster = on->cluster();
-        send_pieces(
+        send_chunks(
             on, "application/x-gzip",
             [&cluster, next,
-             size = saved.size()](const std::function<void()>&) mutable -> std::optional<Piece> {
+             size = saved.size()](const std::function<void()>&) mutable -> std::optional<Chunk> {
                 auto piece = ports::call_sync<cluster::Piece>(cluster, "Operator.ReadPiece", next);
-                if (!piece || piece->data().empty()) return Piece{"", false, true};
+                if (!piece || piece->data().empty()) return Chunk{"", false, true};
                 next.set_offset(next.offset() + piece->data().size());
-                return Piece{std::move(*piece->mutable_data()), next.offset() >= size, false};
+                return Chunk{std::move(*piece->mutable_data()), next.offset() >= size, false};
             },
             std::move(headers));
     };
@@ -137,7 +137,7 @@ void save_snapshot(const ExchangePtr& exchange) {
     ask<cluster::SaveResponse>(exchange, "Operator.SaveWithKeys", std::move(with_keys), send);
 }
 
-// All of the file to the leader, which then makes it the state. NotFound: another server leads by now.
+// Uploads the snapshot to the leader and restores it. Returns NotFound if the leader changed.
 Result<cluster::WriteMeta> upload(const Exchange& exchange, cluster::RestoreRequest restore) {
     auto& cluster = exchange.cluster();
     cluster::WritePieceRequest piece;
@@ -163,7 +163,7 @@ Result<cluster::WriteMeta> upload(const Exchange& exchange, cluster::RestoreRequ
 
 void restore_snapshot(const ExchangePtr& exchange) {
     if (!exchange->request.body_file)
-        return exchange->fail(400, "Request body is empty: a saved state is expected");
+        return exchange->fail(400, "Request body is empty: expected a snapshot");
     exchange->run_stream([exchange] {
         cluster::RestoreRequest request;
         bool force = false;
@@ -171,7 +171,7 @@ void restore_snapshot(const ExchangePtr& exchange) {
             return;
         request.set_force(force);
         read_write(exchange, *request.mutable_write());
-        request.mutable_write()->set_request_id(new_uuid());  // the same each time: it is done once
+        request.mutable_write()->set_request_id(new_uuid());  // shared by all attempts, for deduplication
         Result<cluster::WriteMeta> done = Error(Code::Unavailable, "");
         for (int i = 0; i < kUploadTries; ++i) {
             request.set_id(new_uuid());

@@ -55,7 +55,7 @@ ports::ClusterPort& Exchange::cluster() const {
 
 void Exchange::begin_audit(bool changes, std::function<void()> then) {
     audit = std::make_shared<AuditRecord>(*services.options.audit, *this, right, changes, sink_);
-    audit->find_who(token_of(request), request.param_or("region", ""), std::move(then));
+    audit->resolve_caller(token_of(request), request.param_or("region", ""), std::move(then));
 }
 
 void Exchange::note_answer(int status, AuditRecord::Then then) {
@@ -148,11 +148,11 @@ bool Exchange::upgrade(std::shared_ptr<Upgrade> next) {
 }
 
 void Exchange::run_blocking(std::function<void()> job) {
-    if (!services.blocking.run(std::move(job))) fail(503, "too many requests are waiting for this agent");
+    if (!services.blocking.post(std::move(job))) fail(503, "too many requests are waiting for this agent");
 }
 
 void Exchange::run_stream(std::function<void()> job) {
-    if (!services.streams.run(std::move(job))) fail(503, "too many streams are open on this agent");
+    if (!services.streams.post(std::move(job))) fail(503, "too many streams are open on this agent");
 }
 
 // Nomad's servers answer 500 to most refusals; clients tell the others apart by status.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Tasks whose queue cannot be reached for a while: none is forgotten, none runs twice, no end is made up.
+// Tests that an outage of the external queue neither loses, duplicates nor ends tasks.
 #include "drover/remote_driver.h"
 
 #include <gtest/gtest.h>
@@ -14,14 +14,14 @@
 namespace drover::sdk {
 namespace {
 
-// Knows its jobs by the ids of their tasks, and outlives whoever asks it.
+// A fake external queue, keyed by task ID, that outlives the drivers.
 struct Queue {
     std::mutex mutex;
     bool reachable = true;
     int submitted = 0, refused = 0;
     std::map<std::string, RemoteStatus> jobs;
 
-    // The job, null if there is none.
+    // Returns the job, or null if it is unknown.
     Result<RemoteStatus*> ask(const std::string& job) {
         if (!reachable) {
             ++refused;
@@ -40,7 +40,7 @@ class QueueDriver final : public RemoteDriver {
     Capabilities capabilities() const override { return {}; }
     HclSpec task_config_schema() const override { return {}; }
     Fingerprint fingerprint() override { return {}; }
-    std::string crashed;  // a copy of what a plugin leaves that is killed as soon as a task is handed over
+    std::string crashed;  // if set, submit() copies the state directory here to simulate a crash
 
  private:
     Result<std::string> submit(const TaskConfig& config) override {
@@ -97,7 +97,7 @@ class RemoteDriverTest : public ::testing::Test {
     Queue queue_;
 };
 
-TEST_F(RemoteDriverTest, WhatACrashedPluginHandedOverIsFoundOnceTheQueueAnswers) {
+TEST_F(RemoteDriverTest, RecoversASubmittedTaskAfterACrashAndAnOutage) {
     QueueDriver killed(queue_, dir_ + "/a"), next(queue_, dir_ + "/b");
     killed.crashed = dir_ + "/b";
     ASSERT_TRUE(killed.start_task(config_));
@@ -111,18 +111,18 @@ TEST_F(RemoteDriverTest, WhatACrashedPluginHandedOverIsFoundOnceTheQueueAnswers)
     EXPECT_TRUE(queue_.jobs.empty());
 }
 
-TEST_F(RemoteDriverTest, WhatItsQueueRefusesLeavesNothing) {
+TEST_F(RemoteDriverTest, AFailedSubmissionLeavesNoRecord) {
     QueueDriver driver(queue_, dir_);
     reach(false);
     EXPECT_EQ(driver.start_task(config_).error().code(), Code::Unavailable);
     EXPECT_EQ(list_dir(dir_ + "/tasks").value(), std::vector<std::string>());
 }
 
-TEST_F(RemoteDriverTest, ATaskRunsUntilItsQueueTellsOfAnEnd) {
+TEST_F(RemoteDriverTest, ATaskRunsUntilTheQueueReportsItsExit) {
     QueueDriver driver(queue_, dir_);
     ASSERT_TRUE(driver.start_task(config_));
-    std::promise<ExitResult> told;
-    ASSERT_TRUE(driver.wait_task(config_.id, [&](const ExitResult& exit) { told.set_value(exit); }));
+    std::promise<ExitResult> reported;
+    ASSERT_TRUE(driver.wait_task(config_.id, [&](const ExitResult& exit) { reported.set_value(exit); }));
     reach(false);
     const auto refused = [this] {
         std::lock_guard lock(queue_.mutex);
@@ -135,7 +135,7 @@ TEST_F(RemoteDriverTest, ATaskRunsUntilItsQueueTellsOfAnEnd) {
         queue_.jobs.at(config_.id) = {.ended = true, .exit = {.exit_code = 3}};
         queue_.reachable = true;
     }
-    EXPECT_EQ(told.get_future().get().exit_code, 3);
+    EXPECT_EQ(reported.get_future().get().exit_code, 3);
     EXPECT_TRUE(driver.destroy_task(config_.id, Force::No));
 }
 

@@ -17,8 +17,7 @@ namespace drover::confined {
 namespace {
 
 constexpr size_t kBlockBytes = 128u << 10;
-// A few kilobytes may say "a terabyte of zeros". Sparse images of disks are 1,000 times as large as their
-// archive.
+// Guards against decompression bombs. The ratio allows for sparse disk images, which compress 1,000-fold.
 constexpr uint64_t kAnyRatioBytes = 1u << 30;
 constexpr uint64_t kRatioMax = 10'000;
 // An entry's path creates the directories that the archive does not list.
@@ -27,14 +26,14 @@ constexpr uint64_t kDirectoriesPerFile = 16;
 using Reader = std::unique_ptr<archive, decltype(&archive_read_free)>;
 using Writer = std::unique_ptr<archive, decltype(&archive_write_free)>;
 
-Error said_by(archive* by, std::string_view doing) {
+Error archive_failure(archive* by, std::string_view doing) {
     const char* const why = archive_error_string(by);
     return make_error(archive_errno(by) == ENOSPC ? Code::ResourceExhausted : Code::DataLoss, "{}: {}", doing,
                       why ? why : "it is damaged");
 }
 
 Status open_archive(archive* in, int fd, const std::string& format) {
-    // Not "all": some of those are other programs.
+    // archive_read_support_filter_all() would enable filters that run external programs.
     archive_read_support_filter_gzip(in);
     archive_read_support_filter_bzip2(in);
     archive_read_support_filter_xz(in);
@@ -46,7 +45,7 @@ Status open_archive(archive* in, int fd, const std::string& format) {
         archive_read_support_format_empty(in);
     }
     if (archive_read_open_fd(in, fd, kBlockBytes) != ARCHIVE_OK)
-        return said_by(in, "not a " + format + " archive");
+        return archive_failure(in, "not a " + format + " archive");
     return {};
 }
 
@@ -57,7 +56,7 @@ std::string entry_name(std::string_view path) {
                        path.size() > kShownBytes ? "..." : "");
 }
 
-// As it is to be written; what begins with a '/' goes below the directory, as tar(1) has it.
+// Validates an entry's path and, like tar(1), makes an absolute one relative.
 Result<std::string> inside(const char* path) {
     if (path == nullptr) return make_error(Code::DataLoss, "an entry has a name that cannot be read");
     std::string_view rest = path;
@@ -93,7 +92,7 @@ Status prepare(archive_entry* entry, const Unpack& what) {
                 Code::PermissionDenied,
                 "entry \"{}\" is a device, pipe or socket: only files, directories and links are unpacked",
                 visible(path));
-        // Without setuid and setgid; and directories are entered later, by who takes them from here.
+        // Clear setuid and setgid. Keep directories accessible, so that the agent can move their content.
         const unsigned perm = archive_entry_perm(entry) & 0777u;
         archive_entry_set_perm(entry, type == AE_IFDIR ? perm | 0700u : perm);
     }
@@ -101,9 +100,9 @@ Status prepare(archive_entry* entry, const Unpack& what) {
     return {};
 }
 
-class Amount {
+class UnpackBudget {
  public:
-    Amount(int archive, const Unpack& what) : what_(what) {
+    UnpackBudget(int archive, const Unpack& what) : what_(what) {
         struct stat st {};
         if (::fstat(archive, &st) == 0) packed_ = std::max<uint64_t>(1, static_cast<uint64_t>(st.st_size));
     }
@@ -120,8 +119,7 @@ class Amount {
     Status add_block(uint64_t offset, uint64_t size) {
         written_ += size;
         if (written_ > kAnyRatioBytes && written_ / packed_ > kRatioMax)
-            return make_error(Code::ResourceExhausted, "unpacked, it is more than {} times as large",
-                              kRatioMax);
+            return make_error(Code::ResourceExhausted, "the compression ratio exceeds {}", kRatioMax);
         return extend_to(offset + size);
     }
 
@@ -131,7 +129,7 @@ class Amount {
         length_ = std::max(length_, length);
         if (what_.bytes_max == 0) return {};
         if (length_ <= what_.bytes_max - earlier_lengths_ && written_ <= what_.bytes_max) return {};
-        return make_error(Code::ResourceExhausted, "unpacked, it has more than {} bytes", what_.bytes_max);
+        return make_error(Code::ResourceExhausted, "the unpacked size exceeds {} bytes", what_.bytes_max);
     }
     Status add_parents(std::string_view path) {
         if (what_.files_max == 0) return {};
@@ -147,20 +145,21 @@ class Amount {
 
     const Unpack& what_;
     uint64_t packed_ = 1, written_ = 0, files_ = 0;
-    uint64_t length_ = 0, earlier_lengths_ = 0;  // of the current entry, and of all before it
+    uint64_t length_ = 0, earlier_lengths_ = 0;  // size of the current entry, and total of earlier ones
     std::set<std::string> directories_;
 };
 
-Status copy_content(archive* in, archive* out, Amount& amount) {
+Status copy_content(archive* in, archive* out, UnpackBudget& budget) {
     const void* block = nullptr;
     size_t size = 0;
     int64_t offset = 0;
     for (;;) {
         const int got = archive_read_data_block(in, &block, &size, &offset);
         if (got == ARCHIVE_EOF) return {};
-        if (got < ARCHIVE_WARN) return said_by(in, "the archive ends early or is damaged");
-        DROVER_CHECK(amount.add_block(static_cast<uint64_t>(offset), size));
-        if (archive_write_data_block(out, block, size, offset) < ARCHIVE_WARN) return said_by(out, "write");
+        if (got < ARCHIVE_WARN) return archive_failure(in, "the archive ends early or is damaged");
+        DROVER_CHECK(budget.add_block(static_cast<uint64_t>(offset), size));
+        if (archive_write_data_block(out, block, size, offset) < ARCHIVE_WARN)
+            return archive_failure(out, "write");
     }
 }
 
@@ -175,21 +174,21 @@ Status unpack(int archive_fd, const Unpack& what) {
     archive_write_disk_set_options(
         out.get(), ARCHIVE_EXTRACT_PERM | ARCHIVE_EXTRACT_TIME | ARCHIVE_EXTRACT_SECURE_SYMLINKS |
                        ARCHIVE_EXTRACT_SECURE_NODOTDOT | ARCHIVE_EXTRACT_SECURE_NOABSOLUTEPATHS);
-    Amount amount(archive_fd, what);
+    UnpackBudget budget(archive_fd, what);
     for (archive_entry* entry = nullptr;;) {
         const int got = archive_read_next_header(in.get(), &entry);
         if (got == ARCHIVE_EOF) break;
         if (got < ARCHIVE_WARN)
-            return said_by(in.get(), "not a " + what.format + " archive, or a damaged one");
-        DROVER_CHECK(amount.add_file());
+            return archive_failure(in.get(), "not a " + what.format + " archive, or a damaged one");
+        DROVER_CHECK(budget.add_file());
         DROVER_CHECK(prepare(entry, what));
         const std::string doing = entry_name(archive_entry_pathname(entry));
-        DROVER_CHECK(amount.add_header(entry).context(doing));
-        if (archive_write_header(out.get(), entry) < ARCHIVE_WARN) return said_by(out.get(), doing);
-        DROVER_CHECK(copy_content(in.get(), out.get(), amount).context(doing));
-        if (archive_write_finish_entry(out.get()) < ARCHIVE_WARN) return said_by(out.get(), doing);
+        DROVER_CHECK(budget.add_header(entry).context(doing));
+        if (archive_write_header(out.get(), entry) < ARCHIVE_WARN) return archive_failure(out.get(), doing);
+        DROVER_CHECK(copy_content(in.get(), out.get(), budget).context(doing));
+        if (archive_write_finish_entry(out.get()) < ARCHIVE_WARN) return archive_failure(out.get(), doing);
     }
-    if (archive_write_close(out.get()) < ARCHIVE_WARN) return said_by(out.get(), "write");
+    if (archive_write_close(out.get()) < ARCHIVE_WARN) return archive_failure(out.get(), "write");
     return {};
 }
 

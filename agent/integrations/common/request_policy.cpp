@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <random>
 
+#include "base/backoff.h"
 #include "base/clock.h"
 #include "base/strings.h"
 #include "http/url.h"
@@ -14,7 +15,7 @@ namespace {
 constexpr int64_t kBackoffMinNs = kSecond, kBackoffMaxNs = 30 * kSecond;
 constexpr int kRedirectsMax = 3;
 
-// Both programs report an election with status 500, like the failure of a single request.
+// Consul and Vault report a leader election as a generic status 500, so check the message.
 bool reports_election(const std::string& body) {
     constexpr const char* kMessages[] = {"No cluster leader", "No known Consul servers", "node not active"};
     return std::ranges::any_of(kMessages, [&](const char* text) { return body.find(text) != body.npos; });
@@ -41,10 +42,9 @@ bool is_revoked(Code code) {
 
 int64_t RetryBackoff::next(int64_t time_left_ns) {
     thread_local std::mt19937_64 random(std::random_device{}());
-    limit_ns_ *= 2;
-    if (time_left_ns > 0) limit_ns_ = std::min(limit_ns_, time_left_ns / 3);
-    limit_ns_ = std::clamp(limit_ns_, kBackoffMinNs, kBackoffMaxNs);
-    return std::uniform_int_distribution<int64_t>(limit_ns_ / 2, limit_ns_)(random);
+    const int64_t max = time_left_ns > 0 ? std::min(time_left_ns / 3, kBackoffMaxNs) : kBackoffMaxNs;
+    limit_ns_ = std::max(kBackoffMinNs, backoff_delay(limit_ns_, max, /*retries=*/1));
+    return with_jitter(limit_ns_, random(), Jitter::Half);
 }
 
 Result<std::string> redirect_origin(const std::string& origin, const http::Response& response, int followed) {

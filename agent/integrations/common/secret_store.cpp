@@ -15,7 +15,7 @@
 namespace drover::agent {
 namespace {
 
-constexpr int64_t kSizeMb = 256;  // only what is used takes memory
+constexpr int64_t kSizeMb = 256;  // a tmpfs allocates memory only as needed
 constexpr uint64_t kFileBytesMax = 64u << 20;
 constexpr std::string_view kUnfinished = ".new";
 
@@ -40,12 +40,12 @@ SecretStore::SecretStore(std::string root, std::string inside)
         if (text && secrets.ParseFromString(*text) && !secrets.alloc_id().empty())
             all_[{secrets.alloc_id(), secrets.task()}] = std::move(secrets);
         else
-            log::warn("client", "cannot read what a task had from Vault or Consul", {{"file", name}});
+            log::warn("client", "cannot read a task's stored credentials", {{"file", name}});
     }
     for (const auto& [owner, secrets] : all_)
         redactor_->set(owner.first, owner.second, values_to_redact(secrets));
     mounted_ = !all_.empty();
-    // The agent before may have been killed ahead of its first file, or just after it removed the last.
+    // A crash may have left an empty tmpfs mounted.
     if (!mounted_) static_cast<void>(unmount_memory(root_, inside_));
 }
 
@@ -81,16 +81,16 @@ void SecretStore::change(const Owner& owner, const std::function<void(client::Ta
         if (!existed) return;
         ::unlink(path_of(owner).c_str());
         if (!all_.empty()) return;
-        static_cast<void>(unmount_memory(root_, inside_));  // another agent does it otherwise
+        static_cast<void>(unmount_memory(root_, inside_));  // on failure, the next agent start unmounts it
         mounted_ = false;
         return;
     }
     if (auto written = write(owner); !written)
-        log::warn("client", "what a task has from Vault and Consul would be lost with this agent",
+        log::warn("client", "cannot store a task's credentials; an agent restart would lose them",
                   {{"alloc_id", owner.first}, {"task", owner.second}, {"error", written.error().message()}});
 }
 
-// Names may be longer than those of files.
+// Hashes the task name, which may be too long for a file name.
 std::string SecretStore::path_of(const Owner& owner) const {
     const auto& [alloc, task] = owner;
     return fmt::format("{}/{}/{}.{:016x}", root_, inside_, alloc, fnv64(task.data(), task.size()));

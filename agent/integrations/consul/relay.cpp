@@ -8,9 +8,9 @@
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/local/stream_protocol.hpp>
 #include <boost/asio/steady_timer.hpp>
-#include <boost/asio/write.hpp>
 
 #include "base/host_port.h"
+#include "http/byte_relay.h"
 
 namespace drover::agent {
 namespace {
@@ -19,13 +19,13 @@ using boost::system::error_code;
 using AnyStream = boost::asio::generic::stream_protocol;
 using LocalStream = boost::asio::local::stream_protocol;
 
-constexpr size_t kRelayedMax = 200;  // of one task; Consul itself takes as many from one address
+constexpr size_t kRelayedMax = 200;  // per task; equals Consul's connection limit per address
 constexpr auto kAcceptPause = std::chrono::seconds(1);
 
 // One connection. Its handlers keep it alive.
-class Relayed : public std::enable_shared_from_this<Relayed> {
+class RelayedConnection : public std::enable_shared_from_this<RelayedConnection> {
  public:
-    Relayed(const Strand& strand, AnyStream::socket task)
+    RelayedConnection(const Strand& strand, AnyStream::socket task)
         : resolver_(strand), task_(std::move(task)), consul_(strand) {}
 
     void dial(const std::string& target) {
@@ -49,32 +49,27 @@ class Relayed : public std::enable_shared_from_this<Relayed> {
     }
 
  private:
-    using Piece = std::array<char, 8 << 10>;
+    using Relay = http::ByteRelay<AnyStream::socket, 8 << 10>;
 
     void connect(const std::vector<AnyStream::endpoint>& all) {
         boost::asio::async_connect(consul_, all, [self = shared_from_this()](error_code error, const auto&) {
             if (error) return;
-            self->copy(self->task_, self->consul_, self->up_);
-            self->copy(self->consul_, self->task_, self->down_);
+            self->copy(self->up_, self->consul_);
+            self->copy(self->down_, self->task_);
         });
     }
 
-    void copy(AnyStream::socket& from, AnyStream::socket& to, Piece& piece) {
-        from.async_read_some(boost::asio::buffer(piece), [self = shared_from_this(), &from, &to, &piece](
-                                                             error_code error, size_t size) {
-            if (error == boost::asio::error::eof) return to.shutdown(AnyStream::socket::shutdown_send, error);
-            if (error) return self->close();
-            boost::asio::async_write(to, boost::asio::buffer(piece.data(), size),
-                                     [self, &from, &to, &piece](error_code failed, size_t) {
-                                         if (failed) return self->close();
-                                         self->copy(from, to, piece);
-                                     });
+    void copy(Relay& relay, AnyStream::socket& to) {
+        relay.run([self = shared_from_this(), &to](http::RelayEnd end) {
+            if (end != http::RelayEnd::Eof) return self->close();
+            error_code ignored;
+            to.shutdown(AnyStream::socket::shutdown_send, ignored);
         });
     }
 
     boost::asio::ip::tcp::resolver resolver_;
     AnyStream::socket task_, consul_;
-    Piece up_{}, down_{};
+    Relay up_{task_, consul_}, down_{consul_, task_};
 };
 
 class ConsulRelay : public std::enable_shared_from_this<ConsulRelay> {
@@ -106,7 +101,7 @@ class ConsulRelay : public std::enable_shared_from_this<ConsulRelay> {
         }
         std::erase_if(open_, [](const auto& weak) { return weak.expired(); });
         if (open_.size() < kRelayedMax) {
-            const auto one = std::make_shared<Relayed>(strand_, std::move(task));
+            const auto one = std::make_shared<RelayedConnection>(strand_, std::move(task));
             open_.push_back(one);
             one->dial(target_());
         }
@@ -117,7 +112,7 @@ class ConsulRelay : public std::enable_shared_from_this<ConsulRelay> {
     LocalStream::acceptor acceptor_;
     boost::asio::steady_timer pause_;
     const std::function<std::string()> target_;
-    std::vector<std::weak_ptr<Relayed>> open_;
+    std::vector<std::weak_ptr<RelayedConnection>> open_;
 };
 
 }  // namespace

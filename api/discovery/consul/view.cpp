@@ -39,7 +39,7 @@ consul::Service view_service(const Instance& instance) {
     return out;
 }
 
-consul::CatalogService view_catalogue_service(const Instance& instance) {
+consul::CatalogService view_catalog_service(const Instance& instance) {
     const auto node = view_node(*instance.node);
     const ServiceRegistration& service = *instance.service;
     consul::CatalogService out;
@@ -63,7 +63,7 @@ consul::CatalogService view_catalogue_service(const Instance& instance) {
     return out;
 }
 
-// Under the name that Consul gives to it, which some programs look for.
+// Uses Consul's ID and name for the node check, because some clients look for them.
 consul::Check view_node_check(const Node& node) {
     consul::Check check;
     check.set_node(node.name);

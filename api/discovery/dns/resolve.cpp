@@ -14,7 +14,7 @@
 namespace drover::discovery::dns {
 namespace {
 
-// "192.0.2.1" as its 4 bytes, an IPv6 address as its 16; empty when it is a name.
+// Returns the 4 or 16 bytes of an IP address, or an empty string for a host name.
 std::string address_bytes(const std::string& text) {
     char bytes[16];
     if (::inet_pton(AF_INET, text.c_str(), bytes) == 1) return {bytes, 4};
@@ -34,7 +34,7 @@ std::string from_hex(const std::string& text) {
     return out;
 }
 
-// A host's name as DNS has it; empty when it cannot be one.
+// Splits a host name into labels. Returns none if it is invalid.
 Name host_name(const std::string& text) {
     Name name = split(text.ends_with('.') ? text.substr(0, text.size() - 1) : text, '.');
     size_t total = 1;
@@ -78,7 +78,7 @@ std::optional<Scope> parse_scope(const Name& name) {
 class Resolver {
  public:
     Resolver(const Question& question, const Catalog& catalog, std::minstd_rand& random)
-        : question_(question), catalogue_(catalog), random_(random), domain_(question.name.back()) {}
+        : question_(question), catalog_(catalog), random_(random), domain_(question.name.back()) {}
 
     Answer run() {
         const Name& name = question_.name;
@@ -97,7 +97,7 @@ class Resolver {
     bool asks_for(Type type) const { return question_.type == type || question_.type == Type::ANY; }
 
     Soa soa() const {
-        return {{"ns", domain_}, {"hostmaster", domain_}, static_cast<uint32_t>(catalogue_.index())};
+        return {{"ns", domain_}, {"hostmaster", domain_}, static_cast<uint32_t>(catalog_.index())};
     }
 
     void find() {
@@ -112,9 +112,9 @@ class Resolver {
         const std::string kind = to_lower(name[scope->kind_at]);
         const Name what(name.begin(), name.begin() + static_cast<std::ptrdiff_t>(scope->kind_at));
         if (what.empty()) {
-            exists_ = true;  // there are names below it
+            exists_ = true;  // an empty non-terminal
         } else if (kind == "service") {
-            find_service(catalogue_.namespace_of_label(scope->ns), what);
+            find_service(catalog_.namespace_of_label(scope->ns), what);
         } else if (kind == "node") {
             find_node(join(what, "."));
         } else if (const auto bytes = from_hex(what[0]); !bytes.empty() && what.size() == 1) {
@@ -129,7 +129,7 @@ class Resolver {
             name = what[0].substr(1);
             tag = same_text(what[1], "_tcp") ? "" : what[1].substr(1);
         }
-        const Service* service = catalogue_.find(ns, name);
+        const Service* service = catalog_.find(ns, name);
         if (service == nullptr) return;
         std::vector<const Instance*> healthy;
         for (const auto& instance : service->instances) {
@@ -137,7 +137,7 @@ class Resolver {
             const bool tagged =
                 tag.empty() || std::any_of(tags.begin(), tags.end(),
                                            [&](const std::string& own) { return same_text(own, tag); });
-            if (tagged && instance.status() != model::kServiceCritical && is_near(*instance.node))
+            if (tagged && instance.status() != model::kServiceCritical && in_datacenter(*instance.node))
                 healthy.push_back(&instance);
         }
         exists_ = !healthy.empty();
@@ -150,19 +150,19 @@ class Resolver {
     }
 
     void find_node(const std::string& name) {
-        const auto [begin, end] = catalogue_.nodes().equal_range(to_lower(name));
+        const auto [begin, end] = catalog_.nodes().equal_range(to_lower(name));
         for (auto it = begin; it != end; ++it)
-            if (is_near(*it->second)) add_host(it->second->address);
+            if (in_datacenter(*it->second)) add_host(it->second->address);
     }
 
-    bool is_near(const Node& node) const {
+    bool in_datacenter(const Node& node) const {
         return datacenter_.empty() || same_text(node.datacenter, datacenter_);
     }
 
     void add_host(const std::string& host) {
         exists_ = true;
         if (const auto bytes = address_bytes(host); !bytes.empty()) return add_address(bytes);
-        // A name may stand for one other only, and has nothing beside it.
+        // A CNAME must be the name's only record.
         auto alias = host_name(host);
         if (answer_.answers.empty() && !alias.empty() &&
             (asks_for(Type::A) || asks_for(Type::AAAA) || asks_for(Type::CNAME)))
@@ -181,19 +181,19 @@ class Resolver {
         const auto bytes = address_bytes(service.address());
         Name target = bytes.empty() ? host_name(service.address()) : Name{hex(bytes), "addr", domain_};
         if (target.empty()) return;
-        // One for each, also where several share an address: HAProxy gives each to one instance only.
+        // Repeat the record for instances that share an address, because HAProxy uses each one only once.
         if (!bytes.empty()) answer_.additional.push_back({target, Address{bytes}});
         answer_.answers.push_back(
             {question_.name, Srv{static_cast<uint16_t>(service.port()), std::move(target)}});
     }
 
     const Question& question_;
-    const Catalog& catalogue_;
+    const Catalog& catalog_;
     std::minstd_rand& random_;
-    const std::string domain_;  // as the asker writes it
+    const std::string domain_;  // in the query's letter case
     std::string datacenter_;
     bool exists_ = false;
-    std::set<std::string> seen_;  // addresses
+    std::set<std::string> seen_;  // addresses already in the answer
     Answer answer_;
 };
 
@@ -209,7 +209,7 @@ Answer refusal(Rcode code) {
 Answer resolve(const Question& question, const Catalog* catalog, std::minstd_rand& random) {
     if (question.fault != Rcode::NoError) return refusal(question.fault);
     const bool ours =
-        question.network == kInternet && !question.name.empty() &&
+        question.qclass == kInternet && !question.name.empty() &&
         (same_text(question.name.back(), "consul") || same_text(question.name.back(), "drover"));
     if (!ours) return refusal(Rcode::Refused);
     if (catalog == nullptr) return refusal(Rcode::ServFail);

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A cluster that knows of services and nodes only, and answers blocking reads as servers do. For the tests
-// here.
+// A fake cluster that serves blocking queries for services and nodes.
 #pragma once
 #include <list>
 #include <mutex>
@@ -68,9 +67,9 @@ class FakeCluster final : public ports::ClusterPort {
             nodes_.mutable_meta()->set_index(++index_);
         });
     }
-    // Every call fails, also those that wait.
-    void set_away(bool away) {
-        change([&] { away_ = away; });
+    // Makes all calls fail, including blocked ones.
+    void set_unreachable(bool unreachable) {
+        change([&] { unreachable_ = unreachable; });
     }
 
     void call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
@@ -113,7 +112,7 @@ class FakeCluster final : public ports::ClusterPort {
         using Answer = Result<std::unique_ptr<Message>>;
         if (waiting.cancel && waiting.cancel->cancelled())
             return std::make_shared<Answer>(make_error(Code::Cancelled, "cancelled"));
-        if (away_) return std::make_shared<Answer>(make_error(Code::Unavailable, "no server"));
+        if (unreachable_) return std::make_shared<Answer>(make_error(Code::Unavailable, "no server"));
         const auto& meta = waiting.of_nodes ? nodes_.meta() : services_.meta();
         if (meta.index() <= waiting.min_index && waiting.min_index > 0) return nullptr;
         if (waiting.of_nodes)
@@ -124,7 +123,7 @@ class FakeCluster final : public ports::ClusterPort {
     std::mutex mutex_;
     std::list<Waiting> waiting_;
     uint64_t index_ = 10;
-    bool away_ = false;
+    bool unreachable_ = false;
     cluster::ServiceInstancesResponse services_;
     cluster::NodeListResponse nodes_;
 };
