@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME agent_artifacts ROOM agent PCH FULL DEPS base crypto http SUBS agent_allocdir
+drover_room(NAME agent_artifacts ROOM agent PCH FULL DEPS base crypto http SUBS agent_allocdir LIBS PkgConfig::XML
   SRCS
     artifacts.cpp
     aws_signature.cpp

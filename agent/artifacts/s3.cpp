@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/artifacts/s3.h"
 
-#include <sstream>
+#include <libxml/parser.h>
 
-#include <boost/property_tree/xml_parser.hpp>
+#include <memory>
+#include <mutex>
 
 #include "base/escape.h"
 #include "base/strings.h"
@@ -40,18 +41,29 @@ AmazonHost read_host(const std::string& host) {
     return out;
 }
 
-// Limits the nesting depth, because Boost's XML parser is recursive.
-bool is_flat(std::string_view xml) {
-    constexpr int kDepthMax = 16;
-    int depth = 0;
-    for (size_t at = xml.find('<'); at != xml.npos && depth <= kDepthMax; at = xml.find('<', at + 1)) {
-        const char next = at + 1 < xml.size() ? xml[at + 1] : ' ';
-        if (next == '?' || next == '!') continue;
-        const size_t end = xml.find('>', at);
-        const bool closed = end != xml.npos && xml[end - 1] == '/';
-        if (!closed) depth += next == '/' ? -1 : 1;
+using XmlDocument = std::unique_ptr<xmlDoc, decltype(&xmlFreeDoc)>;
+
+// Returns null for malformed or deeply nested input, and for a DTD, whose entities could expand without limit.
+XmlDocument parse_xml(const std::string& xml) {
+    static std::once_flag initialized;
+    std::call_once(initialized, xmlInitParser);
+    if (xml.find("<!DOCTYPE") != std::string::npos) return {nullptr, xmlFreeDoc};
+    constexpr int kOptions = XML_PARSE_NONET | XML_PARSE_IGNORE_ENC | XML_PARSE_NOERROR | XML_PARSE_NOWARNING;
+    return {xmlReadMemory(xml.data(), static_cast<int>(xml.size()), nullptr, "UTF-8", kOptions),
+                         xmlFreeDoc};
+}
+
+bool is_element(const xmlNode& node, std::string_view name) {
+    return node.type == XML_ELEMENT_NODE && name == reinterpret_cast<const char*>(node.name);
+}
+
+Result<std::string> child_text(const xmlNode& parent, std::string_view name) {
+    for (const xmlNode* child = parent.children; child != nullptr; child = child->next) {
+        if (!is_element(*child, name)) continue;
+        const std::unique_ptr<xmlChar, xmlFreeFunc> text(xmlNodeGetContent(child), xmlFree);
+        if (text) return std::string(reinterpret_cast<const char*>(text.get()));
     }
-    return depth <= kDepthMax;
+    return make_error(Code::DataLoss, "the list of objects cannot be read: expected a {} element", name);
 }
 
 http::Request signed_get(const S3Location& place, AwsRequest request, int64_t now_ns) {
@@ -112,19 +124,18 @@ http::Request s3_list(const S3Location& place, const std::string& token, int64_t
 }
 
 Result<S3Page> parse_s3_page(const std::string& xml) {
+    const XmlDocument document = parse_xml(xml);
+    const xmlNode* list = xmlDocGetRootElement(document.get());
+    if (list == nullptr || !is_element(*list, "ListBucketResult"))
+        return make_error(Code::DataLoss, "the list of objects cannot be read: expected a ListBucketResult in XML");
     S3Page page;
-    if (!is_flat(xml)) return make_error(Code::DataLoss, "the list of objects cannot be read");
-    try {
-        std::istringstream in(xml);
-        boost::property_tree::ptree tree;
-        boost::property_tree::read_xml(in, tree);
-        const auto& list = tree.get_child("ListBucketResult");
-        for (const auto& [name, child] : list)
-            if (name == "Contents") page.keys.push_back(child.get<std::string>("Key"));
-        if (list.get("IsTruncated", std::string()) == "true")
-            page.next = list.get<std::string>("NextContinuationToken");
-    } catch (const boost::property_tree::ptree_error& error) {
-        return make_error(Code::DataLoss, "the list of objects cannot be read: {}", error.what());
+    for (const xmlNode* child = list->children; child != nullptr; child = child->next) {
+        if (!is_element(*child, "Contents")) continue;
+        DROVER_TRY(auto key, child_text(*child, "Key"));
+        page.keys.push_back(std::move(key));
+    }
+    if (child_text(*list, "IsTruncated").value_or("") == "true") {
+        DROVER_TRY(page.next, child_text(*list, "NextContinuationToken"));
     }
     return page;
 }

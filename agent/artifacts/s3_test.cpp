@@ -64,9 +64,13 @@ TEST(ArtifactS3, FoldersAreListedPageByPage) {
     EXPECT_EQ(page->next, "t");
     EXPECT_FALSE(parse_s3_page("<html>no</html>"));
     EXPECT_FALSE(parse_s3_page("<ListBucketResult>"));
-    std::string deep;
-    for (int i = 0; i < 1'000'000; ++i) deep += "<a>";
-    EXPECT_FALSE(parse_s3_page(deep));
+    EXPECT_FALSE(parse_s3_page("<ListBucketResult><Contents/></ListBucketResult>"));
+    EXPECT_FALSE(parse_s3_page("<!DOCTYPE x [<!ENTITY a 'b'>]><ListBucketResult>&a;</ListBucketResult>"));
+    for (const char* opening : {"<a>", "<a b='/>'>", "<a><!-- </a> -->"}) {
+        std::string deep;
+        for (int i = 0; i < 1'000'000; ++i) deep += opening;
+        EXPECT_FALSE(parse_s3_page(deep)) << opening;
+    }
 }
 
 }  // namespace
