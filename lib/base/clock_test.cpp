@@ -40,4 +40,16 @@ TEST(Rfc3339, RoundTrips) {
     EXPECT_FALSE(parse_rfc3339("yesterday"));
 }
 
+TEST(Clock, ConvertsCalendarTimes) {
+    EXPECT_EQ(to_unix_seconds({2024, 2, 29, 1, 2, 3}), 1709168523);
+    for (const CivilTime& invalid : {CivilTime{2023, 2, 29}, {2024, 257, 1}, {2024, 1, 1, 24}})
+        EXPECT_FALSE(to_unix_seconds(invalid));
+    for (const int64_t seconds : {-62167219200, -1L, 253402300799})
+        EXPECT_EQ(to_unix_seconds(to_civil(seconds)), seconds);
+    EXPECT_EQ(to_civil(-1).weekday, 3);
+    EXPECT_EQ(to_civil(-1).year_day, 365);
+    EXPECT_EQ(format_utc(-1, "%F %T"), "1969-12-31 23:59:59");
+    EXPECT_EQ(parse_rfc3339(format_local_rfc3339(kHour + 1)).value(), kHour);
+}
+
 }  // namespace drover

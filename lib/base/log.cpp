@@ -57,16 +57,10 @@ void State::update_level() {
 // In text milliseconds; in JSON exactly six digits, or a reader of hclog lines takes the line for plain text.
 enum class Fraction { Ms, Us };
 std::string timestamp(Fraction fraction) {
-    auto now = std::chrono::system_clock::now();
-    std::time_t seconds = std::chrono::system_clock::to_time_t(now);
-    auto us =
-        std::chrono::duration_cast<std::chrono::microseconds>(now.time_since_epoch()).count() % 1'000'000;
-    std::tm tm{};
-    ::gmtime_r(&seconds, &tm);
+    const int64_t now = unix_now(), us = now % kSecond / kMicrosecond;
     std::string digits =
         fraction == Fraction::Us ? fmt::format("{:06}", us) : fmt::format("{:03}", us / 1000);
-    return fmt::format("{:04}-{:02}-{:02}T{:02}:{:02}:{:02}.{}Z", tm.tm_year + 1900, tm.tm_mon + 1,
-                       tm.tm_mday, tm.tm_hour, tm.tm_min, tm.tm_sec, digits);
+    return fmt::format("{}.{}Z", format_utc(now, "%FT%T"), digits);
 }
 
 bool needs_quotes(std::string_view value) {

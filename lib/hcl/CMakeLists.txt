@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME hcl DEPS base SUBS base_regex LIBS re2 PkgConfig::OPENSSL crypt
+drover_room(NAME hcl DEPS base crypto SUBS base_regex LIBS re2 PkgConfig::OPENSSL crypt
   SRCS
     ast.cpp
     collections.cpp

@@ -12,19 +12,13 @@
 #include "base/hex.h"
 #include "base/strings.h"
 #include "base/uuid.h"
+#include "crypto/digest.h"
 #include "hcl/function_tables.h"
 #include "hcl/scanner.h"
 
 namespace drover::hcl {
 
 namespace {
-
-std::string digest(const EVP_MD* kind, std::string_view text) {
-    unsigned char bytes[EVP_MAX_MD_SIZE];
-    unsigned length = 0;
-    EVP_Digest(text.data(), text.size(), bytes, &length, kind, nullptr);
-    return {reinterpret_cast<const char*>(bytes), length};
-}
 
 std::string uuid_text(std::string bytes, unsigned version) {
     bytes[6] = static_cast<char>((static_cast<unsigned char>(bytes[6]) & 0x0F) | version << 4);
@@ -51,7 +45,9 @@ CallResult uuid_v5(const Arguments& a) {
         bytes += static_cast<char>(std::stoi(space.substr(i, 2), nullptr, 16));
         i += 2;
     }
-    return Value(uuid_text(digest(EVP_sha1(), bytes + a[1].as_string()).substr(0, 16), 5));
+    const auto hash = crypto::digest("sha1", bytes + a[1].as_string());
+    if (!hash) return argument_error(1, hash.error().message());
+    return Value(uuid_text(hash->substr(0, 16), 5));
 }
 
 // Radix 64 as bcrypt writes it.
@@ -119,10 +115,11 @@ CallResult rsa_decrypt(const Arguments& a) {
 
 void add_crypto_functions(Functions& table, std::shared_ptr<const FunctionEnvironment> environment) {
     Type s = Type::string();
-    for (auto [name, kind] : {std::pair{"md5", EVP_md5()}, std::pair{"sha1", EVP_sha1()},
-                              std::pair{"sha256", EVP_sha256()}, std::pair{"sha512", EVP_sha512()}})
-        table[name] = function({text("str")}, s, [kind = kind](const Arguments& a) -> CallResult {
-            return Value(hex(digest(kind, a[0].as_string())));
+    for (const char* name : {"md5", "sha1", "sha256", "sha512"})
+        table[name] = function({text("str")}, s, [name](const Arguments& a) -> CallResult {
+            const auto hash = crypto::digest(name, a[0].as_string());
+            if (!hash) return argument_error(0, hash.error().message());
+            return Value(hex(*hash));
         });
     table["rsadecrypt"] = function({text("ciphertext"), text("privatekey")}, s, rsa_decrypt);
     table["uuidv5"] = function({text("namespace"), text("name")}, s, uuid_v5);

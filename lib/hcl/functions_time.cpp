@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 // formatdate() and timeadd(): RFC 3339 timestamps in, text out. No clock: the time is always an argument.
-#include <chrono>
 
 #include <fmt/format.h>
 
@@ -34,10 +33,8 @@ std::optional<Timestamp> parse_timestamp(std::string_view t) {
     if (!year || !month || !day || !hour || !minute || !second || t.size() < 20) return std::nullopt;
     if (t[4] != '-' || t[7] != '-' || (t[10] != 'T' && t[10] != 't') || t[13] != ':' || t[16] != ':')
         return std::nullopt;
-    std::chrono::year_month_day date{std::chrono::year(*year),
-                                     std::chrono::month(static_cast<unsigned>(*month)),
-                                     std::chrono::day(static_cast<unsigned>(*day))};
-    if (!date.ok() || *hour > 23 || *minute > 59 || *second > 59) return std::nullopt;
+    const auto seconds = to_unix_seconds({*year, *month, *day, *hour, *minute, *second});
+    if (!seconds) return std::nullopt;
     Timestamp out;
     size_t at = 19;
     if (t[at] == '.') {
@@ -56,28 +53,12 @@ std::optional<Timestamp> parse_timestamp(std::string_view t) {
         if (*zone_hour > 23 || *zone_minute > 59) return std::nullopt;
         out.offset_minutes = (*zone_hour * 60 + *zone_minute) * (zone[0] == '-' ? -1 : 1);
     }
-    int64_t days = std::chrono::sys_days(date).time_since_epoch().count();
-    out.seconds = days * 86400 + *hour * 3600 + *minute * 60 + *second - out.offset_minutes * 60;
+    out.seconds = *seconds - out.offset_minutes * 60;
     return out;
 }
 
-struct Clockface {
-    int year, month, day, weekday, hour, minute, second;
-};
-
-Clockface clockface(const Timestamp& time) {
-    int64_t local = time.seconds + time.offset_minutes * 60;
-    int64_t day_number = local >= 0 ? local / 86400 : (local - 86399) / 86400;
-    auto rest = static_cast<int>(local - day_number * 86400);
-    std::chrono::sys_days day{std::chrono::days(day_number)};
-    std::chrono::year_month_day date(day);
-    return {static_cast<int>(date.year()),
-            static_cast<int>(static_cast<unsigned>(date.month())),
-            static_cast<int>(static_cast<unsigned>(date.day())),
-            static_cast<int>(std::chrono::weekday(day).c_encoding()),
-            rest / 3600,
-            rest / 60 % 60,
-            rest % 60};
+CivilTime clockface(const Timestamp& time) {
+    return to_civil(time.seconds + time.offset_minutes * 60);
 }
 
 std::string zone_text(const Timestamp& time, bool colon, const char* utc) {
@@ -95,7 +76,7 @@ constexpr std::string_view kDays[] = {"Sunday",   "Monday", "Tuesday", "Wednesda
 
 // One run of a letter; nullopt: no such verb.
 std::optional<std::string> date_part(const std::string& verb, const Timestamp& time) {
-    Clockface c = clockface(time);
+    CivilTime c = clockface(time);
     int twelve = c.hour % 12 == 0 ? 12 : c.hour % 12;
     std::string_view month = kMonths[c.month - 1], day = kDays[c.weekday];
     if (verb == "YYYY") return fmt::format("{:04}", c.year);
@@ -177,7 +158,7 @@ CallResult time_add(const Arguments& a) {
     int64_t nanoseconds = time->nanoseconds + *added % 1'000'000'000;
     int64_t carry = nanoseconds >= 1'000'000'000 ? 1 : nanoseconds < 0 ? -1 : 0;
     time->seconds += *added / 1'000'000'000 + carry;
-    Clockface c = clockface(*time);
+    CivilTime c = clockface(*time);
     if (c.year < 0 || c.year > 9999) return call_error("the result is beyond the years 0 to 9999");
     return Value(fmt::format("{:04}-{:02}-{:02}T{:02}:{:02}:{:02}{}", c.year, c.month, c.day, c.hour,
                              c.minute, c.second, zone_text(*time, true, "Z")));

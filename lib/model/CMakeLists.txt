@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME model PCH FULL DEPS base proto template SUBS base_regex LIBS re2
+drover_room(NAME model PCH FULL DEPS base crypto proto template SUBS base_regex LIBS re2
   SRCS
     canonicalize.cpp
     connect.cpp

@@ -5,10 +5,11 @@
 #include <google/protobuf/io/coded_stream.h>
 #include <google/protobuf/io/zero_copy_stream_impl_lite.h>
 
+#include "base/hex.h"
+#include "crypto/digest.h"
 #include "model/equal.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
-#include "template/digest.h"
 
 namespace drover::model {
 
@@ -164,7 +165,7 @@ bool spec_changed(const Job& before, const Job& after) {
 }
 
 std::string spec_digest(const Job& job) {
-    return templates::digest("sha256", spec_bytes(job));
+    return hex(crypto::sha256(spec_bytes(job)));
 }
 
 GroupUpdate group_update(const Job& before, const Job& after, std::string_view group) {

@@ -5,10 +5,11 @@
 #include <algorithm>
 #include <charconv>
 
+#include "base/hex.h"
+#include "crypto/digest.h"
 #include "model/expression_budget.h"
 #include "model/status.h"
 #include "proto/model/host_volume.pb.h"
-#include "template/digest.h"
 
 namespace drover::model {
 namespace {
@@ -104,7 +105,7 @@ Status validate_volume(const HostVolume& volume) {
 }
 
 std::string disk_token(std::string_view node_secret, std::string_view alloc_id) {
-    return templates::digest("sha256", templates::hmac_sha256(node_secret, alloc_id));
+    return hex(crypto::sha256(crypto::hmac_sha256(node_secret, alloc_id)));
 }
 
 }  // namespace drover::model

@@ -1,10 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME template DEPS base SUBS base_regex LIBS nlohmann_json::nlohmann_json re2 PkgConfig::OPENSSL
+drover_room(NAME template DEPS base crypto SUBS base_regex LIBS nlohmann_json::nlohmann_json re2 PkgConfig::OPENSSL
   PkgConfig::YAML crypt
   SRCS
     budget.cpp
     certificate.cpp
-    digest.cpp
     evaluate.cpp
     functions_builtin.cpp
     functions_consul.cpp

@@ -4,7 +4,7 @@
 
 #include "base/hex.h"
 #include "base/strings.h"
-#include "template/digest.h"
+#include "crypto/digest.h"
 #include "template/functions.h"
 #include "template/json.h"
 #include "template/literal.h"
@@ -88,9 +88,9 @@ constexpr Function kEncodingFunctions[] = {
     {"base64URLEncode", "s", [](Call& c) -> Value { return url_alphabet(base64_encode(c.text(0)), true); }},
     {"base64URLDecode", "s",
      [](Call& c) -> Value { return decode("base64URLDecode", url_alphabet(c.text(0), false)); }},
-    {"sha256Hex", "s", [](Call& c) -> Value { return digest("sha256", c.text(0)); }},
-    {"md5sum", "s", [](Call& c) -> Value { return digest("md5", c.text(0)); }},
-    {"hmacSHA256Hex", "ss", [](Call& c) -> Value { return hex(hmac_sha256(c.text(1), c.text(0))); }},
+    {"sha256Hex", "s", [](Call& c) -> Value { return hex_digest("sha256", c.text(0)); }},
+    {"md5sum", "s", [](Call& c) -> Value { return hex_digest("md5", c.text(0)); }},
+    {"hmacSHA256Hex", "ss", [](Call& c) -> Value { return hex(crypto::hmac_sha256(c.text(1), c.text(0))); }},
     {"parseInt", "s",
      [](Call& c) {
          return number("parseInt", "ParseInt", c.text(0), int64_t{0},

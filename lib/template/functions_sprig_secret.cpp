@@ -8,8 +8,8 @@
 #include <fmt/format.h>
 
 #include "base/strings.h"
+#include "crypto/digest.h"
 #include "template/certificate.h"
-#include "template/digest.h"
 #include "template/functions.h"
 #include "template/sprig.h"
 #include "template/text.h"
@@ -129,7 +129,7 @@ Value derive_password(Call& c) {
         throw Failure{"scrypt is not available"};
     auto message = scope + with_length(site);
     for (int shift = 24; shift >= 0; shift -= 8) message += static_cast<char>(c.whole(0) >> shift);
-    const auto seed = hmac_sha256(key, message);
+    const auto seed = crypto::hmac_sha256(key, message);
     auto byte = [&](size_t i) { return static_cast<size_t>(static_cast<unsigned char>(seed[i])); };
     const auto& layout = layouts[byte(0) % layouts.size()];
     std::string out;

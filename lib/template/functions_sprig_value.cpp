@@ -6,7 +6,6 @@
 
 #include "base/clock.h"
 #include "base/strings.h"
-#include "template/digest.h"
 #include "template/functions.h"
 #include "template/go_time.h"
 #include "template/json.h"
@@ -317,9 +316,9 @@ constexpr Function kSprigValues[] = {
     {"sprig_b64dec", "s", from_base64},
     {"sprig_b32enc", "s", [](Call& c) -> Value { return base32(c.text(0)); }},
     {"sprig_b32dec", "s", from_base32},
-    {"sprig_sha1sum", "s", [](Call& c) -> Value { return digest("sha1", c.text(0)); }},
-    {"sprig_sha256sum", "s", [](Call& c) -> Value { return digest("sha256", c.text(0)); }},
-    {"sprig_sha512sum", "s", [](Call& c) -> Value { return digest("sha512", c.text(0)); }},
+    {"sprig_sha1sum", "s", [](Call& c) -> Value { return hex_digest("sha1", c.text(0)); }},
+    {"sprig_sha256sum", "s", [](Call& c) -> Value { return hex_digest("sha256", c.text(0)); }},
+    {"sprig_sha512sum", "s", [](Call& c) -> Value { return hex_digest("sha512", c.text(0)); }},
     {"sprig_adler32sum", "s", [](Call& c) -> Value { return adler32(c.text(0)); }},
 
     {"sprig_ago", "v", ago},

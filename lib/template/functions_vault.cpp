@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include "base/strings.h"
-#include "template/digest.h"
 #include "template/functions.h"
 #include "template/print.h"
 #include "template/records.h"
@@ -65,7 +64,7 @@ std::string write_words(const Dependency& question) {
     }
     std::string all;
     for (const auto& [key, value] : data) all += key + "=" + go_quoted(value);
-    return fmt::format("vault.write({} -> {})", question.name, digest("sha1", all).substr(0, 8));
+    return fmt::format("vault.write({} -> {})", question.name, hex_digest("sha1", all).substr(0, 8));
 }
 
 Value secret(Call& c) {

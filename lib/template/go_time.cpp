@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "template/go_time.h"
 
-#include <chrono>
-
 #include <fmt/format.h>
 
 #include "base/clock.h"
@@ -73,28 +71,13 @@ LayoutPiece next_piece(std::string_view layout, size_t at) {
     return {Unit::None, rest.substr(0, 1)};
 }
 
-struct Moment {
-    int year = 0, month = 1, date = 1, weekday = 0, hour = 0, minute = 0, second = 0, year_day = 1;
+struct Moment : CivilTime {
     int64_t ns = 0;
 };
 
 Moment moment_of(int64_t unix_ns) {
-    using namespace std::chrono;
-    const sys_time<nanoseconds> time{nanoseconds(unix_ns)};
-    const auto day = floor<days>(time);
-    const year_month_day date(day);
-    const auto seconds = duration_cast<std::chrono::seconds>(time - day).count();
-    Moment out;
-    out.year = static_cast<int>(date.year());
-    out.month = static_cast<int>(static_cast<unsigned>(date.month()));
-    out.date = static_cast<int>(static_cast<unsigned>(date.day()));
-    out.weekday = static_cast<int>(weekday(day).c_encoding());
-    out.hour = static_cast<int>(seconds / 3600);
-    out.minute = static_cast<int>(seconds / 60 % 60);
-    out.second = static_cast<int>(seconds % 60);
-    out.ns = (time - day).count() % kSecond;
-    out.year_day = static_cast<int>((day - sys_days(date.year() / January / 1)).count()) + 1;
-    return out;
+    const int64_t borrow = unix_ns % kSecond < 0 ? 1 : 0;
+    return {to_civil(unix_ns / kSecond - borrow), unix_ns % kSecond + borrow * kSecond};
 }
 
 std::string fraction(int64_t ns, const LayoutPiece& piece) {
@@ -119,11 +102,11 @@ std::string formatted(const LayoutPiece& piece, const Moment& m) {
         case Unit::Day:
             return std::string(kDays[m.weekday].substr(0, 3));
         case Unit::NumberDate:
-            return std::to_string(m.date);
+            return std::to_string(m.day);
         case Unit::BlankDate:
-            return fmt::format("{:2}", m.date);
+            return fmt::format("{:2}", m.day);
         case Unit::ZeroDate:
-            return fmt::format("{:02}", m.date);
+            return fmt::format("{:02}", m.day);
         case Unit::BlankYearDay:
             return fmt::format("{:3}", m.year_day);
         case Unit::ZeroYearDay:
@@ -183,17 +166,12 @@ class TimeReader {
             if (!unit(piece)) return std::nullopt;
             at += piece.text.size();
         }
-        using namespace std::chrono;
-        const year_month_day date{year(m_.year), month(static_cast<unsigned>(m_.month)),
-                                  day(static_cast<unsigned>(m_.date))};
-        if (!text_.empty() || !date.ok() || m_.hour > 23 || m_.minute > 59 || m_.second > 59)
-            return std::nullopt;
         if (afternoon_ && m_.hour < 12) m_.hour += 12;
         if (morning_ && m_.hour == 12) m_.hour = 0;
-        const int64_t days = sys_days(date).time_since_epoch().count();
-        constexpr int64_t kDaysMax = 106'000;  // what 64 bits of nanoseconds hold
-        if (days > kDaysMax || days < -kDaysMax) return std::nullopt;
-        return (days * 86400 + m_.hour * 3600 + m_.minute * 60 + m_.second - offset_) * kSecond + m_.ns;
+        const auto seconds = to_unix_seconds(m_);
+        constexpr int64_t kSecondsMax = int64_t{106'001} * 86400;  // fits int64 nanoseconds with any offset
+        if (!text_.empty() || !seconds || std::abs(*seconds) >= kSecondsMax) return std::nullopt;
+        return (*seconds - offset_) * kSecond + m_.ns;
     }
 
  private:
@@ -265,7 +243,7 @@ class TimeReader {
                 [[fallthrough]];
             case Unit::NumberDate:
             case Unit::ZeroDate:
-                return number(m_.date, piece.unit == Unit::ZeroDate ? 2 : 1, 2);
+                return number(m_.day, piece.unit == Unit::ZeroDate ? 2 : 1, 2);
             case Unit::BlankYearDay:
             case Unit::ZeroYearDay:
                 return number(ignored, 3, 3);
@@ -313,7 +291,7 @@ class TimeReader {
     }
 
     std::string_view text_;
-    Moment m_;
+    Moment m_{{.year = 0}};
     bool afternoon_ = false, morning_ = false;
     int offset_ = 0;
 };
@@ -330,7 +308,7 @@ constexpr Function kTimeMethods[] = {
     {"Local", "", [](Call& c) -> Value { return c[0]; }},
     {"Year", "", [](Call& c) -> Value { return moment_of(c.whole(0)).year; }},
     {"Month", "", [](Call& c) -> Value { return kMonths[moment_of(c.whole(0)).month - 1]; }},
-    {"Day", "", [](Call& c) -> Value { return moment_of(c.whole(0)).date; }},
+    {"Day", "", [](Call& c) -> Value { return moment_of(c.whole(0)).day; }},
     {"YearDay", "", [](Call& c) -> Value { return moment_of(c.whole(0)).year_day; }},
     {"Weekday", "", [](Call& c) -> Value { return kDays[moment_of(c.whole(0)).weekday]; }},
     {"Hour", "", [](Call& c) -> Value { return moment_of(c.whole(0)).hour; }},

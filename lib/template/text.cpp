@@ -5,8 +5,10 @@
 
 #include <fmt/format.h>
 
+#include "base/hex.h"
 #include "base/substring.h"
 #include "base/unicode.h"
+#include "crypto/digest.h"
 #include "template/budget.h"
 #include "template/limits.h"
 
@@ -120,6 +122,10 @@ std::string repeated(std::string_view text, int64_t count) {
     out = text.substr(0, size);
     while (out.size() < size) out.append(out, 0, size - out.size());
     return out;
+}
+
+std::string hex_digest(const char* algorithm, std::string_view text) {
+    return hex(value_of(crypto::digest(algorithm, text)));
 }
 
 Regex regex(const std::string& pattern) {

@@ -22,6 +22,8 @@ std::string replace_text(std::string_view text, std::string_view from, std::stri
 std::vector<std::string> split_text(std::string_view text, std::string_view separator, int64_t count = -1);
 std::string indented(std::string_view text, int64_t spaces, EmptyLines empty);
 std::string repeated(std::string_view text, int64_t count);
+// `algorithm` is an OpenSSL name such as "sha256". Throws Failure if it is not available.
+std::string hex_digest(const char* algorithm, std::string_view text);
 
 extern const Regex::Limits kRegexLimits;
 // Throws Failure with Go's text.

@@ -39,7 +39,10 @@ std::string common_name(const X509_NAME* name) {
 int64_t time_of(const ASN1_TIME* time) {
     std::tm parts{};
     if (!time || ASN1_TIME_to_tm(time, &parts) != 1) return 0;
-    return static_cast<int64_t>(::timegm(&parts)) * kSecond;
+    const auto seconds = to_unix_seconds(
+        {parts.tm_year + 1900, parts.tm_mon + 1, parts.tm_mday, parts.tm_hour, parts.tm_min, parts.tm_sec});
+    constexpr int64_t kSecondsMax = INT64_MAX / kSecond;  // a certificate can be valid until the year 9999
+    return std::clamp(seconds.value_or(0), -kSecondsMax, kSecondsMax) * kSecond;
 }
 
 std::string ip_text(const ASN1_OCTET_STRING* address) {
