@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME hcl DEPS base crypto SUBS base_regex LIBS re2 PkgConfig::OPENSSL crypt
+drover_room(NAME hcl DEPS base crypto SUBS base_regex LIBS re2 PkgConfig::OPENSSL PkgConfig::YAML crypt
   SRCS
     ast.cpp
     collections.cpp
@@ -38,15 +38,22 @@ drover_room(NAME hcl DEPS base crypto SUBS base_regex LIBS re2 PkgConfig::OPENSS
     value.cpp
     yaml_decode.cpp
     yaml_encode.cpp
-    yaml_text.cpp
 )  # re2 plainly: its pkg-config adds -pthread, which the precompiled header lacks
 drover_test(NAME hcl_golden LABEL golden DEPS hcl base
   SRCS
     ${CMAKE_SOURCE_DIR}/tests/support/golden.cpp
     golden_test.cpp
 )
-drover_test(NAME hcl TIMEOUT 300  # hostile input takes a minute with sanitizers, a second without
-  SRCS convert_test.cpp diagnostic_test.cpp functions_test.cpp hostile_test.cpp number_test.cpp value_test.cpp formatter_test.cpp
-  DEPS hcl base)
+# Hostile input takes a minute with sanitizers, a second without.
+drover_test(NAME hcl TIMEOUT 300 DEPS hcl base
+  SRCS
+    convert_test.cpp
+    diagnostic_test.cpp
+    formatter_test.cpp
+    functions_test.cpp
+    hostile_test.cpp
+    number_test.cpp
+    value_test.cpp
+)
 drover_fuzz(NAME hcl SRCS fuzz.cpp DEPS hcl base SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/hcl)
 drover_fuzz(NAME hcl_layout SRCS formatter_fuzz.cpp DEPS hcl base SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/hcl)

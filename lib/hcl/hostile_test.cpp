@@ -113,6 +113,23 @@ TEST(HclHostile, FunctionsDoNotBlowUp) {
         "");
 }
 
+TEST(HclHostile, YamlIsBounded) {
+    const Functions functions = job_functions(closed_environment());
+    const std::string large = repeat("x", 100'000);
+    const std::pair<std::string, const char*> cases[] = {
+        {repeat("[", 100'000), "nested too deeply"},
+        {repeat("- ", 100'000), "nested too deeply"},
+        {repeat("%TAG !a! b\r", 101), "more than 100 %TAG directives"},
+        {"- &a " + large + repeat("\n- *a : 1", 100), "too large"},
+        {"- &a {k: " + large + "}" + repeat("\n- <<: *a", 100), "too large"},
+        {"&a [*a]", "no anchor"}};
+    for (const auto& [text, error] : cases) {
+        const CallResult result = functions.at("yamldecode").call({Value(text)});
+        ASSERT_FALSE(result) << error;
+        EXPECT_NE(result.error().message.find(error), std::string::npos) << result.error().message;
+    }
+}
+
 TEST(HclHostile, ShortElementsAreCounted) {
     EXPECT_EQ(first_error("<<A\n" + repeat("\n", kTokensMax / 4) + "A\n"), "Source too large");
     const Functions functions = job_functions(closed_environment());
