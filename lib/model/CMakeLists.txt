@@ -52,6 +52,22 @@ drover_test(NAME model PCH FULL LABEL golden DEPS model
     readable_test.cpp
     run_schedule_test.cpp
 )
+# The same library without protobuf's internals, as other protobuf versions build it (protobuf_version.h).
+add_library(drover_model_reflection STATIC EXCLUDE_FROM_ALL)
+foreach(property SOURCES LINK_LIBRARIES INTERFACE_LINK_LIBRARIES)
+  get_target_property(value drover_model ${property})
+  set_property(TARGET drover_model_reflection PROPERTY ${property} ${value})
+endforeach()
+target_compile_definitions(drover_model_reflection PRIVATE DROVER_PROTOBUF_INTERNALS=0)
+drover_use_pch(drover_model_reflection FULL PUBLIC)
+drover_test(NAME model_reflection PCH FULL LABEL golden DEPS model_reflection
+  SRCS
+    ${CMAKE_SOURCE_DIR}/tests/support/json_diff.cpp
+    filter_test.cpp
+    json/json_test.cpp
+    model_test.cpp
+    readable_test.cpp
+)
 drover_fuzz(NAME model_json PCH FULL SRCS json/json_fuzz.cpp DEPS model SEEDS ${CMAKE_SOURCE_DIR}/tests/golden/nomad/api)
 drover_fuzz(NAME model_filter PCH FULL SRCS filter_fuzz.cpp DEPS model)
 drover_fuzz(NAME model_cron PCH FULL SRCS cron_fuzz.cpp DEPS model)

@@ -12,8 +12,8 @@
 
 #include "base/strings.h"
 #include "model/equal.h"
+#include "model/json/field_access.h"
 #include "model/json/json.h"
-#include "model/json/plan.h"
 #include "model/status.h"
 #include "proto/model/diff.pb.h"
 #include "proto/model/evaluation.pb.h"

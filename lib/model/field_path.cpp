@@ -2,7 +2,7 @@
 #include "model/field_path.h"
 
 #include "base/strings.h"
-#include "model/json/plan.h"
+#include "model/json/field_access.h"
 #include "proto/model/value.pb.h"
 
 namespace drover::model {
@@ -66,7 +66,7 @@ std::string field_text(const Message& message, const FieldPlan& plan, int item) 
     }
 }
 
-std::string entry_text(const google::protobuf::MapValueConstRef& value, Shape shape) {
+std::string entry_text(const json::MapValueRef& value, Shape shape) {
     switch (shape) {
         case Shape::Bool:
             return value.GetBoolValue() ? "true" : "false";

@@ -8,6 +8,8 @@
 #include <google/protobuf/message.h>
 
 #include "base/strings.h"
+#include "base/unicode.h"
+#include "model/protobuf_version.h"
 #include "model/wire_fields.h"
 
 namespace drover::model {
@@ -35,6 +37,14 @@ void make_readable(Message& message) {
     }
 }
 
+bool is_utf8_field(std::string_view text) {
+#if DROVER_PROTOBUF_INTERNALS
+    return google::protobuf::internal::IsStructurallyValidUTF8(text.data(), static_cast<int>(text.size()));
+#else
+    return is_valid_utf8(text);
+#endif
+}
+
 bool is_plain(std::string_view bytes, const google::protobuf::Descriptor& type, int depth) {
     using Field = google::protobuf::FieldDescriptor;
     bool plain = depth > 0;
@@ -43,8 +53,7 @@ bool is_plain(std::string_view bytes, const google::protobuf::Descriptor& type, 
         if (field && field->type() == Field::TYPE_MESSAGE)
             plain = is_plain(found.text, *field->message_type(), depth - 1);
         else if (field && field->type() == Field::TYPE_STRING)
-            plain = google::protobuf::internal::IsStructurallyValidUTF8(found.text.data(),
-                                                                        static_cast<int>(found.text.size()));
+            plain = is_utf8_field(found.text);
     });
     return whole && plain;
 }

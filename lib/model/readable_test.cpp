@@ -5,6 +5,7 @@
 #include <google/protobuf/util/message_differencer.h>
 #include <gtest/gtest.h>
 
+#include "model/wire_fields.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::model {
@@ -34,6 +35,25 @@ TEST(Readable, LeavesBytesAsTheyAre) {
     StreamFrame frame;
     frame.set_data("\xff\xfe");
     EXPECT_EQ(exact_bytes(frame), frame.SerializeAsString());
+}
+
+TEST(WireFields, AcceptsTheSamePrefixesAsProtobuf) {
+    google::protobuf::UnknownFieldSet fields, parsed;
+    auto& group = *fields.AddGroup(1);
+    for (auto* set : {&fields, &group, group.AddGroup(1)}) {
+        set->AddVarint(2, UINT64_MAX);
+        set->AddFixed32(3, 1);
+        set->AddFixed64(4, 1);
+        set->AddLengthDelimited(5, "text");
+    }
+    std::string bytes;
+    ASSERT_TRUE(fields.SerializeToString(&bytes));
+    add_wire_text(bytes, 300, "last");
+    EXPECT_EQ(wire_text(bytes, 300), "last");
+    for (; !bytes.empty(); bytes.pop_back())
+        EXPECT_EQ(each_wire_field(bytes, [](const WireField&) {}), parsed.ParseFromString(bytes))
+            << bytes.size();
+    EXPECT_FALSE(each_wire_field(std::string(1'000'000, '\x0b'), [](const WireField&) {})) << "nested groups";
 }
 
 }  // namespace

@@ -2,7 +2,6 @@
 // The fields of a serialized Protobuf message, for who wants a few of them without the cost of its object.
 #pragma once
 #include <google/protobuf/io/coded_stream.h>
-#include <google/protobuf/wire_format_lite.h>
 
 #include <array>
 #include <cstdint>
@@ -10,6 +9,24 @@
 #include <string_view>
 
 namespace drover::model {
+
+// The low three bits of a tag. The others are the field number.
+enum class WireType { Varint, Fixed64, Delimited, GroupStart, GroupEnd, Fixed32 };
+
+// Skips the value that follows `tag`. Returns false if it is malformed.
+inline bool skip_wire_value(google::protobuf::io::CodedInputStream& in, uint32_t tag) {
+    const auto type = static_cast<WireType>(tag & 7);
+    if (uint64_t ignored = 0; type == WireType::Varint) return in.ReadVarint64(&ignored);
+    if (int size = 0; type == WireType::Delimited) return in.ReadVarintSizeAsInt(&size) && in.Skip(size);
+    if (type == WireType::Fixed32 || type == WireType::Fixed64)
+        return in.Skip(type == WireType::Fixed32 ? 4 : 8);
+    if (type != WireType::GroupStart || !in.IncrementRecursionDepth()) return false;
+    const uint32_t group_end = tag + 1;
+    for (uint32_t inner = in.ReadTag(); inner != group_end; inner = in.ReadTag())
+        if (inner >> 3 == 0 || !skip_wire_value(in, inner)) return false;
+    in.DecrementRecursionDepth();
+    return true;
+}
 
 struct WireField {
     int number = 0;
@@ -22,24 +39,23 @@ struct WireField {
 // Calls fn(field) for each field of a serialized message. False: the bytes end in something else.
 template <class Fn>
 bool each_wire_field(std::string_view bytes, const Fn& fn) {
-    using Wire = google::protobuf::internal::WireFormatLite;
     google::protobuf::io::CodedInputStream in(reinterpret_cast<const uint8_t*>(bytes.data()),
                                               static_cast<int>(bytes.size()));
     const auto position = [&] { return static_cast<size_t>(in.CurrentPosition()); };
     for (size_t at = 0; at < bytes.size(); at = position()) {
         const uint32_t tag = in.ReadTag();
         WireField field;
-        field.number = Wire::GetTagFieldNumber(tag);
+        field.number = static_cast<int>(tag >> 3);
         if (field.number == 0) return false;
-        field.is_integer = Wire::GetTagWireType(tag) == Wire::WIRETYPE_VARINT;
-        field.is_text = Wire::GetTagWireType(tag) == Wire::WIRETYPE_LENGTH_DELIMITED;
+        field.is_integer = static_cast<WireType>(tag & 7) == WireType::Varint;
+        field.is_text = static_cast<WireType>(tag & 7) == WireType::Delimited;
         if (field.is_integer) {
             if (!in.ReadVarint64(&field.integer)) return false;
         } else if (field.is_text) {
             int size = 0;
             if (!in.ReadVarintSizeAsInt(&size) || !in.Skip(size)) return false;
             field.text = bytes.substr(position() - static_cast<size_t>(size), static_cast<size_t>(size));
-        } else if (!Wire::SkipField(&in, tag)) {
+        } else if (!skip_wire_value(in, tag)) {
             return false;
         }
         field.whole = bytes.substr(at, position() - at);
@@ -59,9 +75,9 @@ inline std::string_view wire_text(std::string_view bytes, int number) {
 
 // Adds such a field, as if it had been set before the message was serialized.
 inline void add_wire_text(std::string& bytes, int number, std::string_view text) {
-    using Wire = google::protobuf::internal::WireFormatLite;
     std::array<uint8_t, 16> head{};
-    uint8_t* end = Wire::WriteTagToArray(number, Wire::WIRETYPE_LENGTH_DELIMITED, head.data());
+    const auto tag = static_cast<uint32_t>(number) << 3 | static_cast<uint32_t>(WireType::Delimited);
+    uint8_t* end = google::protobuf::io::CodedOutputStream::WriteTagToArray(tag, head.data());
     end = google::protobuf::io::CodedOutputStream::WriteVarint64ToArray(text.size(), end);
     bytes.reserve(bytes.size() + head.size() + text.size());
     bytes.append(head.data(), end).append(text);

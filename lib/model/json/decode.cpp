@@ -6,8 +6,8 @@
 
 #include "base/clock.h"
 #include "base/strings.h"
+#include "model/json/field_access.h"
 #include "model/json/json.h"
-#include "model/json/plan.h"
 #include "model/json/reader.h"
 #include "model/limits.h"
 #include "model/written_empty.h"
@@ -18,8 +18,6 @@ namespace drover::model::json {
 
 namespace {
 
-using google::protobuf::MapKey;
-using google::protobuf::MapValueRef;
 using google::protobuf::Message;
 using Kind = Reader::Kind;
 
@@ -271,6 +269,7 @@ Status Decoder::repeated(Message& message, const FieldPlan& plan) {
 
 Status Decoder::map(Message& message, const FieldPlan& plan) {
     plan.reflection->ClearField(&message, plan.field);
+    MapWriter entries(message, plan);
     if (reader_.peek() != Kind::Object) return wrong("an object");
     DROVER_CHECK(reader_.begin('{'));
     for (bool first = true;; first = false) {
@@ -280,10 +279,7 @@ Status Decoder::map(Message& message, const FieldPlan& plan) {
         // An empty key would look like an item in the path.
         Scope scope(path_, {name.empty() ? std::string_view("\"\"") : std::string_view(name)});
         DROVER_CHECK(take(kEntryBytes));
-        MapKey key;
-        key.SetStringValue(name);
-        MapValueRef value;
-        MapAccess::insert(&message, plan.field, key, &value);
+        MapValueRef value = entries[name];
         bool keeps_null = plan.sub != nullptr && plan.sub->inlined == Plan::Inline::Value;
         if (reader_.peek() == Kind::Null && !keeps_null) {
             if (plan.sub != nullptr) DROVER_CHECK(take(plan.sub->bytes));  // there is one, with nothing in it

@@ -6,8 +6,8 @@
 
 #include "base/clock.h"
 #include "base/strings.h"
+#include "model/json/field_access.h"
 #include "model/json/json.h"
-#include "model/json/plan.h"
 #include "model/json/reader.h"
 #include "model/json/text.h"
 #include "model/written_empty.h"
@@ -37,7 +37,7 @@ class Writer {
  private:
     void field(const Message& message, const FieldPlan& plan, bool& first);
     void map_field(const Message& message, const FieldPlan& plan);
-    void map_value(const google::protobuf::MapValueRef& value, const FieldPlan& plan);
+    void map_value(const MapValueRef& value, const FieldPlan& plan);
     void repeated_field(const Message& message, const FieldPlan& plan);
     void scalar(const Message& message, const FieldPlan& plan);
     void integer(const FieldPlan& plan, int64_t value);
@@ -159,32 +159,17 @@ bool is_zero(const Message& message, const FieldPlan& plan) {
         case Shape::Bool:
             return !read_scalar<bool>(message, plan);
         case Shape::Int32:
+            return read_scalar<int32_t>(message, plan) == 0;
         case Shape::UInt32:
             return read_scalar<uint32_t>(message, plan) == 0;
         case Shape::Int64:
+            return read_scalar<int64_t>(message, plan) == 0;
         case Shape::UInt64:
             return read_scalar<uint64_t>(message, plan) == 0;
         case Shape::Double:
             return read_scalar<double>(message, plan) == 0;
         default:
             return read_string(message, plan).empty();
-    }
-}
-
-int list_size(const Message& message, const FieldPlan& plan) {
-    switch (plan.shape) {
-        case Shape::Bool:
-            return read_list<bool>(message, plan).size();
-        case Shape::Int32:
-        case Shape::UInt32:
-            return read_list<uint32_t>(message, plan).size();
-        case Shape::Int64:
-        case Shape::UInt64:
-            return read_list<uint64_t>(message, plan).size();
-        case Shape::Double:
-            return read_list<double>(message, plan).size();
-        default:
-            return read_items<std::string>(message, plan).size();
     }
 }
 
@@ -230,7 +215,7 @@ void Writer::repeated_field(const Message& message, const FieldPlan& plan) {
     close(']');
 }
 
-void Writer::map_value(const google::protobuf::MapValueRef& value, const FieldPlan& plan) {
+void Writer::map_value(const MapValueRef& value, const FieldPlan& plan) {
     switch (plan.shape) {
         case Shape::Bool:
             out_ += value.GetBoolValue() ? "true" : "false";
@@ -263,7 +248,7 @@ void Writer::map_field(const Message& message, const FieldPlan& plan) {
         return close('}');
     }
     // Sorted, so that the same message always gives the same text.
-    std::vector<std::pair<std::string, google::protobuf::MapValueRef>> entries;
+    std::vector<std::pair<std::string, MapValueRef>> entries;
     for (const auto end = MapAccess::end(message, plan.field); it != end; ++it)
         entries.emplace_back(it.GetKey().GetStringValue(), it.GetValueRef());
     std::sort(entries.begin(), entries.end(), [](const auto& a, const auto& b) { return a.first < b.first; });

@@ -230,6 +230,13 @@ TEST(Json, ReadsLikeGo) {
     EXPECT_EQ(job.datacenters(0), "b");
 }
 
+TEST(Json, TheLastDuplicateMapKeyWins) {
+    Job job;
+    ASSERT_TRUE(decode(R"({"Meta":{"old":"0"},"Meta":{"b":"1","a":"2","b":"3","c":null}})", job));
+    EXPECT_NE(encode(job).find(R"("Meta":{"a":"2","b":"3","c":""})"), std::string::npos) << encode(job);
+    EXPECT_EQ(job.meta().at("b"), "3");
+}
+
 // What editors and shells of Windows save: with a byte order mark, or in a code page.
 TEST(Json, TextIsUtf8) {
     Job job;

@@ -9,6 +9,7 @@
 
 #include "base/result.h"
 #include "base/strings.h"
+#include "model/json/field_access.h"
 #include "model/json/json.h"
 #include "proto/model/options.pb.h"
 
@@ -60,8 +61,7 @@ FieldPlan Cache::build_field(const FieldDescriptor* field, bool omit_all) {
                           ->GetPrototype(field->containing_type())
                           ->GetReflection();
     plan.name = field->json_name();
-    plan.offset = MapAccess::offset(plan.reflection, field);
-    plan.has_bit = MapAccess::has_bit(plan.reflection, field);
+    locate_field(plan);
     plan.key = ',';
     append_quoted(plan.key, plan.name);
     plan.key += ':';

@@ -9,7 +9,6 @@
 #include <vector>
 
 #include <google/protobuf/descriptor.h>
-#include <google/protobuf/map_field.h>
 #include <google/protobuf/message.h>
 
 namespace drover::model::json {
@@ -67,65 +66,3 @@ struct Plan {
 const Plan& plan_of(const google::protobuf::Descriptor* type);
 
 }  // namespace drover::model::json
-
-namespace google::protobuf::expr {
-
-// protobuf 3.21 gives map access by reflection to named friends only; without it each read would make a
-// second, repeated copy of the map inside the (shared, const) message. This one name is meant for callers
-// outside protobuf. It tells where fields stand, too: reflection works that out again for each scalar that it
-// reads, which takes longer than to write it.
-class CelMapReflectionFriend {
- public:
-    static MapIterator begin(const Message& message, const FieldDescriptor* field) {
-        return message.GetReflection()->MapBegin(const_cast<Message*>(&message),
-                                                 field);  // MapBegin changes nothing
-    }
-    static MapIterator end(const Message& message, const FieldDescriptor* field) {
-        return message.GetReflection()->MapEnd(const_cast<Message*>(&message), field);
-    }
-    static int size(const Message& message, const FieldDescriptor* field) {
-        return message.GetReflection()->MapSize(message, field);
-    }
-    static uint32_t offset(const Reflection* reflection, const FieldDescriptor* field) {
-        return reflection->schema_.GetFieldOffset(field);
-    }
-    static bool has_bit(const Reflection* reflection, const FieldDescriptor* field) {
-        return reflection->schema_.HasBitIndex(field) != static_cast<uint32_t>(-1);
-    }
-    static void insert(Message* message, const FieldDescriptor* field, const MapKey& key,
-                       MapValueRef* value) {
-        message->GetReflection()->InsertOrLookupMapValue(message, field, key, value);
-    }
-};
-
-}  // namespace google::protobuf::expr
-
-namespace drover::model::json {
-using MapAccess = google::protobuf::expr::CelMapReflectionFriend;
-
-// What follows is for fields in no oneof. This one for a scalar that is no map's and no list's.
-template <class T>
-const T& read_scalar(const google::protobuf::Message& message, const FieldPlan& plan) {
-    return *reinterpret_cast<const T*>(reinterpret_cast<const char*>(&message) + plan.offset);
-}
-template <class T>
-const google::protobuf::RepeatedField<T>& read_list(const google::protobuf::Message& message,
-                                                    const FieldPlan& plan) {
-    return read_scalar<google::protobuf::RepeatedField<T>>(message, plan);
-}
-// Of messages or strings.
-template <class T>
-const google::protobuf::RepeatedPtrField<T>& read_items(const google::protobuf::Message& message,
-                                                        const FieldPlan& plan) {
-    return read_scalar<google::protobuf::RepeatedPtrField<T>>(message, plan);
-}
-// Null when it is not set.
-inline const google::protobuf::Message* read_message(const google::protobuf::Message& message,
-                                                     const FieldPlan& plan) {
-    if (plan.has_bit && !plan.reflection->HasField(message, plan.field)) return nullptr;
-    return read_scalar<const google::protobuf::Message*>(message, plan);
-}
-inline const std::string& read_string(const google::protobuf::Message& message, const FieldPlan& plan) {
-    return read_scalar<google::protobuf::internal::ArenaStringPtr>(message, plan).Get();
-}
-}
