@@ -44,6 +44,7 @@ drover_test(NAME template_golden LABEL golden DEPS template base
   SRCS
     ${CMAKE_SOURCE_DIR}/tests/support/golden.cpp
     golden_test.cpp
+    reference_test.cpp
 )
 drover_test(NAME template SRCS hostile_test.cpp DEPS template base)
 drover_fuzz(NAME template SRCS fuzz.cpp DEPS template base SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/template)

@@ -9,7 +9,6 @@
 #include "template/print.h"
 
 namespace drover::templates {
-namespace {
 
 const Type* parameter_type(char letter) {
     switch (letter) {
@@ -35,6 +34,8 @@ const Type* parameter_type(char letter) {
             return &kAny;
     }
 }
+
+namespace {
 
 bool can_be_nil(const Type& type) {
     return type.kind == Kind::Any || type.kind == Kind::List || type.kind == Kind::Map || type.pointer;

@@ -40,6 +40,9 @@ struct Function {
     Value (*call)(Call& call);
 };
 
+// Returns the type that a letter of Function::parameters stands for.
+const Type* parameter_type(char letter);
+
 // Whether rendering waits until there is something by that name, or takes its absence for an answer.
 enum class Wait { ForAnswer, ForThing };
 
