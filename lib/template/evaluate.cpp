@@ -375,6 +375,9 @@ class Evaluator {
         } catch (const Failure& failure) {
             at_call();
             fail(fmt::format("error calling {}: {}", name, failure.message));
+        } catch (const std::bad_variant_access&) {  // the function read an untyped value as the wrong kind
+            at_call();
+            fail(fmt::format("error calling {}: wrong type for value", name));
         }
     }
 

@@ -182,6 +182,13 @@ TEST_F(HostileTemplates, TheStackHolds) {
         expect_refused(chain + use, "nested too deeply");
 }
 
+TEST_F(HostileTemplates, WrongKindsAndUnsetFieldsAreErrors) {
+    expect_refused("{{ explode 1 }}", "error calling explode: wrong type for value");
+    const Value given = Map{{"answers", Map{{"certificate p", "{}"}}}};
+    GivenSources sources(given);
+    EXPECT_FALSE(Template::parse(R"({{ (pkiCert "p").Data.Data }})", {}, job_functions())->render(&sources));
+}
+
 TEST_F(HostileTemplates, NumbersDoNotTrap) {
     EXPECT_EQ(outcome("{{ divide -1 (parseInt \"-9223372036854775808\") }}"), "text of 20");
     EXPECT_EQ(outcome("{{ modulo -1 (parseInt \"-9223372036854775808\") }}"), "text of 1");

@@ -131,8 +131,8 @@ const Map& Value::entries() const {
 const Value* Value::find(std::string_view name) const {
     if (kind() == Kind::Struct) {
         const auto& fields = type().fields;
-        const auto at = std::find(fields.begin(), fields.end(), name);
-        return at == fields.end() || is_nil() ? nullptr : &items()[static_cast<size_t>(at - fields.begin())];
+        const auto at = static_cast<size_t>(std::ranges::find(fields, name) - fields.begin());
+        return at < this->fields().size() ? &items()[at] : nullptr;
     }
     const auto found = entries().find(name);
     return found == entries().end() ? nullptr : &found->second;
