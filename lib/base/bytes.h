@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Numbers of bytes as people write them.
+// Parses human-readable byte sizes.
 #pragma once
 #include <cmath>
 #include <cstdint>
@@ -10,7 +10,7 @@
 
 namespace drover {
 
-// "100GB", "1.5 MiB", "4096"; nullopt when it is none.
+// Accepts "100GB", "1.5 MiB" or "4096". Returns nullopt for invalid input.
 inline std::optional<uint64_t> parse_bytes(std::string_view text) {
     constexpr std::string_view kPrefixes = "kmgtp";
     text = trim(text);

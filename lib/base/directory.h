@@ -23,15 +23,15 @@ struct Owner {
     friend bool operator==(const Owner&, const Owner&) = default;
 };
 
-// For a new file or directory. The umask does not apply.
+// Mode and owner of a new file or directory. The umask does not apply.
 struct Permissions {
     mode_t mode = 0600;
     std::optional<Owner> owner = {};  // default: this process
 };
 
 enum class Links {
-    Refuse,     // PermissionDenied
-    Inside,     // followed while they stay beneath the directory; otherwise PermissionDenied
+    Refuse,     // a symbolic link gives PermissionDenied
+    Inside,     // follow links that stay beneath the directory; others give PermissionDenied
     SameMount,  // like Inside, and no mount is entered, with or without a link
 };
 
@@ -43,14 +43,15 @@ class Directory {
     struct Entry {
         UniqueFd fd;       // O_PATH
         std::string path;  // the directory's path() plus the resolved components; never open it
-        // As of the lookup:
+        // Metadata at the time of the lookup:
         mode_t mode = 0;  // type and permissions
         Owner owner;
         uint64_t size = 0, device = 0, inode = 0, link_count = 0;
         int64_t modified_ns = 0;
         bool is_mount = false;  // the root of a mount
 
-        // Names this very file, for calls that take no descriptor (mount, connect, inotify).
+        // Returns a /proc/self/fd path to this file, for calls that take no descriptor (mount, connect,
+        // inotify).
         std::string proc_path() const;
         // InvalidArgument unless it is a regular file. `flags`: O_RDONLY, O_WRONLY | O_APPEND, ...
         Result<UniqueFd> open(int flags) const;
@@ -83,12 +84,13 @@ class Directory {
     // Sorted, without "." and "..".
     Result<std::vector<std::string>> list() const;
 
-    // An existing regular file.
+    // Opens an existing regular file.
     Result<UniqueFd> open_file(std::string_view path, int flags, Links links = Links::Refuse) const;
     Result<std::string> read(std::string_view path, uint64_t bytes_max, Links links = Links::Refuse) const;
 
-    // The following need the parent directory to exist.
-    // A new regular file, open for reading and writing. AlreadyExists if the name is taken.
+    // The methods below need the parent directory to exist.
+    // Creates a regular file and opens it for reading and writing. Returns AlreadyExists if the name is
+    // taken.
     Result<UniqueFd> create(std::string_view path, const Permissions& permissions) const;
     // Atomically replaces anything but a directory: after a crash, the old or the new content is there.
     // Calls for the same file must not overlap.
@@ -97,7 +99,7 @@ class Directory {
     Status hard_link(std::string_view path, const Directory& to, std::string_view new_path) const;
     Status rename(std::string_view path, const Directory& to, std::string_view new_path) const;
 
-    // A missing path is success.
+    // Removing a missing path succeeds.
     Status remove(std::string_view path) const;        // anything but a directory
     Status remove_empty(std::string_view path) const;  // also an empty directory
     Status remove_all(std::string_view path) const;    // recursive; fails at a mount instead of entering it

@@ -4,7 +4,7 @@
 namespace drover {
 
 bool glob_matches(std::string_view pattern, std::string_view name) {
-    // Goes back to the last star alone: what an earlier one took does not matter any more.
+    // Backtracking to the most recent star is enough; earlier stars never need to match more.
     size_t p = 0, n = 0, star = std::string_view::npos, taken = 0;
     while (n < name.size()) {
         if (p < pattern.size() && pattern[p] == '*') {

@@ -4,7 +4,7 @@
 
 namespace drover {
 
-// Whether a name fits a pattern in which `*` stands for any characters.
+// Matches a name against a pattern in which `*` stands for any sequence of characters.
 bool glob_matches(std::string_view pattern, std::string_view name);
 
 }  // namespace drover

@@ -8,7 +8,7 @@
 namespace drover {
 namespace {
 
-TEST(Glob, AStarStandsForAnything) {
+TEST(Glob, StarMatchesAnySequence) {
     for (const auto& [pattern, name, fits] :
          std::initializer_list<std::tuple<const char*, const char*, bool>>{{"*", "", true},
                                                                            {"a*b", "ab", true},

@@ -5,7 +5,7 @@
 
 namespace drover {
 
-// Two digits a byte, in lower case.
+// Encodes bytes as lowercase hexadecimal.
 inline std::string hex(std::string_view bytes) {
     constexpr char kDigits[] = "0123456789abcdef";
     std::string out;

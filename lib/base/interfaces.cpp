@@ -15,7 +15,7 @@
 namespace drover {
 namespace {
 
-// The bytes of an address or a mask: 4 or 16, none for other families.
+// Returns the 4 or 16 bytes of an IP address or netmask, or nothing for other families.
 std::string_view bytes_of(const sockaddr* address) {
     if (address && address->sa_family == AF_INET)
         return {reinterpret_cast<const char*>(&reinterpret_cast<const sockaddr_in*>(address)->sin_addr), 4};

@@ -11,20 +11,20 @@ namespace drover {
 struct InterfaceAddress {
     std::string interface;
     std::string ip;
-    int prefix = 0;  // bits of the network
+    int prefix = 0;  // network prefix length in bits
     bool up = true;
     bool loopback = false;
     bool broadcast = false;
     bool multicast = false;
     bool point_to_point = false;
-    bool default_route = false;  // of the interface that has it
+    bool default_route = false;  // the default route uses this interface
     bool v6() const { return ip.find(':') != std::string::npos; }
 };
 
 Result<std::vector<InterfaceAddress>> interface_addresses();
 
-// The interface of the default route with the lowest metric, IPv4's first; "" when there is none. Reads the
-// kernel's tables below `root`.
+// Returns the interface of the default route with the lowest metric, preferring IPv4, or "" if there is none.
+// Reads /proc below `root`.
 std::string default_interface(const std::string& root = "");
 
 }  // namespace drover

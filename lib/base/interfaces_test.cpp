@@ -14,7 +14,7 @@ constexpr const char* kRoutes =
     "eth0\t00000000\t0101A8C0\t0003\t0\t0\t100\t00000000\t0\t0\t0\n"
     "eth1\t0000000A\t00000000\t0001\t0\t0\t0\t000000FF\t0\t0\t0\n";
 
-TEST(Interfaces, TheDefaultRouteIsTheOneThatTheKernelPrefers) {
+TEST(Interfaces, PicksDefaultRouteWithLowestMetric) {
     char root[] = "/tmp/drover-interfaces-XXXXXX";
     ASSERT_NE(::mkdtemp(root), nullptr);
     const std::string net = std::string(root) + "/proc/net";

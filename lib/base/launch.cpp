@@ -16,12 +16,12 @@
 #include "base/strings.h"
 #include "base/sys/proc.h"
 
-// A plugin is linked with this file and may bring another Boost: the names of the two must not meet.
+// Renames Boost's namespace, because a plugin that links this file may use another Boost version.
 #define boost drover_boost
 #define BOOST_NO_USER_CONFIG
 #undef BOOST_ASIO_SEPARATE_COMPILATION
 #define BOOST_PROCESS_USE_STD_FS
-// Missing in the headers below (1.81) where std::filesystem is used:
+// Boost 1.81's headers below need these includes when they use std::filesystem.
 #include <boost/optional.hpp>
 #include <boost/type_traits/decay.hpp>
 #include <boost/type_traits/is_convertible.hpp>
@@ -45,12 +45,12 @@ struct Report {
     int error_number;
 };
 
-// All that the child touches.
+// All data that the child uses, prepared before the fork.
 struct Plan {
     const Launch& what;
-    std::vector<std::string> files;  // to try, in this order
+    std::vector<std::string> files;  // executable paths to try, in order
     std::vector<const char*> argv, envp;
-    // Ours are all above the numbers that the child gives them: what it has, then these two.
+    // These fds are all numbered from end() upward, so that the child's dup2() calls cannot overwrite them.
     std::vector<UniqueFd> descriptors;
     UniqueFd report, gate;
     const std::string& file() const { return what.file.empty() ? what.argv[0] : what.file; }
@@ -59,8 +59,8 @@ struct Plan {
     int end() const { return report_at() + 2; }
 };
 
-// An io_context is told of forks, in the child too, and allocates for that. This one has nothing to hear: it
-// lives for one launch, and no thread runs it.
+// Disables io_context's fork notification, which allocates in the child. It is not needed: this context
+// exists for one launch, and never runs.
 struct Context : asio::io_context {
     void notify_fork(fork_event) {}
 };
@@ -72,13 +72,13 @@ struct Executor {
     bool operator==(const Executor&) const = default;
 };
 
-void tell(const Plan& plan, Step step, int error_number) {
+void report_failure(const Plan& plan, Step step, int error_number) {
     const Report report{step, error_number};
     (void)!::write(plan.report_at(), &report, sizeof report);
 }
 
-// An initialiser as Boost.Process has them. Boost ends a child whose step failed by exit(), which would run
-// our destructors; so this one tells us and ends it itself.
+// A Boost.Process initializer. After a failed step Boost would call exit() in the child, running our
+// destructors, so this reports the error and calls _exit() itself.
 template <class Act>
 struct InChild {
     const Plan& plan;
@@ -87,20 +87,19 @@ struct InChild {
     template <class Launcher>
     process::error_code on_exec_setup(Launcher&, const process::filesystem::path&, const char* const*) {
         if (act()) return {};
-        tell(plan, step, errno);
+        report_failure(plan, step, errno);
         ::_exit(127);
     }
 };
 
-// Everything else is closed before it waits at the gate. So our end of that is the only writing one, and our
-// death, or a change of mind, is an end of file there.
-bool take_descriptors(const Plan& plan) {
+// Closes all other fds before the child waits at the gate. The parent then holds the pipe's only write end,
+// so the child sees EOF if the parent dies or aborts the launch.
+bool set_up_descriptors(const Plan& plan) {
     if (::dup3(plan.report.get(), plan.report_at(), O_CLOEXEC) < 0) return false;
     for (size_t i = 0; i < plan.descriptors.size(); ++i)
         if (::dup2(plan.descriptors[i].get(), static_cast<int>(i)) < 0) return false;
     if (plan.gate && ::dup3(plan.gate.get(), plan.gate_at(), O_CLOEXEC) < 0) return false;
-    ::closefrom(plan.gate ? plan.end()
-                          : plan.gate_at());  // also where a container's profile refuses close_range
+    ::closefrom(plan.gate ? plan.end() : plan.gate_at());  // works even if seccomp blocks close_range
     return true;
 }
 
@@ -130,7 +129,7 @@ bool join_cgroup(const Plan& plan) {
     for (const std::string& file : plan.what.cgroup_files) {
         if (sys::write_small_at(AT_FDCWD, file.c_str(), "0")) continue;
         if (plan.what.join == Join::OrFail) return false;
-        tell(plan, Step::Cgroup, errno);
+        report_failure(plan, Step::Cgroup, errno);
     }
     return true;
 }
@@ -149,14 +148,14 @@ bool become_user(const Launch& what) {
            ::syscall(SYS_setresuid, user.uid, user.uid, user.uid) == 0;
 }
 
-// Like execvp: a file that is there but cannot be run says more than one that is not.
-bool become_program(const Plan& plan) {
-    int said = ENOENT;
+// Tries each candidate path. As in execvp, errors such as EACCES take precedence over ENOENT.
+bool exec_program(const Plan& plan) {
+    int error_number = ENOENT;
     for (const std::string& file : plan.files) {
         ::execve(file.c_str(), const_cast<char**>(plan.argv.data()), const_cast<char**>(plan.envp.data()));
-        if (errno != ENOENT && errno != ENOTDIR) said = errno;
+        if (errno != ENOENT && errno != ENOTDIR) error_number = errno;
     }
-    errno = said;
+    errno = error_number;
     return false;
 }
 
@@ -166,7 +165,7 @@ Result<pid_t> start(Plan& plan) {
     Launcher launcher;
     launcher.env = plan.envp.data();
     const auto step = [&](Step number, auto act) { return InChild<decltype(act)>{plan, number, act}; };
-    // No handler of ours may run in the child.
+    // Block all signals, so that the parent's handlers cannot run in the child.
     sigset_t all, before;
     ::sigfillset(&all);
     ::pthread_sigmask(SIG_SETMASK, &all, &before);
@@ -175,17 +174,18 @@ Result<pid_t> start(Plan& plan) {
         Context context;
         auto child = launcher(
             Executor{&context}, failed, process::filesystem::path(plan.file()), plan.argv.data(),
-            step(Step::Descriptors, [&] { return take_descriptors(plan); }),
+            step(Step::Descriptors, [&] { return set_up_descriptors(plan); }),
             step(Step::Session, [&] { return begin_session(what) && pass_gate(plan); }),
             step(Step::Cgroup, [&] { return join_cgroup(plan); }),
             step(Step::Network, [&] { return enter_network(what); }),
             step(Step::Terminal, [&] { return !what.terminal || ::ioctl(0, TIOCSCTTY, 0) == 0; }),
             step(Step::User, [&] { return become_user(what); }),
             step(Step::WorkDir, [&] { return what.work_dir.empty() || ::chdir(what.work_dir.c_str()) == 0; }),
-            step(Step::Exec, [&] { return become_program(plan); }));
+            step(Step::Exec, [&] { return exec_program(plan); }));
         child.detach();
     } catch (const process::system_error& error) {
-        // That only Boost has no pidfd of it does no harm: launch() opens another, or has its own way.
+        // If the child exists, only Boost's pidfd_open failed. That is harmless: launch() has its own
+        // fallback.
         if (launcher.pid <= 0) failed = error.code();
     }
     ::pthread_sigmask(SIG_SETMASK, &before, nullptr);
@@ -276,11 +276,11 @@ Result<Launched> launch(const Launch& what, int* exec_errno) {
         DROVER_TRY(plan.gate, above(plan.gate.get(), plan.end()));
     }
 
-    // vfork(2) copies no memory, and keeps this thread until the exec. Not with a gate, which this thread
-    // opens; nor for another user: this process, whose memory it is, could then leave no core dump any more.
-    const bool apart = what.gate || what.user;
-    DROVER_TRY(const pid_t pid, apart ? start<process::posix::fork_and_forget_launcher>(plan)
-                                      : start<process::posix::vfork_launcher>(plan));
+    // Prefer vfork(2), which copies no memory. It blocks this thread until exec, so it cannot be used with a
+    // gate. Nor with a change of user, which would disable core dumps for the shared address space.
+    const bool needs_fork = what.gate || what.user;
+    DROVER_TRY(const pid_t pid, needs_fork ? start<process::posix::fork_and_forget_launcher>(plan)
+                                           : start<process::posix::vfork_launcher>(plan));
     plan.report.reset();
     Launched out{.pid = pid};
     std::optional<Error> failed;
@@ -296,7 +296,7 @@ Result<Launched> launch(const Launch& what, int* exec_errno) {
             failed = Error::from_errno("open the gate");
     }
     go.reset();
-    plan.gate.reset();  // only now: writing to a process that was killed meanwhile must not be a signal
+    plan.gate.reset();  // kept open until now, so that the write above cannot raise SIGPIPE
     Report report;
     for (;;) {
         const ssize_t got = ::read(reports.get(), &report, sizeof report);

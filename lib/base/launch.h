@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Starts programs, for agent, plugins and tests alike; the shim and logd, without libraries, have their own.
-// What is started finds its signals as usual, umask 022, and of our descriptors none but those named. Over
-// Boost.Process, which stays inside launch.cpp: docs/decisions/0013.
+// Starts child processes for the agent, plugins and tests. (The shim and logd link no libraries and have
+// their own code.) A child starts with default signal handling, umask 022 and only the listed file
+// descriptors. Boost.Process is confined to launch.cpp; see docs/decisions/0013.
 #pragma once
 #include <sys/types.h>
 
@@ -25,30 +25,31 @@ enum class Join { OrFail, IfPossible };
 
 struct Launch {
     std::vector<std::string> argv;
-    std::string file;  // empty: argv[0]. Without a '/' it is looked for along the PATH of its environment
-    const std::vector<std::string>* environment = nullptr;  // "K=V"; null: our own
-    std::vector<int> descriptors = {-1, 1, 2};              // ours that it has as 0, 1, 2, ...; -1: /dev/null
-    bool session = true;                                    // it leads one of its own
-    bool terminal = false;                                  // descriptor 0 is the terminal of that session
-    std::vector<std::string> cgroup_files;                  // "0" is written to each
+    std::string file;  // executable; default argv[0]. A name without '/' is searched in the child's PATH
+    const std::vector<std::string>* environment = nullptr;  // "K=V" entries; null inherits ours
+    // become the child's fds 0, 1, 2, ...; -1 is /dev/null
+    std::vector<int> descriptors = {-1, 1, 2};
+    bool session = true;                    // start a new session (setsid)
+    bool terminal = false;                  // make fd 0 the controlling terminal
+    std::vector<std::string> cgroup_files;  // the child joins by writing "0" to each
     Join join = Join::OrFail;
-    int death_signal = 0;           // it gets this when the thread that launches it ends
-    std::string network_namespace;  // a file; empty: ours
+    int death_signal = 0;           // sent to the child when the launching thread exits
+    std::string network_namespace;  // path of a namespace file; empty inherits ours
     std::optional<LaunchUser> user;
-    std::string work_dir;  // empty: ours
-    // Runs here while the process waits with nothing but its descriptors; it goes on when the answer is good.
-    // Else, and when we die meanwhile, it ends before it was any other program.
+    std::string work_dir;  // empty inherits ours
+    // Runs in the parent while the child is paused before exec. The child continues if this succeeds. It
+    // exits without executing anything if this fails or the parent dies.
     std::function<Status(pid_t)> gate;
 };
 
 struct Launched {
-    pid_t pid = 0;                    // the caller's to reap
-    UniqueFd pidfd;                   // or what stands in for it: process_end.h
-    std::optional<Error> not_joined;  // with Join::IfPossible
+    pid_t pid = 0;                    // the caller must reap it
+    UniqueFd pidfd;                   // or a substitute; see process_exit.h
+    std::optional<Error> not_joined;  // why joining a cgroup failed, with Join::IfPossible
 };
 
-// Returns once the process is the program. An Error says which step failed, and leaves no process; exec_errno
-// is set when that was the last, becoming the program. Any thread.
+// Returns after the child's exec has succeeded. On failure no process remains, and the error names the failed
+// step. Sets `exec_errno` only if exec itself failed. Thread-safe.
 Result<Launched> launch(const Launch& what, int* exec_errno = nullptr);
 
 }  // namespace drover

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a program finds when it starts, and that nothing is left of one that could not.
+// Tests a child's initial state, and that a failed launch leaves no process.
 #include "base/launch.h"
 
 #include <fcntl.h>
@@ -29,18 +29,18 @@ class LaunchTest : public ::testing::Test {
         what_.descriptors = {-1, write_.get(), 2};
     }
     void script(const std::string& text) { what_.argv = {"sh", "-c", text}; }
-    // What it writes, and its exit code.
+    // Returns the child's output followed by its exit code.
     std::string run() {
         auto child = launch(what_);
         write_.reset();
         if (!child) return child.error().message();
-        std::string said;
+        std::string output;
         char bytes[4096];
         for (ssize_t n; (n = ::read(read_.get(), bytes, sizeof bytes)) > 0;)
-            said.append(bytes, static_cast<size_t>(n));
+            output.append(bytes, static_cast<size_t>(n));
         int status = 0;
         EXPECT_EQ(::waitpid(child->pid, &status, 0), child->pid);
-        return fmt::format("{}{}", said, WIFEXITED(status) ? WEXITSTATUS(status) : 1000 + WTERMSIG(status));
+        return fmt::format("{}{}", output, WIFEXITED(status) ? WEXITSTATUS(status) : 1000 + WTERMSIG(status));
     }
     UniqueFd read_, write_;
     Launch what_;
@@ -62,15 +62,15 @@ TEST_F(LaunchTest, StartsClean) {
     ::signal(SIGUSR1, SIG_DFL);
     ASSERT_EQ(lines.size(), 7u);
     EXPECT_EQ(lines[0], "0022");
-    EXPECT_EQ(lines[1], "4");  // with ls' own
+    EXPECT_EQ(lines[1], "4");  // includes the directory that ls opens
     EXPECT_EQ(lines[2], "0000000000000000");
     EXPECT_EQ(lines[3], "0000000000000000");
-    EXPECT_EQ(lines[4], lines[5]);  // it leads its session
+    EXPECT_EQ(lines[4], lines[5]);  // it is a session leader
     EXPECT_EQ(lines[6], "0");
     EXPECT_TRUE(::sigismember(&after, SIGTERM) && !::sigismember(&after, SIGHUP));
 }
 
-TEST_F(LaunchTest, DescriptorsMayTradePlaces) {
+TEST_F(LaunchTest, CanSwapDescriptors) {
     const UniqueFd fourth(::open("/dev/zero", O_RDONLY | O_CLOEXEC));
     what_.descriptors = {2, write_.get(), 0, fourth.get()};
     script("for i in 0 2 3; do readlink /proc/$$/fd/$i; done");
@@ -87,7 +87,7 @@ TEST_F(LaunchTest, FindsTheProgramInItsOwnPath) {
     EXPECT_EQ(run(), "another name b\n0");
 }
 
-TEST_F(LaunchTest, SaysWhichStepFailedAndLeavesNothing) {
+TEST_F(LaunchTest, ReportsFailedStepAndLeavesNoChild) {
     int exec_errno = 0;
     what_.argv = {"/nosuch"};
     auto missing = launch(what_, &exec_errno);
@@ -128,7 +128,7 @@ TEST_F(LaunchTest, WaitsAtItsGate) {
     };
     EXPECT_EQ(run(), "ran\n0");
     EXPECT_EQ(program, target("/proc/self/exe"));
-    // Killed while it waits: an end like any other, and no SIGPIPE for us.
+    // A child killed at the gate is reported as usual, and causes no SIGPIPE in the parent.
     SetUp();
     what_.gate = [](pid_t pid) -> Status {
         ::kill(pid, SIGKILL);
@@ -139,7 +139,7 @@ TEST_F(LaunchTest, WaitsAtItsGate) {
     EXPECT_EQ(run(), "1009");
 }
 
-TEST_F(LaunchTest, EndsWithWhoeverLaunchedItWhenToldTo) {
+TEST_F(LaunchTest, SendsDeathSignalWhenLaunchingThreadExits) {
     what_.death_signal = SIGTERM;
     what_.argv = {"sleep", "1000"};
     pid_t pid = 0;

@@ -183,7 +183,7 @@ void write(Level level, std::string_view component, std::string_view raw_message
         if (level >= tap.level) tap.call(plain_line(tap.format, level, component, message, fields));
     if (level < s.options.level) return;
     if (s.file) {
-        s.file.make_room(line.size());
+        s.file.rotate_if_needed(line.size());
     } else if (s.journal) {
         if (s.options.format == Format::Text) line.erase(0, line.find(' ') + 1);  // the time
         line.insert(0, kPriorities[static_cast<int>(level)]);

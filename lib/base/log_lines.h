@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// Lines of the log for somebody who wants them otherwise than the agent writes them (`/v1/agent/monitor`).
-// Apart from log.h, which everybody includes.
+// Log lines in a format chosen by the reader, for `/v1/agent/monitor`. Separate from log.h, which nearly
+// every file includes.
 #pragma once
 #include "base/log.h"
 
 namespace drover::log {
 
-// As it would be written, with the time of now and a line end.
+// Formats a log line, with the current time and a trailing newline.
 std::string format_log_line(Format format, Level level, std::string_view component, std::string_view message,
                             Fields fields = {});
-// See log.h.
+// Like add_tap() in log.h, with a format of the caller's choice.
 int add_tap(Level level, std::function<void(std::string_view line)> tap, Format format);
 
 }  // namespace drover::log

@@ -8,8 +8,8 @@
 
 namespace drover {
 
-// As the kernel writes it, "0000:3b:00.0". NVIDIA's tools have eight digits for the domain and capitals,
-// lspci leaves the domain out. Empty: the text is no such address.
+// Normalizes a PCI address to the kernel's form, "0000:3b:00.0", or returns nullopt if it is invalid.
+// NVIDIA's tools print an eight-digit domain in uppercase, and lspci omits the domain.
 inline std::optional<std::string> pci_address(const std::string& text) {
     const std::string whole = text.find(':') == text.rfind(':') ? "0:" + text : text;
     unsigned domain = 0, bus = 0, device = 0, function = 0;

@@ -13,15 +13,15 @@
 namespace drover {
 namespace {
 
-constexpr int64_t kLookMs = 50;
+constexpr int64_t kPollIntervalMs = 50;
 
-void wait_for_end(pid_t pid, uint64_t start_ticks) {
+void wait_for_exit(pid_t pid, uint64_t start_ticks) {
     siginfo_t info{};
     int waited = 0;
     do waited = ::waitid(P_PID, static_cast<id_t>(pid), &info, WEXITED | WNOWAIT);
     while (waited != 0 && errno == EINTR);
-    if (waited == 0) return;  // our child, still to be reaped by whoever started it
-    for (;; sys::nap_ms(kLookMs)) {
+    if (waited == 0) return;  // our child; WNOWAIT leaves it for its owner to reap
+    for (;; sys::nap_ms(kPollIntervalMs)) {
         const sys::ProcStat stat = sys::read_proc_stat(pid);
         if (!stat.found || stat.state == 'Z' || stat.start_ticks != start_ticks) return;
     }
@@ -38,10 +38,10 @@ Result<UniqueFd> watch_process_exit(pid_t pid) {
     if (!stat.found) return make_error(Code::NotFound, "no process {}", pid);
     int ends[2];
     if (::pipe2(ends, O_CLOEXEC) != 0) return Error::from_errno("pipe");
-    UniqueFd ours(ends[0]), until_then(ends[1]);
+    UniqueFd ours(ends[0]), write_end(ends[1]);
     try {
-        std::thread([pid, start = stat.start_ticks, held = std::move(until_then)] {
-            wait_for_end(pid, start);
+        std::thread([pid, start = stat.start_ticks, held = std::move(write_end)] {
+            wait_for_exit(pid, start);
         }).detach();
     } catch (const std::system_error& error) {
         return Error::from_errno("start a thread", error.code().value());

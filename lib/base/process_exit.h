@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Hearing of the end of a process by polling a descriptor, and signals to it, for agent and plugins.
+// Watches for a process's exit through a pollable descriptor, and sends signals to it.
 #pragma once
 #include <sys/types.h>
 
@@ -8,12 +8,12 @@
 
 namespace drover {
 
-// Readable once the process has ended, whoever started it. It is the process's pidfd; where a container's
-// profile refuses pidfd_open, the end of a pipe that a thread holds until then.
+// Returns a descriptor that becomes readable when the process exits; it need not be our child. This is a
+// pidfd or, if a seccomp profile blocks pidfd_open, a pipe that a watcher thread closes.
 Result<UniqueFd> watch_process_exit(pid_t pid);
 
-// By that descriptor or any pidfd, which never mean another process that got the number meanwhile; by the
-// number where this is refused, or there is none. False with errno.
+// Sends a signal through the pidfd, which is safe against PID reuse. Falls back to kill(2) if there is no
+// usable pidfd. Returns false and sets errno on failure.
 bool signal_process(int pidfd, pid_t pid, int number);
 
 }  // namespace drover

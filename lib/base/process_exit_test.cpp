@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Children and strangers are heard of and killed, also where a container's profile refuses pidfds.
+// Tests watching and signalling children and unrelated processes, also when seccomp blocks pidfds.
 #include "base/process_exit.h"
 
 #include <gtest/gtest.h>
@@ -16,13 +16,13 @@
 namespace drover {
 namespace {
 
-// 0: as the kernel has it.
-class ProcessEnd : public ::testing::TestWithParam<int> {
+// The parameter is the errno that pidfd calls fail with, or 0 to allow them.
+class ProcessExit : public ::testing::TestWithParam<int> {
  protected:
     void SetUp() override {
         if (::geteuid() != 0 && GetParam() != 0) GTEST_SKIP() << "only root may refuse calls";
     }
-    // In a thread of its own, for the filter stays with it.
+    // Uses a separate thread, because a seccomp filter cannot be removed.
     static void with_refusal(const std::function<void()>& work) {
         std::thread([&] {
             if (GetParam() != 0)
@@ -37,7 +37,7 @@ class ProcessEnd : public ::testing::TestWithParam<int> {
     }
 };
 
-TEST_P(ProcessEnd, OfAProgramThatWeStarted) {
+TEST_P(ProcessExit, WatchesAndSignalsChild) {
     with_refusal([] {
         const Launch what{.argv = {"sleep", "1000"}};
         auto child = launch(what);
@@ -52,30 +52,31 @@ TEST_P(ProcessEnd, OfAProgramThatWeStarted) {
     });
 }
 
-TEST_P(ProcessEnd, OfAProcessThatIsNotOurChild) {
+TEST_P(ProcessExit, WatchesAndSignalsUnrelatedProcess) {
     with_refusal([] {
         int ends[2];
         ASSERT_EQ(::pipe2(ends, O_CLOEXEC), 0);
-        const UniqueFd said(ends[0]);
-        UniqueFd says(ends[1]);
-        const Launch what{.argv = {"sh", "-c", "sleep 1000 & echo $!"}, .descriptors = {-1, says.get(), 2}};
+        const UniqueFd output(ends[0]);
+        UniqueFd output_writer(ends[1]);
+        const Launch what{.argv = {"sh", "-c", "sleep 1000 & echo $!"},
+                          .descriptors = {-1, output_writer.get(), 2}};
         auto parent = launch(what);
         ASSERT_TRUE(parent) << parent.error().message();
-        says.reset();
+        output_writer.reset();
         char digits[32] = {};
-        ASSERT_GT(::read(said.get(), digits, sizeof digits - 1), 0);
-        const pid_t stranger = std::atoi(digits);
+        ASSERT_GT(::read(output.get(), digits, sizeof digits - 1), 0);
+        const pid_t orphan = std::atoi(digits);
         EXPECT_EQ(::waitpid(parent->pid, nullptr, 0), parent->pid);
 
-        auto watched = watch_process_exit(stranger);
+        auto watched = watch_process_exit(orphan);
         ASSERT_TRUE(watched) << watched.error().message();
         EXPECT_FALSE(ended(*watched, 0));
-        EXPECT_TRUE(signal_process(watched->get(), stranger, SIGKILL));
+        EXPECT_TRUE(signal_process(watched->get(), orphan, SIGKILL));
         EXPECT_TRUE(ended(*watched, 20'000));
     });
 }
 
-INSTANTIATE_TEST_SUITE_P(Refused, ProcessEnd, ::testing::Values(0, ENOSYS, EPERM), [](const auto& info) {
+INSTANTIATE_TEST_SUITE_P(Refused, ProcessExit, ::testing::Values(0, ENOSYS, EPERM), [](const auto& info) {
     return info.param == 0 ? "Nothing" : info.param == EPERM ? "EPERM" : "ENOSYS";
 });
 

@@ -147,8 +147,7 @@ Status Regex::each(std::string_view text, int64_t count, const Limits& limits, E
             break;
         const auto from = static_cast<size_t>(groups[0].data() - text.data());
         const auto to = from + groups[0].size();
-        // Nothing, right behind a match, is none of its own: else "/*$" would match twice at the end of
-        // "dir/".
+        // Skip an empty match directly after a match. Otherwise "/*$" would match twice at the end of "dir/".
         if (from < to || from != last_end) {
             if (!each(groups, from, to))
                 return make_error(Code::ResourceExhausted, "the result is too large: the limit is {} bytes",

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Regular expressions over whole texts as Go's regexp package works through them: which matches count, and
-// what $1 in a replacement means. RE2 does the matching. A target of its own (drover_base_regex), so that
-// only its users link RE2.
+// Regular expressions on RE2, with the semantics of Go's regexp package for repeated matches and for $1 in
+// replacements. A separate target (drover_base_regex), so that only its users link RE2.
 #pragma once
 #include <memory>
 #include <string>
@@ -19,18 +18,17 @@ namespace drover {
 class Regex {
  public:
     struct Limits {
-        size_t bytes_max;  // of the result
-        // Of processor time: each match may look at the text up to its end, so many of them on a long one
-        // take long.
+        size_t bytes_max;  // size limit of the result
+        // CPU time limit. Each match may scan to the end of the input, so finding all can be quadratic.
         int64_t cpu_ns_max;
     };
     struct Span {
         size_t from, to;
     };
 
-    // With a RegexBudget of its own.
+    // Compiles with a fresh RegexBudget.
     static Result<Regex> compile(std::string_view pattern);
-    // What stands for itself only.
+    // Escapes all metacharacters.
     static std::string quote(std::string_view text);
 
     // The worst case of one search in a text of this size, at about 10 ns a step. A search cannot be
@@ -38,14 +36,14 @@ class Regex {
     uint64_t search_steps(size_t text_bytes) const;
     static constexpr uint64_t kSearchStepsMax = 500'000'000;
 
-    // Anywhere in the text.
+    // Searches for a match anywhere in the text.
     Result<bool> matches(std::string_view text) const;
-    // The first `count` matches; all when it is negative.
+    // Returns the first `count` matches, or all if `count` is negative.
     Result<std::vector<Span>> find(std::string_view text, int64_t count, const Limits& limits) const;
-    // $1, $name and ${name} are groups, $$ is a dollar sign.
+    // In `replacement`, $1, $name and ${name} refer to capture groups, and $$ is a dollar sign.
     Result<std::string> replace(std::string_view text, std::string_view replacement,
                                 const Limits& limits) const;
-    // The replacement is text.
+    // Like replace(), but does not expand $ references.
     Result<std::string> replace_literally(std::string_view text, std::string_view replacement,
                                           const Limits& limits) const;
 

@@ -14,7 +14,7 @@
 namespace drover {
 namespace {
 
-// The oldest beyond `keep` of the files <stem>-<number><ending>.
+// Removes all but the newest `keep` files named <stem>-<number><ending>.
 void remove_archives(const std::string& stem, const std::string& ending, size_t keep) {
     const size_t slash = stem.rfind('/') + 1;
     const std::string dir = slash == 0 ? "." : stem.substr(0, slash), start = stem.substr(slash) + "-";
@@ -36,25 +36,25 @@ Status RotatingFile::open() {
     struct statx found {};
     const bool known = ::statx(file_.get(), "", AT_EMPTY_PATH, STATX_SIZE | STATX_BTIME, &found) == 0;
     bytes_ = known ? static_cast<int64_t>(found.stx_size) : 0;
-    // The file's own age, or an agent that is restarted every day would never rotate.
-    born_ns_ = known && (found.stx_mask & STATX_BTIME) ? found.stx_btime.tv_sec * kSecond : unix_now();
+    // Use the file's creation time. Otherwise an agent that restarts daily would never rotate it.
+    created_ns_ = known && (found.stx_mask & STATX_BTIME) ? found.stx_btime.tv_sec * kSecond : unix_now();
     return {};
 }
 
-void RotatingFile::make_room(size_t bytes) {
+void RotatingFile::rotate_if_needed(size_t bytes) {
     const int64_t now = unix_now();
     const bool full =
         options_.rotate_bytes > 0 && bytes_ + static_cast<int64_t>(bytes) > options_.rotate_bytes;
-    const bool old = options_.rotate_ns > 0 && now - born_ns_ >= options_.rotate_ns;
+    const bool old = options_.rotate_ns > 0 && now - created_ns_ >= options_.rotate_ns;
     if (bytes_ == 0 || (!full && !old)) return;
     const std::string& path = options_.path;
     const size_t slash = path.rfind('/') + 1, dot = path.rfind('.');
     const size_t end = dot == std::string::npos || dot <= slash ? path.size() : dot;
     const std::string stem = path.substr(0, end), ending = path.substr(end);
     struct stat there {};
-    const bool gone = ::lstat(path.c_str(), &there) != 0;  // by somebody else's rotation
-    // Never a device or a link, such as /dev/stdout. Where it cannot be renamed it goes on, and is tried
-    // again after as many bytes or as much time.
+    const bool gone = ::lstat(path.c_str(), &there) != 0;  // rotated externally
+    // Never rename a device or a link such as /dev/stdout. If renaming fails, keep writing and retry after
+    // the next size or time interval.
     if (gone || (S_ISREG(there.st_mode) &&
                  ::rename(path.c_str(), fmt::format("{}-{}{}", stem, now, ending).c_str()) == 0)) {
         static_cast<void>(open());
@@ -62,16 +62,16 @@ void RotatingFile::make_room(size_t bytes) {
             remove_archives(stem, ending, static_cast<size_t>(options_.archives_max));
     }
     bytes_ = 0;
-    born_ns_ = now;
+    created_ns_ = now;
 }
 
 Status RotatingFile::append(std::string_view lines) {
-    make_room(lines.size());
+    rotate_if_needed(lines.size());
     const auto before = ::lseek(file_.get(), 0, SEEK_END);
     if (auto written = write_all(file_.get(), lines); !written) {
-        // Half a line would spoil the one after it.
+        // A partial line would corrupt the next one.
         if (before >= 0 && ::ftruncate(file_.get(), before) != 0)
-            return Error::from_errno("take back half a line of " + options_.path);
+            return Error::from_errno("truncate a partial line in " + options_.path);
         return std::move(written).error().context(options_.path);
     }
     wrote(lines.size());

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds the programs that drover itself starts, along the PATH of this process. The commands of tasks are
-// looked up by drivers/common, as the task sees the files.
+// Searches this process's PATH for programs that drover itself runs. Task commands are resolved by
+// drivers/common, in the task's file system.
 #pragma once
 #include <optional>
 #include <string>
@@ -13,7 +13,7 @@ inline constexpr const char* kDefaultPath = "/usr/local/sbin:/usr/local/bin:/usr
 // PATH, or kDefaultPath when it is empty.
 std::string search_path();
 
-// The first file of that name that may be executed. Folders that are not absolute are left out.
+// Returns the first executable with this name. Ignores relative directories.
 std::optional<std::string> find_program(std::string_view name, const std::string& folders = search_path());
 
 }  // namespace drover

@@ -7,7 +7,7 @@
 namespace drover {
 namespace {
 
-// Case and classes do not depend on where the program runs.
+// A fixed locale, so that case mapping and character classes do not depend on the environment.
 locale_t unicode_locale() {
     static const locale_t locale = newlocale(LC_CTYPE_MASK, "C.UTF-8", nullptr);
     return locale;
@@ -97,8 +97,7 @@ std::string unicode_lower(std::string_view text) {
 
 bool is_digit(uint32_t c) {
     if (c < 0x80) return c >= '0' && c <= '9';
-    // glibc counts the digits of other scripts among the letters. They come in tens, and these are the
-    // scripts that people write.
+    // glibc classifies non-ASCII digits as letters. Each entry is the zero of a common script's ten digits.
     constexpr uint32_t kZeros[] = {0x0660, 0x06F0, 0x07C0, 0x0966, 0x09E6, 0x0A66, 0x0AE6, 0x0B66, 0x0BE6,
                                    0x0C66, 0x0CE6, 0x0D66, 0x0E50, 0x0ED0, 0x0F20, 0x1040, 0x17E0, 0xFF10};
     for (const auto zero : kZeros)

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// UTF-8, and what Unicode says of a character whatever the process's locale is. For the languages that people
-// write here (HCL, templates).
+// UTF-8 and locale-independent Unicode character classes, for HCL and templates.
 #pragma once
 #include <cstddef>
 #include <cstdint>
@@ -15,12 +14,12 @@ struct CodePoint {
     size_t length = 0;
 };
 CodePoint decode_utf8(std::string_view text, size_t at);
-// The same, but broken bytes are U+FFFD, one each, as Go reads text.
+// Like decode_utf8(), but yields U+FFFD for each invalid byte, as Go does.
 CodePoint next_code_point(std::string_view text, size_t at);
 void append_utf8(std::string& out, uint32_t code_point);
 bool is_valid_utf8(std::string_view text);
 
-// The plain mapping of each character by itself.
+// Simple case mapping, one code point at a time.
 uint32_t upper_case(uint32_t code_point);
 uint32_t lower_case(uint32_t code_point);
 std::string unicode_upper(std::string_view text);
@@ -29,7 +28,7 @@ std::string unicode_lower(std::string_view text);
 bool is_letter(uint32_t code_point);
 bool is_digit(uint32_t code_point);
 bool is_white_space(uint32_t code_point);
-// Letters, marks, numbers, signs and the plain blank.
+// True for letters, marks, numbers, punctuation, symbols and the ASCII space.
 bool is_printable(uint32_t code_point);
 
 }  // namespace drover

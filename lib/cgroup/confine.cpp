@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Cgroup::confine(): other cpus for a group that runs already.
+// Cgroup::confine(): changes the cpuset of a running cgroup.
 #include <unistd.h>
 
 #include <set>
@@ -14,8 +14,8 @@ namespace {
 
 constexpr int kMoveRoundsMax = 10;
 
-// On v1 no group may have a cpu that its parent lacks: all get `wide` on the way down, and `cpus` on the way
-// up.
+// In cgroup v1, a child's CPUs must be a subset of its parent's. So set `wide` top-down, then `cpus`
+// bottom-up.
 Status set_cpus_below(const std::string& dir, std::string_view wide, std::string_view cpus, int depth) {
     DROVER_CHECK(set(dir + "/cpuset.cpus", wide));
     if (depth < kDepthMax)
@@ -32,7 +32,7 @@ Status Cgroup::confine(const std::string& cpus) {
         const auto file = dir("") + "/cpuset.cpus";
         if (!cpus.empty()) return set(file, cpus);
         if (!path_exists(file)) return {};
-        // The kernel does not let the list of a group with processes be emptied.
+        // The kernel rejects an empty cpuset for a cgroup that has processes.
         DROVER_TRY(const std::string all, read_file(dir("") + "/../cpuset.cpus.effective", 65536));
         return set(file, all);
     }
@@ -45,7 +45,8 @@ Status Cgroup::confine(const std::string& cpus) {
     DROVER_CHECK(make_group_dir(root, path_below(root), "cpuset"));
     DROVER_TRY(const std::string all, read_file(own.substr(0, own.rfind('/')) + "/cpuset.cpus", 65536));
     DROVER_CHECK(set_cpus_below(own, trim(all), cpus.empty() ? trim(all) : cpus, 0));
-    // A task that began without limits on cpus is not in this hierarchy, and may fork while it is moved in.
+    // A task that started without a cpuset is not in this hierarchy yet. Repeat, because it may fork while
+    // being moved.
     std::set<pid_t> moved;
     for (int round = 0; round < kMoveRoundsMax; ++round) {
         const size_t before = moved.size();

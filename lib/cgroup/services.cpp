@@ -16,7 +16,7 @@ namespace {
 
 constexpr size_t kCgconfigBytesMax = 1 << 20;
 
-// libcgroup's state is global: one thread at a time is in it.
+// Serializes calls to libcgroup, whose state is global.
 std::mutex library;
 
 struct Group {
@@ -27,7 +27,7 @@ struct Group {
     ~Group() { ::cgroup_free(&made); }
 };
 
-// By number: of some errors cgroup_strerror() gives the text of another, or none.
+// Logs the error number, because cgroup_strerror() returns a wrong message or none for some errors.
 void check(int error, std::string_view what, const std::string& where) {
     if (error == 0) return;
     const std::string why =
@@ -35,8 +35,8 @@ void check(int error, std::string_view what, const std::string& where) {
     log::warn("cgroup", what, {{"at", where}, {"error", why}});
 }
 
-// In the hierarchies where each group of ours is, and in those that are for their limits alone (Cgroup::uses)
-// when the configuration has any.
+// Adds the controllers that every drover cgroup uses, plus cpuset and pids if the configuration mentions them
+// (see Cgroup::uses).
 void add_controllers(const Group& group, std::string_view configuration) {
     cgroup_mount_point mounted{};
     void* handle = nullptr;
@@ -54,15 +54,15 @@ void add_controllers(const Group& group, std::string_view configuration) {
 void make(std::string path, const std::vector<std::string>& configuration) {
     const Group plain(path);
     add_controllers(plain, "");
-    if (::cgroup_create_cgroup(plain.made, 0) != 0) return;  // Cgroup::create() says why
+    if (::cgroup_create_cgroup(plain.made, 0) != 0) return;  // Cgroup::create() reports the error
     for (std::string file : configuration) {
         const int unread = ::cgroup_init_templates_cache(file.data());
-        check(unread, "a cgconfig that cannot be read is not used", file);
+        check(unread, "ignoring an unreadable cgconfig file", file);
         if (unread != 0) continue;
         const Group group(path);
         add_controllers(group, read_file(file, kCgconfigBytesMax).value_or(""));
         check(::cgroup_config_create_template_group(group.made, path.data(), CGFLAG_USE_TEMPLATE_CACHE),
-              "a group is not as its template", file);
+              "cannot apply a cgconfig template", file);
     }
 }
 
@@ -89,8 +89,8 @@ Result<Cgroup> make_service_group(const std::string& path, const std::vector<std
             if (!group.exists()) make(group.path(), configuration);
         }
     }
-    // What libcgroup leaves open: cpus for a new cpuset, what a parent hands down on v2. And why, if there is
-    // no group.
+    // Cgroup::create() does what libcgroup omits: it initializes a new cpuset, enables subtree controllers on
+    // v2, and reports errors.
     return Cgroup::create(path);
 }
 

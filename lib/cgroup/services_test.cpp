@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Groups of services in the machine's own hierarchies, with cgconfig files as operators write them.
+// Tests service cgroups in the machine's real hierarchies, with cgconfig files.
 #include "cgroup/services.h"
 
 #include <gtest/gtest.h>
@@ -11,8 +11,7 @@
 #include "base/strings.h"
 
 #ifdef DROVER_SANITIZED
-// cgroup_config_create_template_group() never frees its copy of the template: 5 KB a controller, for each
-// group that is new.
+// cgroup_config_create_template_group() leaks its copy of the template: 5 KB per controller and new cgroup.
 extern "C" const char* __lsan_default_suppressions() {
     return "leak:libcgroup.so";
 }
@@ -34,7 +33,7 @@ class ServiceGroup : public ::testing::Test {
         EXPECT_TRUE(Cgroup::open(parent_)->remove(10 * kSecond));
         EXPECT_TRUE(remove_tree(dir_));
     }
-    // A block of the parent's name that limits its memory.
+    // Writes a cgconfig file that limits the parent cgroup's memory.
     std::string cgconfig(const std::string& kind) const {
         const std::string file = dir_ + "/drover.conf";
         EXPECT_TRUE(write_file(
@@ -50,7 +49,7 @@ class ServiceGroup : public ::testing::Test {
     std::string dir_;
 };
 
-TEST_F(ServiceGroup, GoesBelowAParentThatTheOperatorMade) {
+TEST_F(ServiceGroup, UsesExistingParentCgroup) {
     // As cgconfigparser(8) does at boot.
     ASSERT_EQ(::cgroup_init(), 0);
     ASSERT_EQ(::cgroup_config_load_config(cgconfig("group").c_str()), 0);
@@ -61,15 +60,15 @@ TEST_F(ServiceGroup, GoesBelowAParentThatTheOperatorMade) {
     for (const std::string& file : group->join_files()) EXPECT_EQ(::access(file.c_str(), W_OK), 0) << file;
 }
 
-TEST_F(ServiceGroup, IsMadeFromTheOperatorsTemplate) {
+TEST_F(ServiceGroup, AppliesCgconfigTemplate) {
     const std::string file = cgconfig("template");
     ASSERT_TRUE(write_file(dir_ + "/broken.conf", "group {"));
     ASSERT_TRUE(make_service_group(parent_ + "/logd", {dir_ + "/broken.conf", file}));
     EXPECT_EQ(limit_of(parent_), "104857600");
     EXPECT_NE(limit_of(parent_ + "/logd"), "104857600");
-    // Nobody asked for cpus: no task pays for a group there.
+    // The configuration has no cpuset, so no cgroup is created in that hierarchy.
     EXPECT_TRUE(mounted().version == Version::V2 || !path_exists(Cgroup::open(parent_)->dir("cpuset")));
-    // What is there is the operator's.
+    // An existing cgroup keeps its settings.
     ASSERT_TRUE(Cgroup::open(parent_)->apply({.memory_limit_bytes = 200 << 20}));
     ASSERT_TRUE(make_service_group(parent_ + "/logd", {file}));
     EXPECT_EQ(limit_of(parent_), "209715200");

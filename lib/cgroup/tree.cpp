@@ -13,9 +13,9 @@
 namespace drover::cgroup {
 namespace {
 
-// A new v1 cpuset group has neither cpus nor memory nodes, and then nobody may enter it. With clone_children,
-// which the groups below inherit, the kernel copies both at the mkdir: writing them rebuilds the scheduler's
-// domains and looks at every sibling, for each task anew.
+// A new v1 cpuset has no CPUs or memory nodes, so no process can join it. This copies the parent's. It also
+// sets clone_children, so that the kernel copies them for descendants at mkdir: writing them for each task
+// would rebuild the scheduling domains and check every sibling.
 Status inherit_cpuset(const std::string& dir) {
     const std::string parent = dir.substr(0, dir.find_last_of('/'));
     bool copied = true;
@@ -23,15 +23,14 @@ Status inherit_cpuset(const std::string& dir) {
         DROVER_TRY(std::string mine, read_file(dir + name, 65536));
         if (!trim(mine).empty()) continue;
         DROVER_TRY(std::string theirs, read_file(parent + name, 65536));
-        if (trim(theirs).empty()) {  // somebody has made it and is about to do this
+        if (trim(theirs).empty()) {  // the parent is being created concurrently
             DROVER_CHECK(inherit_cpuset(parent));
             DROVER_TRY(theirs, read_file(parent + name, 65536));
         }
         DROVER_CHECK(set(dir + name, trim(theirs)));
         copied = false;
     }
-    if (!copied)
-        static_cast<void>(set(dir + "/cgroup.clone_children", "1"));  // an optimisation, nothing more
+    if (!copied) static_cast<void>(set(dir + "/cgroup.clone_children", "1"));  // only an optimization
     return {};
 }
 
@@ -45,7 +44,7 @@ Status set(const std::string& file, std::string_view value) {
     return {};
 }
 
-// By the entries' types, without a stat of each of the many files.
+// Uses d_type to avoid a stat() of every control file.
 std::vector<std::string> subgroups(const std::string& dir) {
     std::vector<std::string> found;
     DIR* open_dir = ::opendir(dir.c_str());
@@ -63,7 +62,7 @@ std::vector<std::string> subgroups(const std::string& dir) {
 
 Status make_group_dir(const std::string& root, const std::string& path, const std::string& controller) {
     std::string dir = join_path(root, path);
-    if (::mkdir(dir.c_str(), 0755) == 0 || errno == EEXIST)  // the parents are there, as nearly always
+    if (::mkdir(dir.c_str(), 0755) == 0 || errno == EEXIST)  // common case: the parents exist
         return controller == "cpuset" && path_exists(dir + "/cpuset.cpus") ? inherit_cpuset(dir) : Status();
     dir = root;
     for (const std::string& part : split(path, '/')) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The directories and files of cgroupfs, for the other files of this room.
+// Helpers for cgroupfs directories and files. Internal to lib/cgroup.
 #pragma once
 #include <string>
 #include <vector>
@@ -10,10 +10,10 @@ namespace drover::cgroup {
 
 constexpr int kDepthMax = 16;
 
-// One write(2) without O_CREAT: a knob that the kernel does not have is NotFound, not a new file.
+// Writes a control file with a single write(2). Returns NotFound if the kernel does not provide the file.
 Status set(const std::string& file, std::string_view value);
 std::vector<std::string> subgroups(const std::string& dir);
-// v1: with its missing parents, and ready to be entered.
+// Creates a cgroup v1 directory and its missing parents, ready for processes to join.
 Status make_group_dir(const std::string& root, const std::string& path, const std::string& controller);
 
 }  // namespace drover::cgroup

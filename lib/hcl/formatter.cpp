@@ -12,39 +12,41 @@
 namespace drover::hcl {
 namespace {
 
-using WordSpan = std::span<const SourceWord>;
+using TokenSpan = std::span<const SourceToken>;
 
-// One line in the columns that are aligned with those of its neighbours: `name`, `= value`, `# comment`.
-struct LaidLine {
+// A line split into the columns that are aligned across adjacent lines: `name`, `= value`, `# comment`.
+struct FormattedLine {
     std::string front, value, comment;
     std::string_view end;
 };
 
-int bracket_step(const SourceWord& word) {
-    if (word.kind == Tok::OpenBrace || word.kind == Tok::OpenBracket || word.kind == Tok::OpenParen) return 1;
-    return word.kind == Tok::CloseBrace || word.kind == Tok::CloseBracket || word.kind == Tok::CloseParen ? -1
-                                                                                                          : 0;
+int bracket_step(const SourceToken& token) {
+    if (token.kind == Tok::OpenBrace || token.kind == Tok::OpenBracket || token.kind == Tok::OpenParen)
+        return 1;
+    return token.kind == Tok::CloseBrace || token.kind == Tok::CloseBracket || token.kind == Tok::CloseParen
+               ? -1
+               : 0;
 }
 
-int brackets_left_open(WordSpan words) {
+int brackets_left_open(TokenSpan tokens) {
     int open = 0;
-    for (const auto& word : words) open += bracket_step(word);
+    for (const auto& token : tokens) open += bracket_step(token);
     return open;
 }
 
-bool ends_operand(const SourceWord& word) {
-    return word.kind == Tok::Identifier || word.kind == Tok::Number || word.kind == Tok::Quote ||
-           bracket_step(word) < 0;
+bool ends_operand(const SourceToken& token) {
+    return token.kind == Tok::Identifier || token.kind == Tok::Number || token.kind == Tok::Quote ||
+           bracket_step(token) < 0;
 }
 
-// Whether a space stands before words[at], which is not the first.
-bool space_before(WordSpan words, size_t at) {
-    const SourceWord &left = words[at - 1], &right = words[at];
-    const SourceWord earlier = at > 1 ? words[at - 2] : SourceWord{};
+// True if a space precedes tokens[at]. Requires at > 0.
+bool space_before(TokenSpan tokens, size_t at) {
+    const SourceToken &left = tokens[at - 1], &right = tokens[at];
+    const SourceToken earlier = at > 1 ? tokens[at - 2] : SourceToken{};
     const auto either = [&](Tok kind) { return left.kind == kind || right.kind == kind; };
-    if (right.remark == Remark::ToLineEnd) return true;
+    if (right.comment == CommentStyle::Line) return true;
     if (left.kind == Tok::Dot && right.kind == Tok::Number && earlier.kind == Tok::Number)
-        return true;  // `list.0. 1` must not get the number 0.1
+        return true;  // in `list.0. 1`, the indexes must not merge into 0.1
     if (either(Tok::Dot) || either(Tok::DoubleColon)) return false;
     if (right.kind == Tok::Comma || right.kind == Tok::Ellipsis) return false;
     if (left.kind == Tok::Comma) return true;
@@ -52,22 +54,22 @@ bool space_before(WordSpan words, size_t at) {
     if (right.kind == Tok::OpenBracket && ends_operand(left))
         return left.text == "in" && earlier.kind == Tok::Identifier;  // for x in [1], but list[1]
     if (left.kind == Tok::Bang) return false;
-    if (left.kind == Tok::Minus) return ends_operand(earlier);  // else it is a sign
+    if (left.kind == Tok::Minus) return ends_operand(earlier);  // no space after a unary minus
     if (left.kind == Tok::OpenBrace || right.kind == Tok::CloseBrace)
         return left.kind != Tok::OpenBrace || right.kind != Tok::CloseBrace;
     return bracket_step(left) <= 0 && bracket_step(right) >= 0;
 }
 
-std::string spaced_words(WordSpan words) {
+std::string join_tokens(TokenSpan tokens) {
     std::string text;
-    for (size_t at = 0; at < words.size(); ++at) {
-        if (at > 0 && space_before(words, at)) text += ' ';
-        text += words[at].text;
+    for (size_t at = 0; at < tokens.size(); ++at) {
+        if (at > 0 && space_before(tokens, at)) text += ' ';
+        text += tokens[at].text;
     }
     return text;
 }
 
-// However many brackets a line leaves open, what follows stands one level deeper.
+// A line that leaves brackets open indents what follows by one level, however many they are.
 class Indentation {
  public:
     size_t of_line(int opened) {
@@ -82,44 +84,46 @@ class Indentation {
     }
 
  private:
-    std::vector<int> open_;  // by level
+    std::vector<int> open_;  // open brackets per level
 };
 
-LaidLine split_columns(WordSpan words, size_t indent) {
-    LaidLine line;
-    if (words.empty()) return line;
-    if (words.size() > 1 && words.back().remark == Remark::ToLineEnd) {
-        line.comment = words.back().text;
-        words = words.first(words.size() - 1);
+FormattedLine split_columns(TokenSpan tokens, size_t indent) {
+    FormattedLine line;
+    if (tokens.empty()) return line;
+    if (tokens.size() > 1 && tokens.back().comment == CommentStyle::Line) {
+        line.comment = tokens.back().text;
+        tokens = tokens.first(tokens.size() - 1);
     }
-    const auto assign = std::find_if(words.begin() + 1, words.end(),
-                                     [](const SourceWord& word) { return word.kind == Tok::Assign; });
-    // A value that goes on in the next lines is aligned with nothing.
-    if (const WordSpan value(assign, words.end()); !value.empty() && brackets_left_open(value) == 0) {
-        line.value = spaced_words(value);
-        words = words.first(words.size() - value.size());
+    const auto assign = std::find_if(tokens.begin() + 1, tokens.end(),
+                                     [](const SourceToken& token) { return token.kind == Tok::Assign; });
+    // A multi-line value is not aligned.
+    if (const TokenSpan value(assign, tokens.end()); !value.empty() && brackets_left_open(value) == 0) {
+        line.value = join_tokens(value);
+        tokens = tokens.first(tokens.size() - value.size());
     }
-    line.front = std::string(indent, ' ') + spaced_words(words);
+    line.front = std::string(indent, ' ') + join_tokens(tokens);
     return line;
 }
 
 size_t last_line_width(std::string_view text) {
-    Scanner counter(text, "", {.byte = 1});  // not at 0: nothing here is a byte order mark
+    Scanner counter(text, "", {.byte = 1});  // offset 1 disables byte order mark detection
     counter.advance(text.size());
     return counter.pos().column - 1;
 }
 
-// Appends a column to `front`, at the same place in each run of lines that have it. False: `room` is used up.
-bool append_column(std::vector<LaidLine>& lines, std::string LaidLine::*column, size_t& room) {
+// Appends a column to `front`, aligned within each run of lines that have it. Returns false if `padding_left`
+// runs out.
+bool append_column(std::vector<FormattedLine>& lines, std::string FormattedLine::*column,
+                   size_t& padding_left) {
     for (size_t first = 0; first < lines.size();) {
         size_t end = first, width = 0;
         for (; end < lines.size() && !(lines[end].*column).empty(); ++end)
             width = std::max(width, last_line_width(lines[end].front));
         for (; first < end; ++first) {
-            LaidLine& line = lines[first];
+            FormattedLine& line = lines[first];
             const size_t blanks = width - last_line_width(line.front) + 1;
-            if (blanks > room) return false;
-            room -= blanks;
+            if (blanks > padding_left) return false;
+            padding_left -= blanks;
             line.front.append(blanks, ' ').append(line.*column);
         }
         ++first;
@@ -127,25 +131,26 @@ bool append_column(std::vector<LaidLine>& lines, std::string LaidLine::*column, 
     return true;
 }
 
-Result<std::string> laid_out_words(WordSpan words) {
+Result<std::string> format_tokens(TokenSpan tokens) {
     const Error too_wide =
-        make_error(Code::ResourceExhausted, "laid out it has more than {} bytes", kSourceBytesMax);
-    size_t room = kSourceBytesMax;  // for blanks: one long name above many short ones asks for any number
-    std::vector<LaidLine> lines;
+        make_error(Code::ResourceExhausted, "the formatted file exceeds {} bytes", kSourceBytesMax);
+    size_t padding_left = kSourceBytesMax;  // one long name among many short ones needs quadratic padding
+    std::vector<FormattedLine> lines;
     Indentation indentation;
-    while (!words.empty()) {
-        const auto end = std::find_if(words.begin(), words.end(),
-                                      [](const SourceWord& word) { return word.kind == Tok::Newline; });
-        const WordSpan own(words.begin(), end);
+    while (!tokens.empty()) {
+        const auto end = std::find_if(tokens.begin(), tokens.end(),
+                                      [](const SourceToken& token) { return token.kind == Tok::Newline; });
+        const TokenSpan own(tokens.begin(), end);
         const size_t indent = own.empty() ? 0 : indentation.of_line(brackets_left_open(own));
-        if (indent > room) return too_wide;
-        room -= indent;
+        if (indent > padding_left) return too_wide;
+        padding_left -= indent;
         lines.push_back(split_columns(own, indent));
-        if (end == words.end()) break;
+        if (end == tokens.end()) break;
         lines.back().end = end->text;
-        words = words.subspan(own.size() + 1);
+        tokens = tokens.subspan(own.size() + 1);
     }
-    if (!append_column(lines, &LaidLine::value, room) || !append_column(lines, &LaidLine::comment, room))
+    if (!append_column(lines, &FormattedLine::value, padding_left) ||
+        !append_column(lines, &FormattedLine::comment, padding_left))
         return too_wide;
     std::string text;
     for (const auto& line : lines) text.append(line.front).append(line.end);
@@ -159,17 +164,17 @@ Result<std::string> format_source(std::string_view text, const std::string& file
     Diagnostics diagnostics;
     const File file = parse_native(text, filename, diagnostics);
     if (diagnostics.has_errors()) {
-        std::string said;
+        std::string message;
         for (const auto& one : diagnostics)
-            said += (said.empty() ? "" : "\n") + one.terminal_text(file.source);
-        return Error(Code::InvalidArgument, said);
+            message += (message.empty() ? "" : "\n") + one.terminal_text(file.source);
+        return Error(Code::InvalidArgument, message);
     }
-    DROVER_TRY(const auto words, source_words(text).context(filename));
-    DROVER_TRY(auto result, laid_out_words(words).context(filename));
+    DROVER_TRY(const auto tokens, source_tokens(text).context(filename));
+    DROVER_TRY(auto result, format_tokens(tokens).context(filename));
     if (text.starts_with("\xEF\xBB\xBF")) result.insert(0, text.substr(0, 3));
-    if (const auto again = source_words(result); !again || *again != words)
+    if (const auto again = source_tokens(result); !again || *again != tokens)
         return make_error(Code::Internal,
-                          "{}: laying it out would change more than blanks; this is a bug of drover's",
+                          "{}: formatting would change more than whitespace; this is a bug in drover",
                           filename);
     return result;
 }

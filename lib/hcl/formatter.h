@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// The usual look of a file in native syntax, for `drover fmt`: two spaces a level, one around operators, the
-// `=` and the comments of neighbouring lines below one another. Only blanks between words change: no line is
-// joined or broken, and comments, strings, heredocs and line ends stay byte for byte. Pure.
+// Formats native HCL for `drover fmt`: two spaces per level, one space around operators, and `=` and comments
+// aligned across adjacent lines. Only whitespace between tokens changes. Lines are never joined or split, and
+// comments, strings, heredocs and line endings are preserved.
 #pragma once
 #include <string>
 #include <string_view>
@@ -10,8 +10,8 @@
 
 namespace drover::hcl {
 
-// Laying out the result again changes nothing. InvalidArgument, with the parser's messages, for what is no
-// HCL. The result is read once more, and is an error unless it has the very same words.
+// Idempotent. Returns InvalidArgument with the parser's diagnostics for invalid HCL. As a safeguard, it fails
+// if the output does not have the same tokens as the input.
 Result<std::string> format_source(std::string_view text, const std::string& filename);
 
 }  // namespace drover::hcl

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// libFuzzer: what is HCL is laid out with the same words, is HCL still, and stays as it is from then on.
+// Fuzzes the formatter: valid HCL must keep its tokens and stay valid, and formatting must be idempotent.
 #include <cstdint>
 
 #include "hcl/formatter.h"
@@ -7,7 +7,7 @@
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     const std::string_view text(reinterpret_cast<const char*>(data), size);
-    static_cast<void>(drover::hcl::source_words(text));  // also what the parser refuses
+    static_cast<void>(drover::hcl::source_tokens(text));  // also tokenize input that the parser rejects
     const auto once = drover::hcl::format_source(text, "f");
     if (!once) {
         DROVER_ASSERT(once.error().code() != drover::Code::Internal);

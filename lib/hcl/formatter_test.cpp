@@ -12,22 +12,22 @@
 namespace drover::hcl {
 namespace {
 
-std::string laid(std::string_view text) {
+std::string formatted(std::string_view text) {
     const auto result = format_source(text, "f.hcl");
     return result ? *result : "error: " + result.error().message();
 }
 
-TEST(Layout, IndentsAndAligns) {
+TEST(Formatter, IndentsAndAligns) {
     EXPECT_EQ(
-        laid("job   \"x\"{\n\tid=1 # one\n      größe=\"two\"// two  \n  \n"
-             "count=3\nmeta={\na=[\n1,\n]\n}\n# alone\nb{c=1}\nd {  }\n}"),
+        formatted("job   \"x\"{\n\tid=1 # one\n      größe=\"two\"// two  \n  \n"
+                  "count=3\nmeta={\na=[\n1,\n]\n}\n# alone\nb{c=1}\nd {  }\n}"),
         "job \"x\" {\n  id    = 1     # one\n  größe = \"two\" // two  \n\n"
         "  count = 3\n  meta = {\n    a = [\n      1,\n    ]\n  }\n  # alone\n  b { c = 1 }\n  d {}\n}");
-    EXPECT_EQ(laid("a = f([{\nb = 1\n}])\nc = 2\n"), "a = f([{\n  b = 1\n}])\nc = 2\n");
-    EXPECT_EQ(laid(""), "");
+    EXPECT_EQ(formatted("a = f([{\nb = 1\n}])\nc = 2\n"), "a = f([{\n  b = 1\n}])\nc = 2\n");
+    EXPECT_EQ(formatted(""), "");
 }
 
-TEST(Layout, SpacesInExpressions) {
+TEST(Formatter, SpacesInExpressions) {
     for (const auto& [given, wanted] : std::vector<std::pair<std::string, std::string>>{
              {"- 1+2*( 3- -x )", "-1 + 2 * (3 - -x)"},
              {"! a&&b?c [ 0 ] . d:f ( 1 ,l ... )", "!a && b ? c[0].d : f(1, l...)"},
@@ -35,29 +35,31 @@ TEST(Layout, SpacesInExpressions) {
              {"{for k in l:k=>l [ * ] . x}", "{ for k in l : k => l[*].x }"},
              {"l . 0 . 1", "l.0. 1"},
              {"1/* c */+2", "1 /* c */ + 2"}})
-        EXPECT_EQ(laid("a=" + given + "\n"), "a = " + wanted + "\n");
+        EXPECT_EQ(formatted("a=" + given + "\n"), "a = " + wanted + "\n");
 }
 
-TEST(Layout, TextsStayAsTheyAre) {
+TEST(Formatter, PreservesStringsAndHeredocs) {
     const std::string heredoc = "<<-EOT\n   x  =  {\n ${ <<EOT\n in  side\nEOT\n }  $${ \" # \n\t EOT \n";
-    EXPECT_EQ(laid("b {\ndata=" + heredoc + "destination=\"${ f( \"}\" ) }  \\\" $${\"\n/* a\n   b */\n}\n"),
-              "b {\n  data        = " + heredoc +
-                  "  destination = \"${ f( \"}\" ) }  \\\" $${\"\n  /* a\n   b */\n}\n");
+    EXPECT_EQ(
+        formatted("b {\ndata=" + heredoc + "destination=\"${ f( \"}\" ) }  \\\" $${\"\n/* a\n   b */\n}\n"),
+        "b {\n  data        = " + heredoc +
+            "  destination = \"${ f( \"}\" ) }  \\\" $${\"\n  /* a\n   b */\n}\n");
 }
 
-TEST(Layout, LineEndsAndByteOrderMarkStay) {
-    EXPECT_EQ(laid("\xEF\xBB\xBFx{ # c\r\na=<<E\r\n t \r\nE\r\nbb=1 \n}\r\n"),
+TEST(Formatter, LineEndsAndByteOrderMarkStay) {
+    EXPECT_EQ(formatted("\xEF\xBB\xBFx{ # c\r\na=<<E\r\n t \r\nE\r\nbb=1 \n}\r\n"),
               "\xEF\xBB\xBFx { # c\r\n  a  = <<E\r\n t \r\nE\r\n  bb = 1\n}\r\n");
 }
 
-TEST(Layout, RefusesWhatIsNoHclAndWhatWouldGrowWithoutBounds) {
-    EXPECT_TRUE(laid("a = 1\nb = = 2\n").starts_with("error: f.hcl:2,5")) << laid("a = 1\nb = = 2\n");
+TEST(Formatter, RejectsInvalidInputAndOversizedOutput) {
+    EXPECT_TRUE(formatted("a = 1\nb = = 2\n").starts_with("error: f.hcl:2,5"))
+        << formatted("a = 1\nb = = 2\n");
     std::string wide = std::string(20'000, 'a') + " = 1\n";
     for (int i = 0; i < 1000; ++i) wide += fmt::format("b{} = 1\n", i);
-    EXPECT_EQ(laid(wide).substr(0, 100), "error: f.hcl: laid out it has more than 16777216 bytes");
+    EXPECT_EQ(formatted(wide).substr(0, 100), "error: f.hcl: the formatted file exceeds 16777216 bytes");
 }
 
-// Random files, in which \1 stands wherever blanks may.
+// Generates random HCL in which \1 marks each place where whitespace is optional.
 class RandomSource {
  public:
     explicit RandomSource(unsigned seed) : random_(seed) {}
@@ -116,15 +118,15 @@ std::string values_of(const Body& body) {
     return text;
 }
 
-TEST(Layout, AnyBlanksGiveOneResultThatMeansTheSame) {
+TEST(Formatter, NormalizesWhitespaceAndPreservesValues) {
     for (unsigned seed = 0; seed < 300; ++seed) {
         RandomSource random(seed);
         const std::string pattern = random.body(2), source = random.with_blanks(pattern);
         SCOPED_TRACE(fmt::format("seed {}:\n{}", seed, source));
         const auto result = format_source(source, "f.hcl");
         ASSERT_TRUE(result) << result.error().message();
-        ASSERT_EQ(laid(*result), *result);
-        ASSERT_EQ(laid(random.with_blanks(pattern)), *result);
+        ASSERT_EQ(formatted(*result), *result);
+        ASSERT_EQ(formatted(random.with_blanks(pattern)), *result);
         Diagnostics diagnostics;
         ASSERT_EQ(values_of(*parse_native(*result, "f", diagnostics).body),
                   values_of(*parse_native(source, "f", diagnostics).body));

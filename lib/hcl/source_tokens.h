@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A source as a flat list of words that loses nothing but the blanks between them: comments and line ends are
-// words too, and a string or a heredoc is one word with all that is in it. For layout.cpp and its tests.
+// Splits HCL into tokens for the formatter, dropping only the whitespace between them. Comments and newlines
+// are tokens too, and a whole string or heredoc is one token.
 #pragma once
 #include <string_view>
 #include <vector>
@@ -10,17 +10,16 @@
 
 namespace drover::hcl {
 
-enum class Remark { No, ToLineEnd, Enclosed };  // whether a word is a comment, and of which kind
+enum class CommentStyle { None, Line, Block };
 
-struct SourceWord {
+struct SourceToken {
     Tok kind = Tok::Invalid;  // Invalid for comments
-    std::string_view text;    // a part of the source; a Newline is "\n" or "\r\n"
-    Remark remark = Remark::No;
-    friend bool operator==(const SourceWord&, const SourceWord&) = default;
+    std::string_view text;    // points into the source; a Newline is "\n" or "\r\n"
+    CommentStyle comment = CommentStyle::None;
+    friend bool operator==(const SourceToken&, const SourceToken&) = default;
 };
 
-// A byte order mark is no word. InvalidArgument for what does not end, and for a carriage return that stands
-// alone.
-Result<std::vector<SourceWord>> source_words(std::string_view text);
+// Skips a byte order mark. Returns InvalidArgument for an unterminated token or a lone carriage return.
+Result<std::vector<SourceToken>> source_tokens(std::string_view text);
 
 }  // namespace drover::hcl

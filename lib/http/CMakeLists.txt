@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# OpenSSL comes with gRPC's libraries: static ones, so that plugins start quickly.
+# OpenSSL is linked statically through drover_grpc, so that plugins start quickly.
 drover_room(NAME http DEPS base tls LIBS drover_beast drover_grpc
   SRCS
     async.cpp

@@ -16,47 +16,47 @@ namespace {
 namespace asio = boost::asio;
 using boost::system::error_code;
 
-constexpr int64_t kAgainNs = 100 * kMillisecond;  // when the kernel has no room to watch another descriptor
+constexpr int64_t kRetryNs = 100 * kMillisecond;  // retry delay if epoll cannot register the descriptor
 
-// A machine, and who is told when it has arrived.
+// A state machine and its completion callback.
 class Work {
  public:
     virtual ~Work() = default;
-    virtual std::optional<Wait> step() = 0;  // nullopt: over, `tell` is set
-    std::function<void()> tell;
+    virtual std::optional<Wait> step() = 0;  // returns nullopt when done, after setting `complete`
+    std::function<void()> complete;
 };
 
-// Keeps itself alive until its work is over.
+// Drives a Work on an executor, and keeps itself alive until that is done.
 class Runner : public std::enable_shared_from_this<Runner> {
  public:
     Runner(const asio::any_io_executor& on, std::unique_ptr<Work> work)
         : work_(std::move(work)), on_(on), socket_(on), timer_(on) {}
-    ~Runner() { let_go(); }
+    ~Runner() { release_socket(); }
 
     void start() {
         asio::post(on_, [self = shared_from_this()] { self->go(); });
     }
 
  private:
-    // The descriptor is the machine's, which may close it in any step.
-    void let_go() {
+    // The state machine owns the descriptor, and may close it in any step.
+    void release_socket() {
         if (socket_.is_open()) socket_.release();
     }
 
     void go() {
         if (!work_) return;
-        let_go();
+        release_socket();
         const auto wait = work_->step();
         if (!wait) {
             timer_.cancel();
-            const auto tell = std::move(work_->tell);
-            work_.reset();  // so that nothing of it uses the canceller any more
-            return tell();
+            const auto complete = std::move(work_->complete);
+            work_.reset();  // the callback may destroy the canceller
+            return complete();
         }
         wake_at(wait->until);
         error_code error;
         socket_.assign(wait->fd, error);
-        if (error) return wake_at(mono_now() + kAgainNs);
+        if (error) return wake_at(mono_now() + kRetryNs);
         const auto event = wait->events == POLLOUT ? asio::posix::stream_descriptor::wait_write
                                                    : asio::posix::stream_descriptor::wait_read;
         socket_.async_wait(event, [self = shared_from_this()](error_code aborted) {
@@ -64,7 +64,7 @@ class Runner : public std::enable_shared_from_this<Runner> {
         });
     }
 
-    // One timer for all steps, whose times are mostly the same: it is only ever set to an earlier one.
+    // Most steps share a deadline, so the timer is only reset for an earlier one.
     void wake_at(int64_t time) {
         if (time >= wake_at_) return;
         wake_at_ = time;
@@ -88,7 +88,7 @@ class Call final : public Work {
     Call(const Client& client, AsyncRequest what, std::function<void(Result<Response>)> done)
         : deadline_(mono_now() + what.timeout_ns),
           bytes_max_(what.body_bytes_max),
-          overlong_(what.oversized),
+          oversized_(what.oversized),
           machine_(client.state(), std::move(what.request), deadline_),
           done_(std::move(done)) {}
 
@@ -108,9 +108,9 @@ class Call final : public Work {
             if ((*piece)->empty()) break;
             body_ += **piece;
             if (body_.size() <= bytes_max_) continue;
-            if (overlong_ == OversizedBody::Reject)
+            if (oversized_ == OversizedBody::Reject)
                 return end(
-                    make_error(Code::ResourceExhausted, "the answer has more than {} bytes", bytes_max_));
+                    make_error(Code::ResourceExhausted, "the response has more than {} bytes", bytes_max_));
             body_.resize(bytes_max_);
             break;
         }
@@ -118,13 +118,13 @@ class Call final : public Work {
     }
 
     std::optional<Wait> end(Result<Response> result) {
-        tell = [done = std::move(done_), result = std::move(result)] { done(result); };
+        complete = [done = std::move(done_), result = std::move(result)] { done(result); };
         return std::nullopt;
     }
 
     const int64_t deadline_;
     const uint64_t bytes_max_;
-    const OversizedBody overlong_;
+    const OversizedBody oversized_;
     ExchangeMachine machine_;
     std::function<void(Result<Response>)> done_;
     std::string body_;
@@ -138,7 +138,7 @@ class Connect final : public Work {
     std::optional<Wait> step() override {
         auto wait = dialer_.advance();
         if (wait && *wait) return *wait;
-        tell = [done = std::move(done_), result = wait ? Status() : Status(std::move(wait).error())] {
+        complete = [done = std::move(done_), result = wait ? Status() : Status(std::move(wait).error())] {
             done(result);
         };
         return std::nullopt;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Requests without a thread for each: everything happens on an executor of Asio. It runs one handler at a
-// time: a strand, or an io_context with one thread. `done` is called there, once, never inside the call that
-// begins it; a request's canceller ends it early. For thousands of small ones: checks of services.
+// Asynchronous HTTP requests, for many small calls such as health checks. The Asio executor must run one
+// handler at a time: a strand, or a single-threaded io_context. `done` runs on it exactly once, and never
+// inside the initiating call. The request's canceller aborts it.
 #pragma once
 #include <cstdint>
 #include <functional>
@@ -13,18 +13,18 @@
 
 namespace drover::http {
 
-enum class OversizedBody { Reject, Truncate };  // what becomes of a body that is longer than wanted
+enum class OversizedBody { Reject, Truncate };  // how to handle a body above body_bytes_max
 
 struct AsyncRequest {
     Request request;
-    int64_t timeout_ns = 0;  // for all of it
+    int64_t timeout_ns = 0;  // for the whole request and response
     uint64_t body_bytes_max = kBodyBytesMax;
     OversizedBody oversized = OversizedBody::Reject;
 };
 void async_call(const boost::asio::any_io_executor& on, const Client& client, AsyncRequest what,
                 std::function<void(Result<Response>)> done);
 
-// Whether anybody listens there: connects, and closes.
+// Tests whether a TCP port accepts connections: connects, then closes.
 void async_connect(const boost::asio::any_io_executor& on, const std::string& host, uint16_t port,
                    int64_t timeout_ns, Canceller* canceller, std::function<void(Status)> done);
 

@@ -17,26 +17,26 @@ using testing::UnresponsiveServer;
 
 class AsyncTest : public ::testing::Test {
  protected:
-    // What async_call() tells: "status: body" or "!error". The test's io_context has run out of work then.
+    // Runs async_call() to completion, and returns "status: body" or "!error".
     std::string call(AsyncRequest request) {
-        std::string told;
+        std::string result;
         if (request.timeout_ns == 0) request.timeout_ns = kMinute;
-        async_call(io_.get_executor(), client_, std::move(request), [&](const Result<Response>& answer) {
-            EXPECT_EQ(told, "");
-            told =
-                answer ? fmt::format("{}: {}", answer->status, answer->body) : "!" + answer.error().message();
+        async_call(io_.get_executor(), client_, std::move(request), [&](const Result<Response>& response) {
+            EXPECT_EQ(result, "");
+            result = response ? fmt::format("{}: {}", response->status, response->body)
+                              : "!" + response.error().message();
         });
-        EXPECT_EQ(told, "");
+        EXPECT_EQ(result, "");
         io_.restart();
         io_.run();
-        return told;
+        return result;
     }
 
     boost::asio::io_context io_{1};
     Client client_;
 };
 
-TEST_F(AsyncTest, ManyRequestsAtATimeAreAnswered) {
+TEST_F(AsyncTest, HandlesConcurrentRequests) {
     constexpr int kCalls = 200;
     Server server([](Peer& peer) {
         for (std::string request; !(request = peer.read_request()).empty();)
@@ -46,15 +46,15 @@ TEST_F(AsyncTest, ManyRequestsAtATimeAreAnswered) {
     for (int i = 0; i < kCalls; ++i)
         async_call(io_.get_executor(), client_,
                    {.request = {.url = server.url("/" + std::to_string(100 + i))}, .timeout_ns = kMinute},
-                   [&good, i](const Result<Response>& answer) {
-                       ASSERT_TRUE(answer) << answer.error().message();
-                       good += answer->body == fmt::format("GET /{}", 100 + i);
+                   [&good, i](const Result<Response>& response) {
+                       ASSERT_TRUE(response) << response.error().message();
+                       good += response->body == fmt::format("GET /{}", 100 + i);
                    });
     io_.run();
     EXPECT_EQ(good, kCalls);
 }
 
-TEST_F(AsyncTest, EachHasItsTimeoutAndLimit) {
+TEST_F(AsyncTest, EnforcesTimeoutAndBodyLimit) {
     Server silent([](Peer& peer) {
         while (!peer.read().empty()) continue;
     });
@@ -65,47 +65,47 @@ TEST_F(AsyncTest, EachHasItsTimeoutAndLimit) {
         peer.answer("0123456789");
     });
     EXPECT_EQ(call({.request = {.url = server.url()}, .body_bytes_max = 4}),
-              "!the answer has more than 4 bytes");
+              "!the response has more than 4 bytes");
     EXPECT_EQ(
         call({.request = {.url = server.url()}, .body_bytes_max = 4, .oversized = OversizedBody::Truncate}),
         "200: 0123");
 }
 
 TEST_F(AsyncTest, CancelledFromAnotherThread) {
-    UnresponsiveServer deaf;
+    UnresponsiveServer unresponsive;
     Canceller canceller;
     std::thread other([&] {
         std::this_thread::sleep_for(
-            std::chrono::milliseconds(20));  // mostly while it connects, which is not certain
+            std::chrono::milliseconds(20));  // usually cancels during connect; any timing must work
         canceller.cancel();
     });
-    EXPECT_EQ(
-        call({.request = {.url = fmt::format("http://127.0.0.1:{}/", deaf.port()), .canceller = &canceller}}),
-        "!cancelled");
+    EXPECT_EQ(call({.request = {.url = fmt::format("http://127.0.0.1:{}/", unresponsive.port()),
+                                .canceller = &canceller}}),
+              "!cancelled");
     other.join();
 }
 
 TEST_F(AsyncTest, AnIoContextMayEndBeforeItsRequests) {
-    UnresponsiveServer deaf;
+    UnresponsiveServer unresponsive;
     {
         boost::asio::io_context io;
-        async_call(
-            io.get_executor(), client_,
-            {.request = {.url = fmt::format("http://127.0.0.1:{}/", deaf.port())}, .timeout_ns = kMinute},
-            [](const Result<Response>&) { ADD_FAILURE(); });
+        async_call(io.get_executor(), client_,
+                   {.request = {.url = fmt::format("http://127.0.0.1:{}/", unresponsive.port())},
+                    .timeout_ns = kMinute},
+                   [](const Result<Response>&) { ADD_FAILURE(); });
         io.run_for(std::chrono::milliseconds(10));
     }
 }
 
-TEST_F(AsyncTest, TellsWhetherAnybodyListens) {
+TEST_F(AsyncTest, ConnectReportsWhetherPortIsOpen) {
     uint16_t port = 0;
     auto connect = [&] {
-        std::string told;
+        std::string result;
         async_connect(io_.get_executor(), "127.0.0.1", port, 30 * kMillisecond, nullptr,
-                      [&](const Status& done) { told = done ? "ok" : done.error().message(); });
+                      [&](const Status& done) { result = done ? "ok" : done.error().message(); });
         io_.restart();
         io_.run();
-        return told;
+        return result;
     };
     {
         Server server([](Peer&) {});
@@ -113,8 +113,8 @@ TEST_F(AsyncTest, TellsWhetherAnybodyListens) {
         EXPECT_EQ(connect(), "ok");
     }
     EXPECT_EQ(connect(), fmt::format("dial tcp 127.0.0.1:{}: connect: connection refused", port));
-    UnresponsiveServer deaf;
-    port = deaf.port();
+    UnresponsiveServer unresponsive;
+    port = unresponsive.port();
     EXPECT_EQ(connect(), fmt::format("dial tcp 127.0.0.1:{}: i/o timeout", port));
 }
 

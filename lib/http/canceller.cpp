@@ -31,7 +31,7 @@ void Canceller::remove(int fd) {
 }
 
 Socket::Socket(UniqueFd fd, Canceller* canceller) : fd_(std::move(fd)) {
-    belongs_to(canceller);
+    set_canceller(canceller);
 }
 
 Socket::Socket(Socket&& other) noexcept
@@ -39,17 +39,17 @@ Socket::Socket(Socket&& other) noexcept
 
 Socket& Socket::operator=(Socket&& other) noexcept {
     if (this == &other) return *this;
-    belongs_to(nullptr);
+    set_canceller(nullptr);
     fd_ = std::move(other.fd_);
     canceller_ = std::exchange(other.canceller_, nullptr);
     return *this;
 }
 
 Socket::~Socket() {
-    belongs_to(nullptr);  // before the descriptor's number is somebody else's
+    set_canceller(nullptr);  // deregister before the fd number can be reused
 }
 
-void Socket::belongs_to(Canceller* canceller) {
+void Socket::set_canceller(Canceller* canceller) {
     if (canceller_ && fd_) canceller_->remove(fd_.get());
     canceller_ = canceller;
     if (canceller_ && fd_) canceller_->add(fd_.get());

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Canceller: ends requests from any thread, also those that have not begun yet. One serves as many as its
-// owner likes: an agent that stops, a task that is killed.
+// Cancels HTTP requests from any thread, including those that start later. Many requests can share one
+// Canceller, for example all requests of a task.
 #pragma once
 #include <mutex>
 #include <vector>
@@ -9,7 +9,7 @@
 
 namespace drover::http {
 
-// Everything that a request waits for is a socket, and to cancel is to shut that down: who polls it wakes up.
+// Requests only ever wait on sockets, so cancel() shuts those down, which wakes any poll on them.
 class Canceller {
  public:
     void cancel();
@@ -25,8 +25,8 @@ class Canceller {
     std::vector<int> sockets_;
 };
 
-// A socket that a canceller may shut down for as long as it is open. The canceller outlives it, or is taken
-// back by belongs_to(nullptr).
+// A socket that is registered with a Canceller while it is open. The Canceller must outlive it, or be
+// detached with set_canceller(nullptr).
 class Socket {
  public:
     Socket() = default;
@@ -37,7 +37,7 @@ class Socket {
 
     int get() const { return fd_.get(); }
     explicit operator bool() const { return fd_.valid(); }
-    void belongs_to(Canceller* canceller);
+    void set_canceller(Canceller* canceller);
 
  private:
     UniqueFd fd_;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The blocking form: the room's machines, and poll(2) between their steps.
+// The blocking client: runs the state machines, with poll(2) between their steps.
 #include "http/client.h"
 
 #include "base/clock.h"
@@ -9,7 +9,7 @@ namespace drover::http {
 namespace {
 
 template <class Machine>
-Status arrive(Machine& machine) {
+Status run_to_completion(Machine& machine) {
     for (;;) {
         DROVER_TRY(const auto wait, machine.advance());
         if (!wait) return {};
@@ -17,7 +17,7 @@ Status arrive(Machine& machine) {
     }
 }
 
-Error late() {
+Error timeout_error() {
     return Error(Code::DeadlineExceeded, "read: i/o timeout", Retry::Yes);
 }
 
@@ -27,7 +27,7 @@ Client::Client(ClientOptions options) : state_(std::make_shared<ClientState>(std
 
 Result<std::unique_ptr<Exchange>> Client::begin(Request request, int64_t deadline) const {
     auto machine = std::make_unique<ExchangeMachine>(state_, std::move(request), deadline);
-    DROVER_CHECK(arrive(*machine));
+    DROVER_CHECK(run_to_completion(*machine));
     return std::unique_ptr<Exchange>(new Exchange(std::move(machine)));
 }
 
@@ -40,9 +40,9 @@ Result<Response> Client::call(Request request, int64_t timeout_ns, uint64_t body
 
 Result<Connection> Client::dial(const std::string& url, Canceller* canceller) const {
     DROVER_TRY(Url to, parse_url(url));
-    DROVER_TRY(Route route, route_to(state_->options, std::move(to), Speaks::Anything));
+    DROVER_TRY(Route route, route_to(state_->options, std::move(to), Traffic::Raw));
     Dialer dialer(state_, std::move(route), canceller, kForever);
-    DROVER_CHECK(arrive(dialer));
+    DROVER_CHECK(run_to_completion(dialer));
     return dialer.take();
 }
 
@@ -70,7 +70,7 @@ Result<std::string> Exchange::read(int64_t deadline) {
     for (;;) {
         DROVER_TRY(auto piece, machine_->read_now());
         if (piece) return std::move(*piece);
-        if (mono_now() >= deadline) return late();
+        if (mono_now() >= deadline) return timeout_error();
         wait_for(machine_->input(deadline));
     }
 }
@@ -82,17 +82,17 @@ Result<std::string> Exchange::read_all(int64_t deadline, uint64_t bytes_max) {
         if (piece.empty()) return all;
         all += piece;
         if (all.size() > bytes_max)
-            return make_error(Code::ResourceExhausted, "the answer has more than {} bytes", bytes_max);
+            return make_error(Code::ResourceExhausted, "the response has more than {} bytes", bytes_max);
     }
 }
 
 Status Exchange::write(std::string_view bytes, int64_t deadline) {
     while (!bytes.empty()) {
-        DROVER_TRY(const Moved moved, machine_->write(bytes));
-        bytes.remove_prefix(moved.bytes);
-        if (moved.wait_for == 0) continue;
-        if (mono_now() >= deadline) return late();
-        wait_for({machine_->fd(), moved.wait_for, deadline});
+        DROVER_TRY(const IoResult io, machine_->write(bytes));
+        bytes.remove_prefix(io.bytes);
+        if (io.wait_for == 0) continue;
+        if (mono_now() >= deadline) return timeout_error();
+        wait_for({machine_->fd(), io.wait_for, deadline});
     }
     return {};
 }

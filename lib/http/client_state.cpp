@@ -21,14 +21,14 @@ Connection ClientState::take_idle(const std::string& route) {
         if (idle_[at].route != route) continue;
         Connection connection = std::move(idle_[at].connection);
         idle_.erase(idle_.begin() + static_cast<ptrdiff_t>(at));
-        // Who speaks unasked says goodbye.
+        // An idle connection is only readable if the server is closing it.
         if (!is_ready(connection.fd(), POLLIN)) return connection;
     }
     return {};
 }
 
 void ClientState::keep_idle(std::string route, Connection connection) {
-    connection.belongs_to(nullptr);
+    connection.set_canceller(nullptr);
     std::lock_guard lock(mutex_);
     if (idle_.size() == kIdleConnectionsMax) idle_.erase(idle_.begin());
     idle_.push_back({std::move(route), std::move(connection)});

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the requests of one client share: the TLS context, made with the first https:// address, and
-// connections that wait for the next request. Thread-safe.
+// State shared by a client's requests: the lazily created TLS context and the idle connection pool.
+// Thread-safe.
 #pragma once
 #include <memory>
 #include <mutex>
@@ -18,8 +18,7 @@ struct ClientState {
     const ClientOptions options;
 
     Result<std::shared_ptr<TlsContext>> tls();
-    // Connections with the same route lead to the same place. None is given out that the other end has closed
-    // meanwhile.
+    // Takes a pooled connection for this route, if any. Discards those that the peer has closed.
     Connection take_idle(const std::string& route);
     void keep_idle(std::string route, Connection connection);
 

@@ -19,38 +19,39 @@ using testing::Peer;
 using testing::Server;
 using testing::UnresponsiveServer;
 
-constexpr int64_t kLong = 60 * kSecond;  // more than anything here takes
+constexpr int64_t kLong = 60 * kSecond;  // a timeout that no test reaches
 
 // "status: body", or "!error".
-std::string text(const Result<Response>& answer) {
-    return answer ? fmt::format("{}: {}", answer->status, answer->body) : "!" + answer.error().message();
+std::string text(const Result<Response>& response) {
+    return response ? fmt::format("{}: {}", response->status, response->body)
+                    : "!" + response.error().message();
 }
 
-// Answers each request with itself.
+// Echoes each request as the response body.
 void echo(Peer& peer) {
     for (std::string request; !(request = peer.read_request()).empty();) peer.answer(request);
 }
 
-TEST(HttpClient, SendsWhatItIsToldAndKeepsTheConnection) {
+TEST(HttpClient, SendsRequestAndReusesConnection) {
     Server server(echo);
     Client client;
-    auto answer = client.call({.method = "PUT",
-                               .url = server.url("/v1/kv/a b?x=1"),
-                               .headers = {{"X-Token", "abc"}},
-                               .body = "value"},
-                              kLong);
-    EXPECT_EQ(text(answer),
+    auto response = client.call({.method = "PUT",
+                                 .url = server.url("/v1/kv/a b?x=1"),
+                                 .headers = {{"X-Token", "abc"}},
+                                 .body = "value"},
+                                kLong);
+    EXPECT_EQ(text(response),
               fmt::format("200: PUT /v1/kv/a%20b?x=1 HTTP/1.1\r\nHost: 127.0.0.1:{}\r\nUser-Agent: drover\r\n"
                           "X-Token: abc\r\nContent-Length: 5\r\n\r\nvalue",
                           server.port()));
-    EXPECT_EQ(answer->header("content-LENGTH"), std::to_string(answer->body.size()));
+    EXPECT_EQ(response->header("content-LENGTH"), std::to_string(response->body.size()));
     for (int i = 0; i < 3; ++i) ASSERT_TRUE(client.call({.url = server.url()}, kLong));
     EXPECT_EQ(server.connections(), 1);
     ASSERT_TRUE(client.call({.url = server.url(), .headers = {{"Connection", "close"}}}, kLong));
     EXPECT_EQ(server.connections(), 2);
 }
 
-TEST(HttpClient, NothingOfAHeaderBecomesAnother) {
+TEST(HttpClient, RejectsHeaderInjection) {
     Server server(echo);
     for (const Request& request : {Request{.url = server.url(), .headers = {{"a", "b\r\nc: d"}}},
                                    Request{.url = server.url(), .headers = {{"a: b\r\nc", "d"}}},
@@ -59,15 +60,15 @@ TEST(HttpClient, NothingOfAHeaderBecomesAnother) {
     EXPECT_EQ(server.connections(), 0);
 }
 
-// A server closes a connection that was idle for long; the next request may be on its way.
+// A server can close an idle connection just as the next request is sent.
 TEST(HttpClient, AConnectionThatWasClosedMeanwhileIsReplaced) {
-    std::atomic<int> asked = 0;
+    std::atomic<int> requests = 0;
     Server server([&](Peer& peer) {
         peer.read_request();
-        if (++asked == 2) return;  // takes the request and goes
+        if (++requests == 2) return;  // close without responding
         peer.answer("one");
-        if (asked == 1) peer.read_request();
-        ++asked;
+        if (requests == 1) peer.read_request();
+        ++requests;
     });
     Client client;
     EXPECT_EQ(text(client.call({.url = server.url()}, kLong)), "200: one");
@@ -75,21 +76,21 @@ TEST(HttpClient, AConnectionThatWasClosedMeanwhileIsReplaced) {
     EXPECT_EQ(server.connections(), 2);
 }
 
-TEST(HttpClient, AServerThatIsSilentOrGoneIsAnError) {
+TEST(HttpClient, ReportsTimeoutsAndConnectionErrors) {
     Server silent([](Peer& peer) {
         while (!peer.read().empty()) continue;
     });
-    auto answer = Client().call({.url = silent.url()}, 50 * kMillisecond);
-    EXPECT_EQ(text(answer), "!read: i/o timeout");
-    EXPECT_EQ(answer.error().code(), Code::DeadlineExceeded);
+    auto response = Client().call({.url = silent.url()}, 50 * kMillisecond);
+    EXPECT_EQ(text(response), "!read: i/o timeout");
+    EXPECT_EQ(response.error().code(), Code::DeadlineExceeded);
 
     Server brief([](Peer& peer) {
         peer.read_request();
         peer.write("HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nhalf");
     });
-    answer = Client().call({.url = brief.url()}, kLong);
-    EXPECT_EQ(text(answer), "!unexpected EOF");
-    EXPECT_EQ(answer.error().retry(), Retry::Yes);
+    response = Client().call({.url = brief.url()}, kLong);
+    EXPECT_EQ(text(response), "!unexpected EOF");
+    EXPECT_EQ(response.error().retry(), Retry::Yes);
 
     uint16_t port = 0;
     {
@@ -102,7 +103,7 @@ TEST(HttpClient, AServerThatIsSilentOrGoneIsAnError) {
               "!dial unix /nonexistent/sock: connect: no such file or directory");
 }
 
-TEST(HttpClient, AnAnswerIsReadPieceByPieceEachWithItsDeadline) {
+TEST(HttpClient, StreamsBodyWithPerReadDeadline) {
     std::promise<void> go_on;
     Server server([&](Peer& peer) {
         peer.read_request();
@@ -112,13 +113,13 @@ TEST(HttpClient, AnAnswerIsReadPieceByPieceEachWithItsDeadline) {
         peer.read_request();
     });
     Client client;
-    auto answer = client.begin({.url = server.url()}, kForever);
-    ASSERT_TRUE(answer) << answer.error().message();
-    EXPECT_EQ(*(*answer)->read(kForever), "one");
-    EXPECT_EQ((*answer)->read(mono_now() + 20 * kMillisecond).error().code(), Code::DeadlineExceeded);
-    EXPECT_FALSE(*(*answer)->read_now());
+    auto response = client.begin({.url = server.url()}, kForever);
+    ASSERT_TRUE(response) << response.error().message();
+    EXPECT_EQ(*(*response)->read(kForever), "one");
+    EXPECT_EQ((*response)->read(mono_now() + 20 * kMillisecond).error().code(), Code::DeadlineExceeded);
+    EXPECT_FALSE(*(*response)->read_now());
     go_on.set_value();
-    EXPECT_EQ(*(*answer)->read_all(kForever), "two");
+    EXPECT_EQ(*(*response)->read_all(kForever), "two");
 }
 
 TEST(HttpClient, ABodyHasALimit) {
@@ -127,9 +128,9 @@ TEST(HttpClient, ABodyHasALimit) {
         peer.write("HTTP/1.1 200 OK\r\n\r\n");
         for (int i = 0; i < 100; ++i) peer.write(std::string(10'000, 'x'));
     });
-    auto answer = Client().call({.url = server.url()}, kLong, 50'000);
-    EXPECT_EQ(text(answer), "!the answer has more than 50000 bytes");
-    EXPECT_EQ(answer.error().code(), Code::ResourceExhausted);
+    auto response = Client().call({.url = server.url()}, kLong, 50'000);
+    EXPECT_EQ(text(response), "!the response has more than 50000 bytes");
+    EXPECT_EQ(response.error().code(), Code::ResourceExhausted);
 }
 
 class HttpFileTest : public ::testing::Test {
@@ -157,7 +158,7 @@ TEST_F(HttpFileTest, AFileIsSentOverAUnixSocket) {
               "200: whole");
 }
 
-TEST_F(HttpFileTest, WhoHasSeenEnoughOfABodySaysWhy) {
+TEST_F(HttpFileTest, ReadsEarlyResponseDuringUpload) {
     const std::string path = dir_ + "/body";
     ASSERT_TRUE(write_file(path, std::string(20'000'000, 'y')));
     Server server([](Peer& peer) {
@@ -169,7 +170,7 @@ TEST_F(HttpFileTest, WhoHasSeenEnoughOfABodySaysWhy) {
 }
 
 TEST(HttpClient, AnUpgradedConnectionCarriesBytesBothWaysAtOnce) {
-    constexpr size_t kBytes = 3'000'000;  // more than the buffers between them hold
+    constexpr size_t kBytes = 3'000'000;  // larger than the socket buffers
     Server server([](Peer& peer) {
         const std::string request = peer.read_request();
         EXPECT_NE(request.find("Connection: Upgrade\r\nUpgrade: tcp\r\n"), std::string::npos) << request;
@@ -191,7 +192,7 @@ TEST(HttpClient, AnUpgradedConnectionCarriesBytesBothWaysAtOnce) {
 }
 
 TEST(HttpClient, CancelledFromAnotherThreadInEachState) {
-    UnresponsiveServer deaf;
+    UnresponsiveServer unresponsive;
     Server silent([](Peer& peer) {
         while (!peer.read().empty()) continue;
     });
@@ -201,28 +202,28 @@ TEST(HttpClient, CancelledFromAnotherThreadInEachState) {
         while (!peer.read().empty()) continue;
     });
     for (const std::string& url :
-         {fmt::format("http://127.0.0.1:{}/", deaf.port()), silent.url(), half.url()}) {
+         {fmt::format("http://127.0.0.1:{}/", unresponsive.port()), silent.url(), half.url()}) {
         Canceller canceller;
-        auto answer = std::async(std::launch::async, [&] {
+        auto response = std::async(std::launch::async, [&] {
             return Client().call({.url = url, .canceller = &canceller}, kForever);
         });
-        EXPECT_EQ(answer.wait_for(std::chrono::milliseconds(50)), std::future_status::timeout) << url;
+        EXPECT_EQ(response.wait_for(std::chrono::milliseconds(50)), std::future_status::timeout) << url;
         canceller.cancel();
-        EXPECT_EQ(answer.get().error().code(), Code::Cancelled) << url;
+        EXPECT_EQ(response.get().error().code(), Code::Cancelled) << url;
         EXPECT_EQ(Client().call({.url = url, .canceller = &canceller}, kForever).error().code(),
                   Code::Cancelled);
     }
 }
 
 TEST(HttpClient, ConnectingHasADeadlineOfItsOwn) {
-    UnresponsiveServer deaf;
+    UnresponsiveServer unresponsive;
     Client client({.connect_ns = 50 * kMillisecond});
-    auto answer = client.call({.url = fmt::format("http://127.0.0.1:{}/", deaf.port())}, kForever);
-    EXPECT_EQ(text(answer), fmt::format("!dial tcp 127.0.0.1:{}: i/o timeout", deaf.port()));
-    EXPECT_EQ(answer.error().code(), Code::Unavailable);
+    auto response = client.call({.url = fmt::format("http://127.0.0.1:{}/", unresponsive.port())}, kForever);
+    EXPECT_EQ(text(response), fmt::format("!dial tcp 127.0.0.1:{}: i/o timeout", unresponsive.port()));
+    EXPECT_EQ(response.error().code(), Code::Unavailable);
 }
 
-TEST(HttpClient, SecretsStayWithTheHostTheyWereMeantFor) {
+TEST(HttpClient, DropsCredentialsOnCrossOriginRedirect) {
     Server other(echo);
     Server server([&](Peer& peer) {
         for (std::string request; !(request = peer.read_request()).empty();) {
@@ -237,11 +238,11 @@ TEST(HttpClient, SecretsStayWithTheHostTheyWereMeantFor) {
     });
     const Headers secrets = {
         {"PRIVATE-TOKEN", "secret"}, {"Authorization", "secret"}, {"Accept", "text/plain"}};
-    auto ask = [&](const std::string& method, const std::string& path) {
+    auto fetch = [&](const std::string& method, const std::string& path) {
         return text(Client().call(
             {.method = method, .url = server.url(path), .headers = secrets, .redirects_max = 3}, kLong));
     };
-    const std::string here = ask("POST", "/"), there = ask("GET", "/away");
+    const std::string here = fetch("POST", "/"), there = fetch("GET", "/away");
     EXPECT_EQ(here.find("200: GET /here HTTP/1.1"), 0u) << here;
     EXPECT_NE(here.find("PRIVATE-TOKEN: secret"), std::string::npos) << here;
     EXPECT_EQ(there.find("200: GET /there HTTP/1.1"), 0u) << there;
@@ -249,7 +250,7 @@ TEST(HttpClient, SecretsStayWithTheHostTheyWereMeantFor) {
     EXPECT_NE(there.find("Accept: text/plain"), std::string::npos) << there;
 }
 
-TEST(HttpClient, RedirectsHaveAnEnd) {
+TEST(HttpClient, LimitsRedirects) {
     Server server([](Peer& peer) {
         while (!peer.read_request().empty()) peer.answer("", "302 Found", "Location: /\r\n");
     });
@@ -258,12 +259,13 @@ TEST(HttpClient, RedirectsHaveAnEnd) {
     EXPECT_EQ(text(Client().call({.url = server.url()}, kLong)), "302: ");
 }
 
-TEST(HttpClient, APlainRequestIsLeftToTheProxy) {
+TEST(HttpClient, ProxiesPlainHttpWithoutTunnel) {
     Server proxy(echo);
     Client client({.proxy = {.http = fmt::format("http://me:pass@127.0.0.1:{}", proxy.port())}});
-    const std::string answer = text(client.call({.url = "http://far.example/x"}, kLong));
-    EXPECT_EQ(answer.find("200: GET http://far.example/x HTTP/1.1\r\nHost: far.example\r\n"), 0u) << answer;
-    EXPECT_NE(answer.find("Proxy-Authorization: Basic bWU6cGFzcw==\r\n"), std::string::npos) << answer;
+    const std::string response = text(client.call({.url = "http://far.example/x"}, kLong));
+    EXPECT_EQ(response.find("200: GET http://far.example/x HTTP/1.1\r\nHost: far.example\r\n"), 0u)
+        << response;
+    EXPECT_NE(response.find("Proxy-Authorization: Basic bWU6cGFzcw==\r\n"), std::string::npos) << response;
 }
 
 TEST(HttpClient, AProxyThatRefusesATunnelIsNamed) {

@@ -16,11 +16,11 @@ namespace drover::http {
 namespace {
 
 constexpr size_t kFilePieceBytes = 1u << 20;
-constexpr size_t kTlsPieceBytes = 16u << 10;  // a record
+constexpr size_t kTlsPieceBytes = 16u << 10;  // one TLS record
 
-Result<Moved> moved(ssize_t bytes, short wait_for, std::string_view doing) {
-    if (bytes >= 0) return Moved{static_cast<size_t>(bytes), 0};
-    if (errno == EAGAIN || errno == EINTR) return Moved{0, wait_for};
+Result<IoResult> io_result(ssize_t bytes, short wait_for, std::string_view doing) {
+    if (bytes >= 0) return IoResult{static_cast<size_t>(bytes), 0};
+    if (errno == EAGAIN || errno == EINTR) return IoResult{0, wait_for};
     return Error(Code::Unavailable, fmt::format("{}: {}", doing, errno_text(errno)), Retry::Yes);
 }
 
@@ -48,35 +48,35 @@ void Connection::accept_tls(std::shared_ptr<TlsContext> context, std::string pee
     tls_ = std::make_unique<TlsSession>(std::move(context), socket_.get(), std::move(peer));
 }
 
-Result<Moved> Connection::peek(char& next) {
+Result<IoResult> Connection::peek(char& next) {
     if (tls_) return tls_->peek(next);
-    return moved(::recv(socket_.get(), &next, 1, MSG_PEEK), POLLIN, "read");
+    return io_result(::recv(socket_.get(), &next, 1, MSG_PEEK), POLLIN, "read");
 }
 
-Result<Moved> Connection::read(char* to, size_t size) {
+Result<IoResult> Connection::read(char* to, size_t size) {
     if (tls_) return tls_->read(to, size);
-    return moved(::recv(socket_.get(), to, size, 0), POLLIN, "read");
+    return io_result(::recv(socket_.get(), to, size, 0), POLLIN, "read");
 }
 
-Result<Moved> Connection::write(std::string_view bytes) {
+Result<IoResult> Connection::write(std::string_view bytes) {
     if (tls_) return tls_->write(bytes);
-    return moved(::send(socket_.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL), POLLOUT, "write");
+    return io_result(::send(socket_.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL), POLLOUT, "write");
 }
 
-Result<Moved> Connection::write(std::string_view head, std::string_view body) {
+Result<IoResult> Connection::write(std::string_view head, std::string_view body) {
     if (!tls_) {
         iovec parts[] = {{const_cast<char*>(head.data()), head.size()},
                          {const_cast<char*>(body.data()), body.size()}};
         msghdr message{};
         message.msg_iov = parts;
         message.msg_iovlen = std::size(parts);
-        return moved(::sendmsg(socket_.get(), &message, MSG_NOSIGNAL), POLLOUT, "write");
+        return io_result(::sendmsg(socket_.get(), &message, MSG_NOSIGNAL), POLLOUT, "write");
     }
     if (head.size() + body.size() <= kTlsPieceBytes) return tls_->write(fmt::format("{}{}", head, body));
-    DROVER_TRY(Moved all, tls_->write(head));
+    DROVER_TRY(IoResult all, tls_->write(head));
     if (all.bytes < head.size()) return all;
     while (!body.empty()) {
-        DROVER_TRY(const Moved more, tls_->write(body));
+        DROVER_TRY(const IoResult more, tls_->write(body));
         if (more.wait_for != 0) break;
         all.bytes += more.bytes;
         body.remove_prefix(more.bytes);
@@ -84,15 +84,15 @@ Result<Moved> Connection::write(std::string_view head, std::string_view body) {
     return all;
 }
 
-Result<Moved> Connection::write_file(int file, off_t& offset, uint64_t size) {
+Result<IoResult> Connection::write_file(int file, off_t& offset, uint64_t size) {
     if (!tls_)
-        return moved(::sendfile(socket_.get(), file, &offset, std::min<uint64_t>(size, kFilePieceBytes)),
-                     POLLOUT, "write");
+        return io_result(::sendfile(socket_.get(), file, &offset, std::min<uint64_t>(size, kFilePieceBytes)),
+                         POLLOUT, "write");
     std::array<char, kTlsPieceBytes> piece;
     const ssize_t got = ::pread(file, piece.data(), std::min<uint64_t>(size, piece.size()), offset);
     if (got < 0) return Error::from_errno("read");
-    if (got == 0) return Moved{};
-    DROVER_TRY(const Moved sent, tls_->write({piece.data(), static_cast<size_t>(got)}));
+    if (got == 0) return IoResult{};
+    DROVER_TRY(const IoResult sent, tls_->write({piece.data(), static_cast<size_t>(got)}));
     offset += static_cast<off_t>(sent.bytes);
     return sent;
 }

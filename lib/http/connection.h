@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Connection: a connected socket, with TLS on it or not. Nothing here waits: who is told `wait_for` polls the
-// socket and comes again. One thread may read while another one writes.
+// A non-blocking socket with optional TLS. If an operation returns `wait_for`, poll for that event and retry.
+// One thread may read while another writes.
 #pragma once
 #include <sys/types.h>
 
@@ -20,36 +20,36 @@ class Connection {
     Connection() = default;
     explicit Connection(Socket socket) : socket_(std::move(socket)) {}
 
-    // From here on everything is ciphered; `host` and `peer` as TlsSession has them. handshake() comes next.
+    // Switches to TLS as the client; call handshake() next. See TlsSession for `host` and `peer`.
     void start_tls(std::shared_ptr<TlsContext> context, const std::string& host, std::string peer);
     void accept_tls(std::shared_ptr<TlsContext> context,
-                    std::string peer);  // the same on the side that was called
-    Result<Moved> handshake() { return tls_->handshake(); }
+                    std::string peer);  // server side of start_tls()
+    Result<IoResult> handshake() { return tls_->handshake(); }
 
-    Result<Moved> read(char* to, size_t size);
-    Result<Moved> peek(char& next);  // what read() would begin with
+    Result<IoResult> read(char* to, size_t size);
+    Result<IoResult> peek(char& next);  // does not consume the byte
     bool holds_input() const {
         return tls_ && tls_->holds_input();
-    }  // read() gives more, and the socket does not say so
-    Result<Moved> write(std::string_view bytes);
-    Result<Moved> write(std::string_view head, std::string_view body);  // as if they were one
-    // Of a file, from `offset` on, which is moved along; at most `size` bytes.
-    Result<Moved> write_file(int file, off_t& offset, uint64_t size);
-    void finish_writing();  // the other end sees that no more comes
+    }  // true if TLS has buffered data, which polling the socket would miss
+    Result<IoResult> write(std::string_view bytes);
+    Result<IoResult> write(std::string_view head, std::string_view body);  // gathered write
+    // Sends at most `size` bytes of a file, starting at `offset`, and advances `offset`.
+    Result<IoResult> write_file(int file, off_t& offset, uint64_t size);
+    void finish_writing();  // half-closes the connection
 
     int fd() const { return socket_.get(); }
     explicit operator bool() const { return static_cast<bool>(socket_); }
-    void belongs_to(Canceller* canceller) { socket_.belongs_to(canceller); }
+    void set_canceller(Canceller* canceller) { socket_.set_canceller(canceller); }
 
  private:
     Socket socket_;
-    std::unique_ptr<TlsSession> tls_;  // ends before the socket does
+    std::unique_ptr<TlsSession> tls_;  // must be destroyed before the socket
 };
 
-// A machine that vanished without a word is noticed in about a minute. For TCP; dialed connections have it.
+// Enables TCP keepalive, which detects a dead peer in about a minute. Dialer calls it for its connections.
 void keep_alive(int socket);
 
-// An errno in the words that users of Go programs know: "connection refused".
+// Formats an errno as Go does: "connection refused".
 std::string errno_text(int number);
 
 }  // namespace drover::http

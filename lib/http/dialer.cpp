@@ -19,12 +19,12 @@ Error unavailable(std::string text) {
 
 }  // namespace
 
-Result<Route> route_to(const ClientOptions& options, Url to, Speaks speaks) {
+Result<Route> route_to(const ClientOptions& options, Url to, Traffic traffic) {
     Route route;
     if (options.unix_socket.empty()) {
         DROVER_TRY(route.proxy, proxy_for(options.proxy, to));
     }
-    route.tunnel = route.proxy && (to.tls || speaks == Speaks::Anything);
+    route.tunnel = route.proxy && (to.tls || traffic == Traffic::Raw);
     route.name = route.proxy && !route.tunnel ? "proxy " + route.proxy->origin() : to.origin();
     route.to = std::move(to);
     return route;
@@ -41,7 +41,7 @@ Step Dialer::advance() {
         if (canceller_ && canceller_->cancelled()) return make_error(Code::Cancelled, "cancelled");
         DROVER_TRY(auto wait, step());
         if (!wait) continue;
-        if (mono_now() >= deadline_) return late();
+        if (mono_now() >= deadline_) return timeout_error();
         wait->until = std::min(wait->until, deadline_);
         return wait;
     }
@@ -58,10 +58,10 @@ Step Dialer::step() {
             return connect();
         case State::Connecting:
             return connecting();
-        case State::AskProxy:
-            return ask_proxy();
-        case State::HearProxy:
-            return hear_proxy();
+        case State::WriteProxy:
+            return write_proxy();
+        case State::ReadProxy:
+            return read_proxy();
         case State::Handshake:
             return handshake();
         case State::Done:
@@ -70,10 +70,10 @@ Step Dialer::step() {
     return Step();
 }
 
-Error Dialer::late() const {
+Error Dialer::timeout_error() const {
     if (state_ == State::LookUp)
         return unavailable(fmt::format("dial tcp: lookup {}: i/o timeout", first().host));
-    if (state_ == State::AskProxy || state_ == State::HearProxy)
+    if (state_ == State::WriteProxy || state_ == State::ReadProxy)
         return unavailable(proxy_name() + ": i/o timeout");
     return unavailable(fmt::format("dial tcp {}: i/o timeout", route_.to.authority()));
 }
@@ -102,7 +102,7 @@ Step Dialer::look_up() {
     return Step();
 }
 
-// Each address gets its part of the time that is left, so that one that is silent leaves some for the others.
+// Divides the remaining time among the addresses, so that an unresponsive one cannot use all of it.
 Step Dialer::connect() {
     if (next_ == addresses_.size()) return std::move(*failure_);
     const Address& address = addresses_[next_];
@@ -150,36 +150,37 @@ Step Dialer::refused(int error) {
 Step Dialer::connected() {
     connection_ = Connection(std::move(socket_));
     if (!route_.tunnel) return secure();
-    question_ = fmt::format("CONNECT {0} HTTP/1.1\r\nHost: {0}\r\nUser-Agent: drover\r\n",
-                            join_host_port(route_.to.host, route_.to.port));
+    proxy_request_ = fmt::format("CONNECT {0} HTTP/1.1\r\nHost: {0}\r\nUser-Agent: drover\r\n",
+                                 join_host_port(route_.to.host, route_.to.port));
     if (!route_.proxy->user_info.empty())
-        question_ += fmt::format("Proxy-Authorization: Basic {}\r\n", base64_encode(route_.proxy->user_info));
-    question_ += "\r\n";
-    answer_.begin("CONNECT");
-    state_ = State::AskProxy;
+        proxy_request_ +=
+            fmt::format("Proxy-Authorization: Basic {}\r\n", base64_encode(route_.proxy->user_info));
+    proxy_request_ += "\r\n";
+    proxy_response_.begin("CONNECT");
+    state_ = State::WriteProxy;
     return Step();
 }
 
-Step Dialer::ask_proxy() {
-    DROVER_TRY(const Moved moved, connection_.write(question_));
-    if (moved.wait_for != 0) return Wait{connection_.fd(), moved.wait_for, deadline_};
-    question_.erase(0, moved.bytes);
-    if (question_.empty()) state_ = State::HearProxy;
+Step Dialer::write_proxy() {
+    DROVER_TRY(const IoResult io, connection_.write(proxy_request_));
+    if (io.wait_for != 0) return Wait{connection_.fd(), io.wait_for, deadline_};
+    proxy_request_.erase(0, io.bytes);
+    if (proxy_request_.empty()) state_ = State::ReadProxy;
     return Step();
 }
 
-Step Dialer::hear_proxy() {
-    const auto room = answer_.room();
-    DROVER_TRY(const Moved moved, connection_.read(room.data(), room.size()));
-    if (moved.wait_for != 0) return Wait{connection_.fd(), moved.wait_for, deadline_};
-    if (moved.bytes == 0) return unavailable(proxy_name() + ": EOF");
-    answer_.add(moved.bytes);
-    auto heard = answer_.read_head();
-    if (!heard) return std::move(heard.error()).context(proxy_name());
-    if (!*heard) return Step();
-    if (answer_.status() < 200 || answer_.status() > 299)
-        return make_error(Code::Unavailable, "{}: status {} to CONNECT {}", proxy_name(), answer_.status(),
-                          route_.to.authority());
+Step Dialer::read_proxy() {
+    const auto buffer = proxy_response_.buffer();
+    DROVER_TRY(const IoResult io, connection_.read(buffer.data(), buffer.size()));
+    if (io.wait_for != 0) return Wait{connection_.fd(), io.wait_for, deadline_};
+    if (io.bytes == 0) return unavailable(proxy_name() + ": EOF");
+    proxy_response_.add(io.bytes);
+    auto complete = proxy_response_.read_head();
+    if (!complete) return std::move(complete.error()).context(proxy_name());
+    if (!*complete) return Step();
+    if (proxy_response_.status() < 200 || proxy_response_.status() > 299)
+        return make_error(Code::Unavailable, "{}: status {} to CONNECT {}", proxy_name(),
+                          proxy_response_.status(), route_.to.authority());
     return secure();
 }
 
@@ -193,8 +194,8 @@ Step Dialer::secure() {
 }
 
 Step Dialer::handshake() {
-    DROVER_TRY(const Moved moved, connection_.handshake());
-    if (moved.wait_for != 0) return Wait{connection_.fd(), moved.wait_for, deadline_};
+    DROVER_TRY(const IoResult io, connection_.handshake());
+    if (io.wait_for != 0) return Wait{connection_.fd(), io.wait_for, deadline_};
     state_ = State::Done;
     return Step();
 }

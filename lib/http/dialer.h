@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Dialer: the way from an address to a connection over which requests can go: name, socket, proxy, TLS. A
-// machine that never waits (wait.h).
+// Establishes a connection: DNS lookup, connect, proxy tunnel and TLS handshake. A non-blocking state
+// machine; see wait.h.
 #pragma once
 #include <memory>
 #include <optional>
@@ -17,11 +17,11 @@ namespace drover::http {
 struct Route {
     Url to;
     std::optional<Url> proxy;
-    bool tunnel = false;  // through the proxy; else it reads the requests itself
-    std::string name;     // connections whose routes have the same name lead to the same place
+    bool tunnel = false;  // use CONNECT; otherwise the proxy forwards plain HTTP requests
+    std::string name;     // key in the connection pool
 };
-enum class Speaks { Http, Anything };
-Result<Route> route_to(const ClientOptions& options, Url to, Speaks speaks);
+enum class Traffic { Http, Raw };
+Result<Route> route_to(const ClientOptions& options, Url to, Traffic traffic);
 
 class Dialer {
  public:
@@ -31,9 +31,9 @@ class Dialer {
     Connection take() { return std::move(connection_); }
 
  private:
-    // Begin -> [LookUp] -> Connect -> Connecting -> (refused, late: Connect to the next address)
-    //       -> [AskProxy -> HearProxy] -> [Handshake] -> Done
-    enum class State { Begin, LookUp, Connect, Connecting, AskProxy, HearProxy, Handshake, Done };
+    // Begin -> [LookUp] -> Connect -> Connecting -> [WriteProxy -> ReadProxy] -> [Handshake] -> Done.
+    // A failed attempt returns to Connect with the next address.
+    enum class State { Begin, LookUp, Connect, Connecting, WriteProxy, ReadProxy, Handshake, Done };
 
     Step step();
     Step begin();
@@ -42,11 +42,11 @@ class Dialer {
     Step connecting();
     Step refused(int error);
     Step connected();
-    Step ask_proxy();
-    Step hear_proxy();
+    Step write_proxy();
+    Step read_proxy();
     Step secure();
     Step handshake();
-    Error late() const;
+    Error timeout_error() const;
     const Url& first() const { return route_.proxy ? *route_.proxy : route_.to; }
     std::string proxy_name() const { return "proxy " + route_.proxy->authority(); }
 
@@ -58,13 +58,13 @@ class Dialer {
     State state_ = State::Begin;
     std::optional<Lookup> lookup_;
     std::vector<Address> addresses_;
-    size_t next_ = 0;  // of the addresses
+    size_t next_ = 0;  // index into addresses_
     Socket socket_;
     int64_t attempt_until_ = 0;
-    std::optional<Error> failure_;  // of the first address
+    std::optional<Error> failure_;  // error of the first address tried
     Connection connection_;
-    std::string question_;  // to the proxy, what is left to send
-    ResponseReader answer_;
+    std::string proxy_request_;  // unsent part of the CONNECT request
+    ResponseReader proxy_response_;
 };
 
 }  // namespace drover::http

@@ -11,11 +11,11 @@ namespace drover::http {
 namespace {
 
 struct Range {
-    std::optional<uint64_t> first;  // absent where a range is refused
+    std::optional<uint64_t> first;  // absent in a 416 response
     uint64_t total = 0;
 };
 
-// "bytes 100-199/200", "bytes */200"; 0 for what is unknown.
+// Parses "bytes 100-199/200" or "bytes */200". An unknown total is 0.
 Range parse_content_range(std::string_view text) {
     Range range;
     if (!starts_with(text, "bytes ")) return range;
@@ -27,10 +27,10 @@ Range parse_content_range(std::string_view text) {
     return range;
 }
 
-// What If-Range takes: a weak tag may stand for other bytes.
-std::string version_of(const Exchange& answer) {
-    const std::string_view tag = answer.header("etag");
-    return std::string(!tag.empty() && !starts_with(tag, "W/") ? tag : answer.header("last-modified"));
+// Returns the validator for If-Range. A weak ETag is not usable, since it does not guarantee equal bytes.
+std::string version_of(const Exchange& response) {
+    const std::string_view tag = response.header("etag");
+    return std::string(!tag.empty() && !starts_with(tag, "W/") ? tag : response.header("last-modified"));
 }
 
 Error refused(int status) {
@@ -42,7 +42,7 @@ Error refused(int status) {
 
 Status rewind(int file) {
     if (::ftruncate(file, 0) != 0 || ::lseek(file, 0, SEEK_SET) != 0)
-        return Error::from_errno("the file of a download");
+        return Error::from_errno("seek in the download file");
     return {};
 }
 
@@ -50,16 +50,17 @@ Status too_long(uint64_t bytes_max) {
     return make_error(Code::ResourceExhausted, "it has more than {} bytes", bytes_max);
 }
 
-Status receive(Exchange& answer, int file, uint64_t here, uint64_t total, const DownloadOptions& options) {
+Status receive(Exchange& response, int file, uint64_t received, uint64_t total,
+               const DownloadOptions& options) {
     if (total > options.bytes_max) return too_long(options.bytes_max);
     for (;;) {
         DROVER_TRY(const std::string piece,
-                   answer.read(std::min(options.deadline, mono_now() + options.silence_ns)));
+                   response.read(std::min(options.deadline, mono_now() + options.idle_timeout_ns)));
         if (piece.empty()) return {};
-        here += piece.size();
-        if (here > options.bytes_max) return too_long(options.bytes_max);
+        received += piece.size();
+        if (received > options.bytes_max) return too_long(options.bytes_max);
         DROVER_CHECK(write_all(file, piece));
-        if (options.progress) options.progress(here, total);
+        if (options.progress) options.progress(received, total);
     }
 }
 
@@ -68,27 +69,28 @@ Status receive(Exchange& answer, int file, uint64_t here, uint64_t total, const 
 Status download(const Client& client, Request request, int file, std::string& version,
                 const DownloadOptions& options) {
     const off_t end = version.empty() ? 0 : ::lseek(file, 0, SEEK_END);
-    if (end < 0) return Error::from_errno("the file of a download");
-    const auto here = static_cast<uint64_t>(end);
+    if (end < 0) return Error::from_errno("seek in the download file");
+    const auto received = static_cast<uint64_t>(end);
     Request rest = request;
-    if (here > 0) {
-        rest.headers.emplace_back("Range", fmt::format("bytes={}-", here));
+    if (received > 0) {
+        rest.headers.emplace_back("Range", fmt::format("bytes={}-", received));
         rest.headers.emplace_back("If-Range", version);
     }
-    DROVER_TRY(const auto answer,
-               client.begin(std::move(rest), std::min(options.deadline, mono_now() + options.silence_ns)));
-    const Range range = parse_content_range(answer->header("content-range"));
-    if (here > 0 && answer->status() == 206 && range.first == here)
-        return receive(*answer, file, here, range.total, options);
-    if (here > 0 && answer->status() == 416 && range.total == here) return {};  // nothing was missing
-    if (here > 0 && (answer->status() == 206 || answer->status() == 416)) {
-        version.clear();  // what is here fits nothing there
+    DROVER_TRY(
+        const auto response,
+        client.begin(std::move(rest), std::min(options.deadline, mono_now() + options.idle_timeout_ns)));
+    const Range range = parse_content_range(response->header("content-range"));
+    if (received > 0 && response->status() == 206 && range.first == received)
+        return receive(*response, file, received, range.total, options);
+    if (received > 0 && response->status() == 416 && range.total == received) return {};  // already complete
+    if (received > 0 && (response->status() == 206 || response->status() == 416)) {
+        version.clear();  // the range does not match our partial file: restart
         return download(client, std::move(request), file, version, options);
     }
-    if (answer->status() != 200) return refused(answer->status());
-    version = version_of(*answer);
+    if (response->status() != 200) return refused(response->status());
+    version = version_of(*response);
     DROVER_CHECK(rewind(file));
-    return receive(*answer, file, 0, parse_uint(answer->header("content-length")).value_or(0), options);
+    return receive(*response, file, 0, parse_uint(response->header("content-length")).value_or(0), options);
 }
 
 }  // namespace drover::http

@@ -34,19 +34,19 @@ class DownloadTest : public ::testing::Test {
     std::string path_, version_;
 };
 
-TEST_F(DownloadTest, WhatBrokeOffGoesOnWhereItEnded) {
-    std::atomic<int> asked = 0;
+TEST_F(DownloadTest, ResumesInterruptedDownload) {
+    std::atomic<int> requests = 0;
     std::string second;
     Server server([&](Peer& peer) {
         const std::string request = peer.read_request();
-        if (++asked == 1)
+        if (++requests == 1)
             return peer.write("HTTP/1.1 200 OK\r\nContent-Length: 10\r\nETag: \"v1\"\r\n\r\n0123");
         second = request;
         peer.answer("456789", "206 Partial Content", "Content-Range: bytes 4-9/10\r\n");
     });
     std::vector<std::string> steps;
-    const DownloadOptions options{.progress = [&](uint64_t here, uint64_t total) {
-        steps.push_back(fmt::format("{}/{}", here, total));
+    const DownloadOptions options{.progress = [&](uint64_t received, uint64_t total) {
+        steps.push_back(fmt::format("{}/{}", received, total));
     }};
     EXPECT_EQ(fetch(server, options), "unexpected EOF");
     EXPECT_EQ(version_, "\"v1\"");
@@ -56,7 +56,7 @@ TEST_F(DownloadTest, WhatBrokeOffGoesOnWhereItEnded) {
     EXPECT_EQ(steps, (std::vector<std::string>{"4/10", "10/10"}));
 }
 
-TEST_F(DownloadTest, WhatHasChangedMeanwhileIsFetchedAnew) {
+TEST_F(DownloadTest, RestartsIfContentChanged) {
     ASSERT_TRUE(write_all(file_.get(), "old and longer"));
     version_ = "\"old\"";
     Server changed([](Peer& peer) {
@@ -65,7 +65,7 @@ TEST_F(DownloadTest, WhatHasChangedMeanwhileIsFetchedAnew) {
     EXPECT_EQ(fetch(changed), "ok");
     EXPECT_EQ(content(), "new");
 
-    // One that knows nothing of If-Range, and has less than is here already.
+    // This server ignores If-Range, and its file is shorter than our partial one.
     Server shorter([](Peer& peer) {
         for (std::string request; !(request = peer.read_request()).empty();) {
             if (request.find("Range:") != request.npos)
@@ -78,7 +78,7 @@ TEST_F(DownloadTest, WhatHasChangedMeanwhileIsFetchedAnew) {
     EXPECT_EQ(content(), "x");
 }
 
-TEST_F(DownloadTest, WhatIsThereAlreadyIsNotFetchedAgain) {
+TEST_F(DownloadTest, SkipsCompleteFile) {
     ASSERT_TRUE(write_all(file_.get(), "all"));
     version_ = "\"v\"";
     Server server([](Peer& peer) {
@@ -89,17 +89,17 @@ TEST_F(DownloadTest, WhatIsThereAlreadyIsNotFetchedAgain) {
     EXPECT_EQ(content(), "all");
 }
 
-TEST_F(DownloadTest, TooMuchAndNothingAreErrors) {
-    Server told([](Peer& peer) {
+TEST_F(DownloadTest, FailsForOversizedOrMissingFile) {
+    Server sized([](Peer& peer) {
         peer.read_request();
         peer.write("HTTP/1.1 200 OK\r\nContent-Length: 1000000000000\r\n\r\n");
     });
-    EXPECT_EQ(fetch(told, {.bytes_max = 5}), "it has more than 5 bytes");
-    Server untold([](Peer& peer) {
+    EXPECT_EQ(fetch(sized, {.bytes_max = 5}), "it has more than 5 bytes");
+    Server unsized([](Peer& peer) {
         peer.read_request();
         peer.write("HTTP/1.1 200 OK\r\n\r\n0123456789");
     });
-    EXPECT_EQ(fetch(untold, {.bytes_max = 5}), "it has more than 5 bytes");
+    EXPECT_EQ(fetch(unsized, {.bytes_max = 5}), "it has more than 5 bytes");
     Server missing([](Peer& peer) {
         peer.read_request();
         peer.answer("no", "404 Not Found");

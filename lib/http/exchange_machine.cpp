@@ -32,9 +32,8 @@ bool is_one_of(std::string_view text, std::initializer_list<std::string_view> li
     return std::find(list.begin(), list.end(), text) != list.end();
 }
 
-// What a header says that was meant for this place may be told there only; http -> https of the same host is
-// that place.
-bool same_place(const Url& from, const Url& to) {
+// True if credentials may follow a redirect: to the same origin, or from http to https on the same host.
+bool may_forward_credentials(const Url& from, const Url& to) {
     if (from.host != to.host) return false;
     return from.origin() == to.origin() || (!from.tls && to.tls && from.port == 80 && to.port == 443);
 }
@@ -45,11 +44,11 @@ ExchangeMachine::ExchangeMachine(std::shared_ptr<ClientState> client, Request re
     : client_(std::move(client)), request_(std::move(request)), deadline_(deadline) {}
 
 Step ExchangeMachine::advance() {
-    while (state_ != State::Arrived) {
+    while (state_ != State::Done) {
         if (is_cancelled()) return cancelled();
         auto wait = step();
         if (!wait && is_cancelled()) return cancelled();
-        if (!wait && asks_again()) {
+        if (!wait && should_retry()) {
             state_ = State::Begin;
             continue;
         }
@@ -72,17 +71,17 @@ Step ExchangeMachine::step() {
             return send();
         case State::SendFile:
             return send_file();
-        case State::Hear:
-            return hear();
-        case State::Arrived:
+        case State::ReadHeaders:
+            return read_headers();
+        case State::Done:
             break;
     }
     return Step();
 }
 
-// A kept connection may have been closed by the other end just now, which then has not read the request.
-// Nobody knows for sure, so only what changes nothing there is asked once more.
-bool ExchangeMachine::asks_again() const {
+// The server may have closed a pooled connection just before the request. We cannot know whether it processed
+// the request, so only safe methods are retried.
+bool ExchangeMachine::should_retry() const {
     return reused_ && !reader_.has_begun() && is_one_of(request_.method, {"GET", "HEAD", "OPTIONS"});
 }
 
@@ -95,11 +94,11 @@ Status ExchangeMachine::prepare() {
     if (!url_.user_info.empty() && find_header(request_.headers, "authorization").empty())
         request_.headers.emplace_back("Authorization", "Basic " + base64_encode(url_.user_info));
     if (!is_token(request_.method))
-        return make_error(Code::InvalidArgument, "\"{}\" is no HTTP method", request_.method);
+        return make_error(Code::InvalidArgument, "\"{}\" is not a valid HTTP method", request_.method);
     for (const auto& [name, value] : request_.headers)
         if (!is_token(name) || !is_value(value))
-            return make_error(Code::InvalidArgument,
-                              "header \"{}\": it has characters that no header may have", name);
+            return make_error(Code::InvalidArgument, "header \"{}\": invalid character in name or value",
+                              name);
     return open_body();
 }
 
@@ -115,7 +114,7 @@ Status ExchangeMachine::open_body() {
 
 Step ExchangeMachine::begin() {
     DROVER_CHECK(prepare());
-    DROVER_TRY(route_, route_to(client_->options, url_, Speaks::Http));
+    DROVER_TRY(route_, route_to(client_->options, url_, Traffic::Http));
     reader_ = ResponseReader();
     reader_.begin(request_.method);
     unsent_ = render();
@@ -125,7 +124,7 @@ Step ExchangeMachine::begin() {
     if (!wants_new_connection()) connection_ = client_->take_idle(route_.name);
     reused_ = static_cast<bool>(connection_);
     if (reused_) {
-        connection_.belongs_to(request_.canceller);
+        connection_.set_canceller(request_.canceller);
         state_ = State::Send;
         return Step();
     }
@@ -170,54 +169,53 @@ Step ExchangeMachine::dial() {
 }
 
 Step ExchangeMachine::send() {
-    auto moved = connection_.write(std::string_view(unsent_).substr(sent_));
-    if (!moved) return sent(std::move(moved).error());
-    if (moved->wait_for != 0) return Wait{connection_.fd(), moved->wait_for, deadline_};
-    sent_ += moved->bytes;
+    auto io = connection_.write(std::string_view(unsent_).substr(sent_));
+    if (!io) return on_send_error(std::move(io).error());
+    if (io->wait_for != 0) return Wait{connection_.fd(), io->wait_for, deadline_};
+    sent_ += io->bytes;
     if (sent_ < unsent_.size()) return Step();
     unsent_.clear();
-    state_ = file_ ? State::SendFile : State::Hear;
+    state_ = file_ ? State::SendFile : State::ReadHeaders;
     return Step();
 }
 
 Step ExchangeMachine::send_file() {
     if (file_at_ == file_size_) {
-        state_ = State::Hear;
+        state_ = State::ReadHeaders;
         return Step();
     }
-    auto moved = connection_.write_file(file_.get(), file_at_, static_cast<uint64_t>(file_size_ - file_at_));
-    if (!moved) return sent(std::move(moved).error());
-    if (moved->wait_for != 0) return Wait{connection_.fd(), moved->wait_for, deadline_};
-    if (moved->bytes == 0)
+    auto io = connection_.write_file(file_.get(), file_at_, static_cast<uint64_t>(file_size_ - file_at_));
+    if (!io) return on_send_error(std::move(io).error());
+    if (io->wait_for != 0) return Wait{connection_.fd(), io->wait_for, deadline_};
+    if (io->bytes == 0)
         return make_error(Code::Aborted, "{} became shorter while it was sent", request_.body_path);
     return Step();
 }
 
-// Who has seen enough of a request says what is wrong with it, and reads no further.
-Step ExchangeMachine::sent(Error error) {
+// A server may reject a request before reading all of it, so try to read its response.
+Step ExchangeMachine::on_send_error(Error error) {
     send_error_ = std::move(error);
-    state_ = State::Hear;
+    state_ = State::ReadHeaders;
     return Step();
 }
 
-Step ExchangeMachine::hear() {
-    const auto room = reader_.room();
-    auto moved = connection_.read(room.data(), room.size());
-    if (moved && moved->wait_for != 0) return Wait{connection_.fd(), moved->wait_for, deadline_};
-    if (!moved || moved->bytes == 0) {
-        // Also in TLS the reason comes last: "certificate required".
-        if (send_error_ && (moved || moved.error().code() == Code::Unavailable))
-            return std::move(*send_error_);
-        if (!moved) return std::move(moved).error();
+Step ExchangeMachine::read_headers() {
+    const auto buffer = reader_.buffer();
+    auto io = connection_.read(buffer.data(), buffer.size());
+    if (io && io->wait_for != 0) return Wait{connection_.fd(), io->wait_for, deadline_};
+    if (!io || io->bytes == 0) {
+        // Prefer a TLS alert such as "certificate required" to the earlier write error.
+        if (send_error_ && (io || io.error().code() == Code::Unavailable)) return std::move(*send_error_);
+        if (!io) return std::move(io).error();
         DROVER_CHECK(reader_.end());
         return make_error(Code::Unavailable, "unexpected EOF");
     }
-    reader_.add(moved->bytes);
-    DROVER_TRY(const bool heard, reader_.read_head());
-    return heard ? arrive() : Step();
+    reader_.add(io->bytes);
+    DROVER_TRY(const bool complete, reader_.read_head());
+    return complete ? on_headers() : Step();
 }
 
-Step ExchangeMachine::arrive() {
+Step ExchangeMachine::on_headers() {
     const std::string location(find_header(headers(), "location"));
     if (request_.redirects_max > 0 && !location.empty() &&
         is_one_of(std::to_string(status()), {"301", "302", "303", "307", "308"})) {
@@ -226,7 +224,7 @@ Step ExchangeMachine::arrive() {
         return Step();
     }
     raw_ = !request_.upgrade.empty() && (status() == 101 || status() == 200);
-    state_ = State::Arrived;
+    state_ = State::Done;
     return Step();
 }
 
@@ -234,7 +232,7 @@ Status ExchangeMachine::follow(std::string_view location) {
     if (++redirects_ > request_.redirects_max)
         return make_error(Code::Unavailable, "more than {} times", request_.redirects_max);
     DROVER_TRY(const Url next, resolve_url(url_, location));
-    if (!same_place(url_, next))
+    if (!may_forward_credentials(url_, next))
         std::erase_if(request_.headers, [](const auto& header) {
             return !is_one_of(to_lower(header.first), {"accept", "accept-language", "connection",
                                                        "content-type", "if-range", "range", "user-agent"});
@@ -250,7 +248,7 @@ Status ExchangeMachine::follow(std::string_view location) {
     return {};
 }
 
-// The connection goes back to the client when another request may use it.
+// Returns the connection to the pool if it is reusable.
 std::string ExchangeMachine::finish() {
     ended_ = true;
     if (!raw_ && reader_.keeps_alive() && !send_error_ && !wants_new_connection())
@@ -269,21 +267,21 @@ Result<std::optional<std::string>> ExchangeMachine::read_now() {
             if (!piece.empty()) return Piece(std::move(piece));
             if (reader_.is_done()) return Piece(finish());
         }
-        const auto room = reader_.room();
-        auto moved = connection_.read(room.data(), room.size());
+        const auto buffer = reader_.buffer();
+        auto io = connection_.read(buffer.data(), buffer.size());
         if (is_cancelled()) return cancelled();
-        if (!moved) return std::move(moved).error();
-        input_events_ = moved->wait_for;
-        if (moved->wait_for != 0) return Piece();
-        reader_.add(moved->bytes);
-        if (moved->bytes > 0) continue;
+        if (!io) return std::move(io).error();
+        input_events_ = io->wait_for;
+        if (io->wait_for != 0) return Piece();
+        reader_.add(io->bytes);
+        if (io->bytes > 0) continue;
         if (!raw_) DROVER_CHECK(reader_.end());
         ended_ = true;
     }
     return Piece("");
 }
 
-Result<Moved> ExchangeMachine::write(std::string_view bytes) {
+Result<IoResult> ExchangeMachine::write(std::string_view bytes) {
     if (is_cancelled()) return cancelled();
     return connection_.write(bytes);
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// ExchangeMachine: a request's way to its answer: connection, request, head, redirects. A machine that never
-// waits (wait.h), under both Exchange and async_call().
+// Runs one request: connects, sends it, reads the response headers and follows redirects. A non-blocking
+// state machine (see wait.h), used by both Exchange and async_call().
 #pragma once
 #include <memory>
 #include <optional>
@@ -17,35 +17,36 @@ class ExchangeMachine {
  public:
     ExchangeMachine(std::shared_ptr<ClientState> client, Request request, int64_t deadline);
 
-    // Arrives when the answer's head is here.
+    // Completes when the response headers have been read.
     Step advance();
     int status() const { return reader_.status(); }
     const Headers& headers() const { return reader_.headers(); }
 
-    // From there on: more of the body, empty at its end; nullopt when there is none now: see input().
+    // After advance() completes, returns the next part of the body, or "" at its end. Returns nullopt if the
+    // caller must first wait for input().
     Result<std::optional<std::string>> read_now();
     Wait input(int64_t until) const { return {connection_.fd(), input_events_, until}; }
-    Result<Moved> write(std::string_view bytes);
+    Result<IoResult> write(std::string_view bytes);
     void finish_writing() { connection_.finish_writing(); }
     int fd() const { return connection_.fd(); }
 
  private:
-    // Begin -> [Dial] -> Send -> [SendFile] -> Hear -> Arrived, or Begin again elsewhere
-    enum class State { Begin, Dial, Send, SendFile, Hear, Arrived };
+    // Begin -> [Dial] -> Send -> [SendFile] -> ReadHeaders -> Done. A redirect returns to Begin.
+    enum class State { Begin, Dial, Send, SendFile, ReadHeaders, Done };
 
     Step step();
     Step begin();
     Step dial();
     Step send();
     Step send_file();
-    Step hear();
-    Step sent(Error error);  // as far as the other end took it
-    Step arrive();
+    Step read_headers();
+    Step on_send_error(Error error);
+    Step on_headers();
     Status follow(std::string_view location);
     Status prepare();
     Status open_body();
     std::string render() const;
-    bool asks_again() const;
+    bool should_retry() const;
     bool wants_new_connection() const;
     bool is_cancelled() const { return request_.canceller && request_.canceller->cancelled(); }
     std::string finish();
@@ -60,16 +61,16 @@ class ExchangeMachine {
     Route route_;
     std::optional<Dialer> dialer_;
     Connection connection_;
-    bool reused_ = false;  // the connection had carried another request
+    bool reused_ = false;  // the connection came from the pool
     std::string unsent_;
-    size_t sent_ = 0;  // of it
+    size_t sent_ = 0;  // offset into unsent_
     UniqueFd file_;
     off_t file_at_ = 0;
     off_t file_size_ = 0;
     std::optional<Error> send_error_;
     ResponseReader reader_;
     short input_events_ = 0;
-    bool raw_ = false;  // no HTTP any more
+    bool raw_ = false;  // upgraded to another protocol
     bool ended_ = false;
 };
 

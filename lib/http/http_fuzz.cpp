@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What others write: answers, addresses and lists of hosts. By the first byte, so that one corpus serves all
-// three.
+// Fuzzes the parsers of responses, URLs and no_proxy lists. The first byte selects the parser.
 #include "http/limits.h"
 #include "http/proxy.h"
 #include "http/response_reader.h"
@@ -9,7 +8,7 @@ namespace {
 
 using namespace drover::http;
 
-// The body, or nothing for an answer that is none.
+// Returns the body, or nullopt for a malformed response.
 std::optional<std::string> read(std::string_view bytes, size_t piece_bytes) {
     ResponseReader reader;
     reader.begin("GET");
@@ -17,12 +16,12 @@ std::optional<std::string> read(std::string_view bytes, size_t piece_bytes) {
     bool head = false;
     for (size_t at = 0; at < bytes.size(); at += piece_bytes) {
         const std::string_view piece = bytes.substr(at, piece_bytes);
-        piece.copy(reader.room().data(), piece.size());
+        piece.copy(reader.buffer().data(), piece.size());
         reader.add(piece.size());
         if (!head) {
-            auto heard = reader.read_head();
-            if (!heard) return std::nullopt;
-            head = *heard;
+            auto complete = reader.read_head();
+            if (!complete) return std::nullopt;
+            head = *complete;
         }
         while (head) {
             auto more = reader.read_body();
@@ -40,7 +39,7 @@ void read_addresses(std::string_view text) {
     const auto line = text.substr(0, text.find('\n'));
     auto url = parse_url(line);
     if (!url) return;
-    // What is shown is an address again, and the same.
+    // A formatted URL must parse to the same URL.
     auto again = parse_url(url->text());
     DROVER_ASSERT(again && again->text() == url->text() && again->origin() == url->origin());
     DROVER_ASSERT(url->authority().find_first_of("\r\n ") == std::string::npos);
@@ -57,7 +56,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     const std::string_view text(reinterpret_cast<const char*>(data) + 1, size - 1);
     if (data[0] == 'u') {
         read_addresses(text);
-    } else if (text.size() < kHeadBytesMax) {  // beyond it, where an answer is given up depends on the pieces
+    } else if (text.size() < kHeadBytesMax) {  // above the limit, the outcome depends on the chunk size
         DROVER_ASSERT(read(text, 7) == read(text, 4096));
     }
     return 0;

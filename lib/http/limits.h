@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the client takes from the other end, and how much of anything it does at a time.
+// Size, time and concurrency limits of the HTTP client.
 #pragma once
 #include <cstddef>
 #include <cstdint>
@@ -8,15 +8,13 @@
 
 namespace drover::http {
 
-constexpr size_t kUrlBytesMax = 2u << 20;  // the command of an exec is in one
-constexpr size_t kHeadBytesMax =
-    256u << 10;  // status line and headers; also the line before a chunk, and trailers
+constexpr size_t kUrlBytesMax = 2u << 20;     // `alloc exec` passes its command in the URL
+constexpr size_t kHeadBytesMax = 256u << 10;  // status line and headers; also chunk headers and trailers
 constexpr size_t kHeadersMax = 1000;
-constexpr uint64_t kBodyBytesMax =
-    64u << 20;                     // of an answer that is read whole, unless the caller says otherwise
-constexpr int kRedirectsMax = 10;  // for those who follow them
+constexpr uint64_t kBodyBytesMax = 64u << 20;  // default for responses that are read into memory
+constexpr int kRedirectsMax = 10;              // for callers that follow redirects
 constexpr int64_t kConnectNs = 10 * kSecond;
-constexpr int kLookupsMax = 64;            // names that are being looked up at the same time
-constexpr size_t kIdleConnectionsMax = 8;  // that a client keeps for its next requests
+constexpr int kLookupsMax = 64;            // concurrent DNS lookups
+constexpr size_t kIdleConnectionsMax = 8;  // pool size per client
 
 }  // namespace drover::http

@@ -72,24 +72,24 @@ Result<Lookup> Lookup::start(const std::string& host, uint16_t port, Canceller* 
     int ends[2];
     if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0)
         return Error::from_errno("socketpair");
-    UniqueFd told(ends[0]);
+    UniqueFd notify(ends[0]);
     Socket done(UniqueFd(ends[1]), canceller);
     if (lookups.fetch_add(1) >= kLookupsMax) {
         --lookups;
         return Error(Code::ResourceExhausted,
-                     fmt::format("lookup {}: {} others wait for the name servers", host, kLookupsMax),
+                     fmt::format("lookup {}: {} other DNS lookups are pending", host, kLookupsMax),
                      Retry::Yes);
     }
     auto shared = std::make_shared<Shared>();
     try {
-        std::thread([shared, host, port, told = std::move(told)] {
+        std::thread([shared, host, port, notify = std::move(notify)] {
             std::vector<Address> found;
             const int error = find(host, port, 0, found);
             --lookups;
             std::lock_guard lock(shared->mutex);
             shared->error = error;
             shared->found = std::move(found);
-        }).detach();  // its end closes `told`
+        }).detach();  // closes `notify` on exit, which wakes the caller
     } catch (const std::system_error& error) {
         --lookups;
         return make_error(Code::ResourceExhausted, "lookup {}: {}", host, error.what());

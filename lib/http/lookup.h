@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Names to addresses. getaddrinfo(3) can be neither interrupted nor given a deadline, so it runs on a thread
-// of its own, which is left behind when nobody wants the answer any more.
+// DNS lookups. getaddrinfo(3) has no timeout and cannot be interrupted, so each lookup runs on a detached
+// thread that the caller can abandon.
 #pragma once
 #include <sys/socket.h>
 
@@ -22,14 +22,14 @@ struct Address {
 };
 
 Result<Address> unix_address(const std::string& path);
-// Empty when the host is a name.
+// Parses an IP address literal. Returns nothing for a host name.
 std::vector<Address> numeric_address(const std::string& host, uint16_t port);
 
 class Lookup {
  public:
     static Result<Lookup> start(const std::string& host, uint16_t port, Canceller* canceller);
-    int fd() const { return done_.get(); }      // readable when there is an answer
-    Result<std::vector<Address>> take() const;  // then
+    int fd() const { return done_.get(); }      // readable when the lookup has finished
+    Result<std::vector<Address>> take() const;  // call once fd() is readable
 
  private:
     struct Shared;

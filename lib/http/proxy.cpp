@@ -81,8 +81,7 @@ Result<std::optional<Url>> proxy_for(const ProxyOptions& options, const Url& url
     if (!proxy) return std::move(proxy.error()).context("proxy");
     if (proxy->tls)
         return make_error(Code::InvalidArgument,
-                          "proxy: invalid address '{}': http:// is expected, whatever is fetched",
-                          proxy->origin());
+                          "proxy: invalid address '{}': only http:// proxies are supported", proxy->origin());
     return std::optional<Url>(std::move(*proxy));
 }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which proxy a request takes, by the variables that every program reads: http_proxy, https_proxy, no_proxy.
+// Selects a request's proxy, following the conventions of http_proxy, https_proxy and no_proxy.
 #pragma once
 #include <optional>
 #include <string>
@@ -10,19 +10,19 @@
 namespace drover::http {
 
 struct ProxyOptions {
-    std::string http;   // for http:// addresses: "http://user:password@host:port" or "host:port"; empty: none
-    std::string https;  // for https:// ones
-    // Hosts that are reached directly, with commas between: "example.com" (and what is below it),
-    // ".example.com" (only what is below it), "10.0.0.0/8", "10.1.2.3", each with a port or not; "*" is
-    // everything.
+    std::string http;   // for http:// URLs: "http://user:password@host:port" or "host:port"; may be empty
+    std::string https;  // for https:// URLs
+    // Comma-separated hosts that bypass the proxy: "example.com" (with subdomains), ".example.com"
+    // (subdomains only), "10.1.2.3", each with an optional port; a network such as "10.0.0.0/8"; or "*" for
+    // all.
     std::string no_proxy;
 
-    // In lower or upper case. HTTP_PROXY counts only in lower case where a web server has started this
-    // process, since a header of a request makes it there.
+    // Reads the variables in lowercase or uppercase. Under CGI, HTTP_PROXY is ignored, because a request's
+    // Proxy header can set it.
     static ProxyOptions from_environment();
 };
 
-// nullopt: straight there, as always to this machine itself.
+// Returns nullopt for a direct connection. Loopback addresses never use a proxy.
 Result<std::optional<Url>> proxy_for(const ProxyOptions& options, const Url& url);
 
 }  // namespace drover::http

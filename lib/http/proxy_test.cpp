@@ -12,12 +12,12 @@ std::string way(const std::string& url, const std::string& no_proxy = "") {
     return *proxy ? (*proxy)->authority() : "direct";
 }
 
-TEST(Proxy, EachSchemeHasItsOwn) {
+TEST(Proxy, SelectsProxyByScheme) {
     EXPECT_EQ(way("http://example.com"), "plain:3128");
     EXPECT_EQ(way("https://example.com"), "secure:3129");
 }
 
-TEST(Proxy, ThisMachineNeedsNone) {
+TEST(Proxy, LoopbackBypassesProxy) {
     for (const char* url :
          {"http://localhost:80", "http://127.0.0.1:4646", "http://127.8.8.8/", "http://[::1]/"})
         EXPECT_EQ(way(url), "direct") << url;
@@ -38,7 +38,7 @@ TEST(Proxy, HostsOfNoProxyAreReachedDirectly) {
     EXPECT_EQ(way("http://11.0.0.1", "a,*"), "direct");
 }
 
-TEST(Proxy, OneThatCannotBeUsedIsNamed) {
+TEST(Proxy, RejectsUnsupportedProxyUrl) {
     auto proxy = [](const std::string& address) {
         return proxy_for({address, "", ""}, *parse_url("http://h")).error().message();
     };
@@ -46,7 +46,7 @@ TEST(Proxy, OneThatCannotBeUsedIsNamed) {
               "proxy: invalid address 'socks5://...@p:1080': unsupported scheme \"socks5\": http or https is "
               "expected");
     EXPECT_EQ(proxy("https://p:1080"),
-              "proxy: invalid address 'https://p:1080': http:// is expected, whatever is fetched");
+              "proxy: invalid address 'https://p:1080': only http:// proxies are supported");
 }
 
 }  // namespace

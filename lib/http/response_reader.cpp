@@ -14,7 +14,7 @@ namespace {
 namespace beast_http = boost::beast::http;
 using boost::system::error_code;
 
-constexpr size_t kHeadPieceBytes = 8u << 10;  // most answers end within
+constexpr size_t kHeadPieceBytes = 8u << 10;  // enough for most responses
 constexpr size_t kPieceBytes = 64u << 10;
 
 std::string text_of(boost::beast::string_view text) {
@@ -51,7 +51,7 @@ struct ResponseReader::Impl {
         parser->body_limit(boost::none);
         parser->skip(without_body);
     }
-    // One turn of the parser.
+    // Feeds the buffered input to the parser once.
     error_code parse() {
         error_code error;
         input.consume(parser->put(input.data(), error));
@@ -71,7 +71,7 @@ void ResponseReader::begin(std::string_view method) {
     headers_.clear();
 }
 
-std::span<char> ResponseReader::room() {
+std::span<char> ResponseReader::buffer() {
     const auto free = impl_->input.prepare(status_ == 0 ? kHeadPieceBytes : kPieceBytes);
     return {static_cast<char*>(free.data()), free.size()};
 }
@@ -91,7 +91,7 @@ Result<bool> ResponseReader::read_head() {
         if (is_error(error)) return malformed(error);
         if (!parser->is_header_done()) {
             if (error) return false;
-            continue;  // the status line was all that this turn took
+            continue;  // the parser consumed only the status line
         }
         const int status = static_cast<int>(parser->get().result_int());
         if (status >= 100 && status < 200 && status != 101) {
@@ -122,9 +122,9 @@ Result<std::string> ResponseReader::read_body() {
     const error_code error = impl_->parse();
     if (is_error(error)) return malformed(error);
     piece.resize(piece.size() - body.size);
-    // What the parser leaves is the beginning of a line before a chunk, or of the trailers.
+    // Unconsumed input is an incomplete chunk header or trailer.
     if (piece.empty() && impl_->input.size() > kHeadBytesMax)
-        return make_error(Code::Unavailable, "malformed HTTP response: a chunk's head of more than {} bytes",
+        return make_error(Code::Unavailable, "malformed HTTP response: a chunk header exceeds {} bytes",
                           kHeadBytesMax);
     return piece;
 }

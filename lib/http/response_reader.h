@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// ResponseReader: answers of HTTP/1.1 out of bytes, by Beast's parser; does no I/O. Whatever comes in, it
-// holds no more than limits.h allows.
+// Parses HTTP/1.1 responses incrementally with Beast. It does no I/O, and its memory is bounded by limits.h.
 #pragma once
 #include <cstddef>
 #include <memory>
@@ -14,9 +13,9 @@
 
 namespace drover::http {
 
-using Headers = std::vector<std::pair<std::string, std::string>>;  // as they were sent
+using Headers = std::vector<std::pair<std::string, std::string>>;  // names keep their original case
 
-// The first one's value, whatever its case; empty when there is none.
+// Returns the first header with this name, ignoring case, or "" if there is none.
 std::string_view find_header(const Headers& headers, std::string_view name);
 
 class ResponseReader {
@@ -26,28 +25,27 @@ class ResponseReader {
     ResponseReader(ResponseReader&&) noexcept;
     ResponseReader& operator=(ResponseReader&&) noexcept;
 
-    // To the next answer. `request`: the method that it answers; a HEAD's has no body, whatever its headers
-    // say.
+    // Starts a new response. Needs the request's method, because a response to HEAD never has a body.
     void begin(std::string_view method);
 
-    // Where the next bytes go, and how many came.
-    std::span<char> room();
+    // Receive into buffer(), then pass the number of bytes to add().
+    std::span<char> buffer();
     void add(size_t bytes);
-    bool has_begun() const;  // a byte of this answer is here
+    bool has_begun() const;  // at least one byte has been received
 
-    // True once status and headers are here. Announcements (100 Continue) are skipped.
+    // Returns true once status and headers are complete. Skips interim responses such as 100 Continue.
     Result<bool> read_head();
     int status() const { return status_; }
     const Headers& headers() const { return headers_; }
 
-    // More of the body; empty when it takes more bytes, or is_done().
+    // Returns the next part of the body, or "" if more input is needed or is_done().
     Result<std::string> read_body();
     bool is_done() const;
-    // The connection has ended: an error when the answer has not.
+    // Signals EOF. Fails if the response is incomplete.
     Status end();
-    // The connection may carry another request.
+    // True if the connection can be reused.
     bool keeps_alive() const;
-    // What came behind the answer: the first bytes of another protocol.
+    // Returns the bytes received after the response, which belong to the upgraded protocol.
     std::string take_rest();
 
  private:

@@ -8,7 +8,7 @@
 namespace drover::http {
 namespace {
 
-// "STATUS [name=value]... |body" or "!error", with the bytes coming in pieces of this size and then no more.
+// Feeds `bytes` in chunks of `piece_bytes`, then EOF. Returns "STATUS [name=value]... |body" or "!error".
 std::string read(std::string_view bytes, size_t piece_bytes, std::string_view method = "GET") {
     ResponseReader reader;
     reader.begin(method);
@@ -27,8 +27,8 @@ std::string read(std::string_view bytes, size_t piece_bytes, std::string_view me
     };
     for (size_t at = 0; at < bytes.size(); at += piece_bytes) {
         const std::string_view piece = bytes.substr(at, piece_bytes);
-        auto room = reader.room();
-        piece.copy(room.data(), piece.size());
+        auto buffer = reader.buffer();
+        piece.copy(buffer.data(), piece.size());
         reader.add(piece.size());
         if (Status taken = take(); !taken) return "!" + taken.error().message();
         if (head && reader.is_done()) break;
@@ -39,8 +39,8 @@ std::string read(std::string_view bytes, size_t piece_bytes, std::string_view me
     return out + " |" + body;
 }
 
-TEST(ResponseReader, ReadsTheSameHoweverTheBytesAreCut) {
-    const std::pair<std::string_view, std::string> answers[] = {
+TEST(ResponseReader, ResultIsIndependentOfChunkSize) {
+    const std::pair<std::string_view, std::string> responses[] = {
         {"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello", "200 Content-Length=5 |hello"},
         {"HTTP/1.0 200 OK\r\n\r\nto the end", "200 |to the end"},
         {"HTTP/1.1 204 None\r\nX: y\r\n\r\n", "204 X=y |"},
@@ -50,18 +50,18 @@ TEST(ResponseReader, ReadsTheSameHoweverTheBytesAreCut) {
          "x\r\n\r\n",
          "200 Transfer-Encoding=chunked |abc0123456789"},
     };
-    for (const auto& [bytes, wanted] : answers)
+    for (const auto& [bytes, wanted] : responses)
         for (size_t piece : {1, 2, 3, 7, 1000}) EXPECT_EQ(read(bytes, piece), wanted) << piece;
 }
 
-TEST(ResponseReader, WhatBrokeOffIsNoAnswer) {
+TEST(ResponseReader, RejectsTruncatedResponse) {
     EXPECT_EQ(read("", 10), "!EOF");
     for (const char* bytes : {"HTTP/1.1 20", "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhell",
                               "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n"})
         EXPECT_EQ(read(bytes, 10), "!unexpected EOF") << bytes;
 }
 
-TEST(ResponseReader, MalformedAnswersAreErrors) {
+TEST(ResponseReader, RejectsMalformedResponse) {
     for (const char* bytes :
          {"SSH-2.0-OpenSSH_9.2\r\n", "HTTP/1.1 200 OK\r\nContent-Length: x\r\n\r\n",
           "HTTP/1.1 200 OK\r\nContent-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n",
@@ -78,9 +78,9 @@ TEST(ResponseReader, HasLimits) {
     EXPECT_EQ(read(start + "a: " + std::string(kHeadBytesMax, 'x') + "\r\n\r\n", 4096),
               "!malformed HTTP response: its headers are longer than 262144 bytes");
     EXPECT_EQ(read(chunked + "5;" + std::string(2 * kHeadBytesMax, 'x') + "\r\n", 4096),
-              "!malformed HTTP response: a chunk's head of more than 262144 bytes");
+              "!malformed HTTP response: a chunk header exceeds 262144 bytes");
     EXPECT_EQ(read(chunked + "0\r\na: " + std::string(2 * kHeadBytesMax, 'x') + "\r\n\r\n", 4096),
-              "!malformed HTTP response: a chunk's head of more than 262144 bytes");
+              "!malformed HTTP response: a chunk header exceeds 262144 bytes");
 }
 
 }  // namespace

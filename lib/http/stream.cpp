@@ -12,7 +12,7 @@ using boost::system::error_code;
 Stream::State::State(const executor_type& executor, Connection given)
     : on(executor), connection(std::move(given)), socket(executor) {
     error_code error;
-    socket.assign(connection.fd(), error);  // the first wait tells about an error
+    socket.assign(connection.fd(), error);  // an error surfaces at the first wait
 }
 
 void Stream::State::close() {
@@ -20,7 +20,7 @@ void Stream::State::close() {
     connection = Connection();
 }
 
-void Stream::State::tell(Handler handler, error_code error, size_t bytes) {
+void Stream::State::complete(Handler handler, error_code error, size_t bytes) {
     asio::post(on, [handler = std::move(handler), error, bytes]() mutable {
         const auto where = asio::get_associated_executor(handler);
         asio::dispatch(where, [handler = std::move(handler), error, bytes]() mutable {
@@ -32,16 +32,16 @@ void Stream::State::tell(Handler handler, error_code error, size_t bytes) {
 // Tries at once, and again whenever the socket is ready.
 template <class Try>
 void Stream::State::attempt(Try once, Handler handler) {
-    if (!connection) return tell(std::move(handler), asio::error::operation_aborted, 0);
-    const Result<Moved> moved = once(connection);
-    if (!moved) return tell(std::move(handler), asio::error::connection_reset, 0);
-    if (moved->wait_for == 0)
-        return tell(std::move(handler), moved->bytes > 0 ? error_code() : asio::error::eof, moved->bytes);
-    const auto event = moved->wait_for == POLLOUT ? asio::posix::stream_descriptor::wait_write
-                                                  : asio::posix::stream_descriptor::wait_read;
+    if (!connection) return complete(std::move(handler), asio::error::operation_aborted, 0);
+    const Result<IoResult> io = once(connection);
+    if (!io) return complete(std::move(handler), asio::error::connection_reset, 0);
+    if (io->wait_for == 0)
+        return complete(std::move(handler), io->bytes > 0 ? error_code() : asio::error::eof, io->bytes);
+    const auto event = io->wait_for == POLLOUT ? asio::posix::stream_descriptor::wait_write
+                                               : asio::posix::stream_descriptor::wait_read;
     socket.async_wait(
         event, [self = shared_from_this(), once, handler = std::move(handler)](error_code error) mutable {
-            if (error) return self->tell(std::move(handler), error, 0);
+            if (error) return self->complete(std::move(handler), error, 0);
             self->attempt(once, std::move(handler));
         });
 }
@@ -75,13 +75,13 @@ int Stream::fd() const {
 }
 
 void Stream::read(asio::mutable_buffer to, Handler handler) {
-    if (to.size() == 0) return state_->tell(std::move(handler), {}, 0);
+    if (to.size() == 0) return state_->complete(std::move(handler), {}, 0);
     state_->attempt([to](Connection& from) { return from.read(static_cast<char*>(to.data()), to.size()); },
                     std::move(handler));
 }
 
 void Stream::write(asio::const_buffer from, Handler handler) {
-    if (from.size() == 0) return state_->tell(std::move(handler), {}, 0);
+    if (from.size() == 0) return state_->complete(std::move(handler), {}, 0);
     state_->attempt(
         [from](Connection& to) {
             return to.write({static_cast<const char*>(from.data()), from.size()});

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Stream: a Connection as Asio and Beast want streams to be: for servers, and for what speaks another
-// protocol on it, WebSockets and tunnels. Its executor runs one handler at a time.
+// Adapts a Connection to the stream concepts of Asio and Beast, for servers, WebSockets and tunnels. Its
+// executor must run one handler at a time.
 #pragma once
 #include <poll.h>
 
@@ -25,8 +25,8 @@ class Stream {
     using Handler = boost::asio::any_completion_handler<Signature>;
 
     Stream(const executor_type& on, Connection connection);
-    ~Stream();                            // closes
-    Stream(Stream&&) noexcept = default;  // what is left may be closed and destroyed
+    ~Stream();                            // closes the connection
+    Stream(Stream&&) noexcept = default;  // the moved-from object may only be closed or destroyed
     Stream(const Stream&) = delete;
     Stream& operator=(const Stream&) = delete;
 
@@ -47,7 +47,7 @@ class Stream {
             token, first<boost::asio::const_buffer>(buffers));
     }
 
-    // For who tries at once, and waits only when there is nothing; `event`: POLLIN or POLLOUT, of the socket.
+    // For callers that try the operation first and wait only if it would block. `event` is POLLIN or POLLOUT.
     Connection& connection() { return state_->connection; }
     template <class Handler>
     void async_wait(short event, Handler handler) {
@@ -58,8 +58,8 @@ class Stream {
     void stop_waiting();
 
     void finish_writing();
-    void close();    // who reads or writes is told that it was aborted
-    int fd() const;  // -1 after that
+    void close();    // pending operations complete with operation_aborted
+    int fd() const;  // -1 after close()
 
  private:
     template <class Buffer, class Buffers>
@@ -76,18 +76,18 @@ class Stream {
         State(const executor_type& executor, Connection given);
         ~State() { close(); }
         void close();
-        void tell(Handler handler, boost::system::error_code error, size_t bytes);
+        void complete(Handler handler, boost::system::error_code error, size_t bytes);
         template <class Try>
         void attempt(Try once, Handler handler);
 
         const executor_type on;
         Connection connection;
-        boost::asio::posix::stream_descriptor socket;  // the connection's, to wait for it
+        boost::asio::posix::stream_descriptor socket;  // borrows the connection's fd, only for waiting
     };
     std::shared_ptr<State> state_;
 };
 
-// How Beast's WebSockets end what is below them.
+// Customization points through which Beast's WebSocket closes the underlying stream.
 void beast_close_socket(Stream& stream);
 void teardown(boost::beast::role_type role, Stream& stream, boost::system::error_code& error);
 template <class Handler>

@@ -27,7 +27,7 @@ Status trust(SSL_CTX* context, const std::string& path) {
     return {};
 }
 
-// Every file of the directory, whatever its name: OpenSSL itself would look for names made of hashes only.
+// Loads every file in the directory. OpenSSL's own lookup only finds files with hashed names.
 Status trust_all(SSL_CTX* context, const std::string& dir) {
     DROVER_TRY(const auto names, list_dir(dir).context("CA certificates"));
     bool some = false;
@@ -67,7 +67,7 @@ Status load(SSL_CTX* context, const TlsOptions& options) {
     return {};
 }
 
-// --- the socket as OpenSSL sees it: its own would raise SIGPIPE
+// --- a custom socket BIO, because OpenSSL's would raise SIGPIPE
 
 int socket_of(BIO* bio) {
     return static_cast<int>(reinterpret_cast<intptr_t>(BIO_get_data(bio)));
@@ -114,8 +114,8 @@ struct TlsSession::Verification {
         auto* ssl =
             static_cast<SSL*>(X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx()));
         auto* session = static_cast<TlsSession*>(SSL_get_app_data(ssl));
-        if (!good && session->refusal_.empty())
-            session->refusal_ =
+        if (!good && session->verify_error_.empty())
+            session->verify_error_ =
                 visible(tls::describe(X509_STORE_CTX_get_error(store), X509_STORE_CTX_get_current_cert(store),
                                       X509_STORE_CTX_get_error_depth(store)));
         return good;
@@ -140,8 +140,8 @@ Result<std::shared_ptr<TlsContext>> TlsContext::make(TlsOptions options, const S
     SSL_CTX_set_mode(
         made, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER | SSL_MODE_RELEASE_BUFFERS);
     SSL_CTX_set_default_passwd_cb(made,
-                                  [](char*, int, int, void*) { return -1; });  // else it asks at the terminal
-    // Whoever is named as trusted is, also when somebody else has signed that certificate.
+                                  [](char*, int, int, void*) { return -1; });  // never prompt on the terminal
+    // Accept a configured intermediate CA as a trust anchor, without its root.
     X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(made), X509_V_FLAG_PARTIAL_CHAIN);
     return context;
 }
@@ -204,7 +204,7 @@ TlsSession::~TlsSession() {
     SSL_free(ssl_);
 }
 
-Result<Moved> TlsSession::outcome(int result, size_t bytes, std::string_view doing) {
+Result<IoResult> TlsSession::outcome(int result, size_t bytes, std::string_view doing) {
     const int number = errno;
     auto lost = [&](std::string_view why) {
         ERR_clear_error();
@@ -212,21 +212,21 @@ Result<Moved> TlsSession::outcome(int result, size_t bytes, std::string_view doi
     };
     switch (SSL_get_error(ssl_, result)) {
         case SSL_ERROR_NONE:
-            return Moved{bytes, 0};
+            return IoResult{bytes, 0};
         case SSL_ERROR_WANT_READ:
-            return Moved{0, POLLIN};
+            return IoResult{0, POLLIN};
         case SSL_ERROR_WANT_WRITE:
-            return Moved{0, POLLOUT};
+            return IoResult{0, POLLOUT};
         case SSL_ERROR_ZERO_RETURN:
-            return Moved{};
+            return IoResult{};
         case SSL_ERROR_SYSCALL:
             return lost(number == 0 ? "unexpected EOF" : to_lower(std::strerror(number)));
         default:
             break;
     }
-    if (!refusal_.empty()) {
+    if (!verify_error_.empty()) {
         ERR_clear_error();
-        return make_error(Code::FailedPrecondition, "tls: {}: {}", peer_, refusal_);
+        return make_error(Code::FailedPrecondition, "tls: {}: {}", peer_, verify_error_);
     }
     const int reason = ERR_GET_REASON(ERR_peek_last_error());
     if (reason == SSL_R_TLSV13_ALERT_CERTIFICATE_REQUIRED) {
@@ -243,14 +243,14 @@ Result<Moved> TlsSession::outcome(int result, size_t bytes, std::string_view doi
     return make_error(Code::FailedPrecondition, "tls: {}: {}", peer_, take_error());
 }
 
-Result<Moved> TlsSession::handshake() {
+Result<IoResult> TlsSession::handshake() {
     std::lock_guard lock(mutex_);
     ERR_clear_error();
     errno = 0;
     return outcome(SSL_do_handshake(ssl_), 0, "tls handshake");
 }
 
-Result<Moved> TlsSession::read(char* to, size_t size) {
+Result<IoResult> TlsSession::read(char* to, size_t size) {
     std::lock_guard lock(mutex_);
     ERR_clear_error();
     errno = 0;
@@ -258,7 +258,7 @@ Result<Moved> TlsSession::read(char* to, size_t size) {
     return outcome(SSL_read_ex(ssl_, to, size, &got), got, "read");
 }
 
-Result<Moved> TlsSession::write(std::string_view bytes) {
+Result<IoResult> TlsSession::write(std::string_view bytes) {
     std::lock_guard lock(mutex_);
     ERR_clear_error();
     errno = 0;
@@ -266,7 +266,7 @@ Result<Moved> TlsSession::write(std::string_view bytes) {
     return outcome(SSL_write_ex(ssl_, bytes.data(), bytes.size(), &sent), sent, "write");
 }
 
-Result<Moved> TlsSession::peek(char& next) {
+Result<IoResult> TlsSession::peek(char& next) {
     std::lock_guard lock(mutex_);
     ERR_clear_error();
     errno = 0;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// TLS by OpenSSL, 1.2 at least: of who calls, certificate and name verified unless the user says otherwise,
-// and of who answers (tls_server.h).
+// TLS 1.2 and later, with OpenSSL. Clients verify the certificate and host name by default. For servers, see
+// tls_server.h.
 #pragma once
 #include <memory>
 #include <mutex>
@@ -18,24 +18,23 @@ struct ssl_st;
 namespace drover::http {
 
 struct TlsOptions {
-    // Whom to trust, as PEM: all empty means the system's roots. What is named here replaces them.
+    // Trusted CAs in PEM format. If all three are empty, the system's roots are used.
     std::string ca_file;
     std::string ca_dir;
-    std::string ca_pem;  // the certificates themselves
-    // Who this is, as PEM; the key may stand in the file of the certificate.
+    std::string ca_pem;  // inline PEM
+    // Client certificate and key in PEM format. The key may be in the certificate's file.
     std::string cert_file;
     std::string key_file;
-    std::string server_name;  // that the certificate must have, when it is not the address's host
+    std::string server_name;  // name to verify instead of the URL's host
     bool skip_verify = false;
 
-    // Not null: this is an agent that calls another one of its cluster. Who both are is in here, not in the
-    // files, and the other one's certificate must have one of the names, wherever it is; without names any of
-    // the authority will do.
+    // Set for agent-to-agent calls, where it replaces the files above. The peer's certificate must then have
+    // one of `names` instead of the URL's host. If `names` is empty, any certificate from the CA is accepted.
     std::shared_ptr<const tls::Identity> identity;
     std::vector<std::string> names;
 };
 
-// What one side knows and expects, read once for many connections. Thread-safe.
+// Certificates and TLS settings, loaded once and shared by many connections. Thread-safe.
 class TlsContext {
  public:
     // An error names the file and what is wrong with it.
@@ -54,42 +53,42 @@ class TlsContext {
     ssl_ctx_st* const context_;
 };
 
-// How far a read or a write came that does not wait.
-struct Moved {
+// Result of a non-blocking read or write.
+struct IoResult {
     size_t bytes = 0;
-    short wait_for = 0;  // POLLIN or POLLOUT: nothing was moved; again when the socket is ready for this
-    // Neither: the other end has said all.
+    short wait_for = 0;  // POLLIN or POLLOUT if the call would block: poll for it and retry
+    // Both are 0 at EOF.
 };
 
-// One connection's. One thread may read while another one writes.
+// TLS state of one connection. One thread may read while another writes.
 class TlsSession {
  public:
-    // `host`: whose certificate is expected; `peer`: as errors name it ("web.example:443"). The socket stays
-    // the caller's.
+    // Client side. `host` is the name to verify, and `peer` is used in errors ("web.example:443"). Does not
+    // take ownership of `fd`.
     TlsSession(std::shared_ptr<TlsContext> context, int fd, const std::string& host, std::string peer);
-    // The side that was called; the context is a TlsServer's.
+    // Server side. The context comes from a TlsServer.
     TlsSession(std::shared_ptr<TlsContext> context, int fd, std::string peer);
     ~TlsSession();
     TlsSession(const TlsSession&) = delete;
     TlsSession& operator=(const TlsSession&) = delete;
 
-    Result<Moved> handshake();  // over when there is nothing to wait for
-    Result<Moved> read(char* to, size_t size);
-    Result<Moved> write(std::string_view bytes);
+    Result<IoResult> handshake();  // complete when wait_for is 0
+    Result<IoResult> read(char* to, size_t size);
+    Result<IoResult> write(std::string_view bytes);
     void finish_writing();
-    Result<Moved> peek(char& next);
-    bool holds_input();  // has deciphered more than was read: the socket tells nothing of that
+    Result<IoResult> peek(char& next);
+    bool holds_input();  // true if decrypted data is buffered, which polling the socket would miss
 
  private:
     void expect(const std::string& host);
-    struct Verification;  // OpenSSL's callback
-    Result<Moved> outcome(int result, size_t bytes, std::string_view doing);
+    struct Verification;  // OpenSSL's verify callback
+    Result<IoResult> outcome(int result, size_t bytes, std::string_view doing);
 
     const std::shared_ptr<TlsContext> context_;
     const std::string peer_;
     std::mutex mutex_;
     ssl_st* const ssl_;
-    std::string refusal_;  // what is wrong with the other side's certificate
+    std::string verify_error_;  // why the peer's certificate was rejected
 };
 
 }  // namespace drover::http

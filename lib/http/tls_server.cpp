@@ -21,7 +21,7 @@ Result<std::shared_ptr<TlsContext>> TlsServer::make(const tls::Identity::Pems& p
     if (const int oldest = rules_.protocol.min_version; oldest > 0)
         SSL_CTX_set_min_proto_version(made, oldest);
     if (!rules_.protocol.ciphers.empty()) SSL_CTX_set_cipher_list(made, rules_.protocol.ciphers.c_str());
-    // Nobody resumes a session: certificates are looked at each time.
+    // Disable session resumption, so that certificates are verified on every connection.
     SSL_CTX_set_session_cache_mode(made, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_options(made, SSL_OP_NO_TICKET | SSL_OP_NO_RENEGOTIATION);
     SSL_CTX_set_num_tickets(made, 0);
@@ -39,7 +39,7 @@ std::shared_ptr<TlsContext> TlsServer::context() {
         if (auto made = make(*pems_))
             context_ = std::move(*made);
         else
-            log::error("http", "the new certificate cannot be used; the one before is shown on",
+            log::error("http", "the new certificate cannot be used; keeping the previous one",
                        {{"error", made.error().message()}});
     }
     return context_;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// TlsServer: TLS of who answers, with the certificates that an Identity has when a connection begins: after a
-// reload others begin with the new ones, and those that are open go on. Thread-safe.
+// Server-side TLS with the current certificates of an Identity. After a reload, new connections use the new
+// certificates and open ones are unaffected. Thread-safe.
 #pragma once
 #include <memory>
 #include <mutex>
@@ -15,14 +15,13 @@ class TlsServer {
  public:
     struct Rules {
         tls::Protocol protocol;
-        bool verify_clients = false;  // nobody gets in without a certificate of the authority
+        bool verify_clients = false;  // require a client certificate from the CA
     };
-    // InvalidArgument for rules that name what there is not, and for certificates that OpenSSL finds too
-    // weak.
+    // Returns InvalidArgument if OpenSSL rejects the certificate, for example as too weak.
     static Result<std::shared_ptr<TlsServer>> create(std::shared_ptr<const tls::Identity> identity,
                                                      Rules rules);
 
-    std::shared_ptr<TlsContext> context();  // for a connection that begins
+    std::shared_ptr<TlsContext> context();  // call for each new connection
 
  private:
     TlsServer(std::shared_ptr<const tls::Identity> identity, Rules rules)
@@ -32,7 +31,7 @@ class TlsServer {
     const std::shared_ptr<const tls::Identity> identity_;
     const Rules rules_;
     std::mutex mutex_;
-    std::shared_ptr<const tls::Identity::Pems> pems_;  // that the context is made of
+    std::shared_ptr<const tls::Identity::Pems> pems_;  // the certificates in context_
     std::shared_ptr<TlsContext> context_;
 };
 

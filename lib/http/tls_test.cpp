@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whom the client takes for whom it is looking for, and what it says about others.
+// Tests the client's certificate verification and its error messages.
 #include "http/tls.h"
 
 #include <gtest/gtest.h>
@@ -34,14 +34,14 @@ class TlsTest : public ::testing::Test {
     static void hello(Peer& peer) {
         while (!peer.read_request().empty()) peer.answer("hello");
     }
-    std::string ask(const Certificate& certificate, const std::string& host = "localhost") {
+    std::string fetch(const Certificate& certificate, const std::string& host = "localhost") {
         Server server(hello, {.tls = certificate});
         port_ = server.port();
-        return ask(server.url("/", host));
+        return fetch(server.url("/", host));
     }
-    std::string ask(const std::string& url) {
-        auto answer = Client({.tls = tls_}).call({.url = url}, kMinute);
-        return answer ? answer->body : "!" + answer.error().message();
+    std::string fetch(const std::string& url) {
+        auto response = Client({.tls = tls_}).call({.url = url}, kMinute);
+        return response ? response->body : "!" + response.error().message();
     }
 
     std::string dir_;
@@ -50,57 +50,57 @@ class TlsTest : public ::testing::Test {
     uint16_t port_ = 0;
 };
 
-TEST_F(TlsTest, NamesAndAddressesOfTheCertificateAreTaken) {
-    EXPECT_EQ(ask(authority_.issue({"localhost"})), "hello");
-    EXPECT_EQ(ask(authority_.issue({"127.0.0.1"}), "127.0.0.1"), "hello");
+TEST_F(TlsTest, AcceptsMatchingDnsNameOrIp) {
+    EXPECT_EQ(fetch(authority_.issue({"localhost"})), "hello");
+    EXPECT_EQ(fetch(authority_.issue({"127.0.0.1"}), "127.0.0.1"), "hello");
     tls_.server_name = "server.global.nomad";
-    EXPECT_EQ(ask(authority_.issue({"server.global.nomad"})), "hello");
+    EXPECT_EQ(fetch(authority_.issue({"server.global.nomad"})), "hello");
 }
 
-TEST_F(TlsTest, ARefusedCertificateSaysWhatIsWrongWithIt) {
-    EXPECT_EQ(ask(authority_.issue({"other.example", "10.0.0.1"})),
+TEST_F(TlsTest, ExplainsRejectedCertificate) {
+    EXPECT_EQ(fetch(authority_.issue({"other.example", "10.0.0.1"})),
               fmt::format("!tls: localhost:{}: the certificate is for other.example, 10.0.0.1", port_));
-    EXPECT_EQ(ask(authority_.issue({"localhost"}), "127.0.0.1"),
+    EXPECT_EQ(fetch(authority_.issue({"localhost"}), "127.0.0.1"),
               fmt::format("!tls: 127.0.0.1:{}: the certificate is for localhost", port_));
-    const std::string expired = ask(authority_.issue({"localhost"}, -1));
+    const std::string expired = fetch(authority_.issue({"localhost"}, -1));
     EXPECT_EQ(expired.find(fmt::format("!tls: localhost:{}: the certificate expired on 20", port_)), 0u)
         << expired;
     const Authority unknown("Somebody");
     EXPECT_EQ(
-        ask(unknown.issue({"localhost"})),
+        fetch(unknown.issue({"localhost"})),
         fmt::format("!tls: localhost:{}: the certificate was signed by an unknown authority (CN = Somebody)",
                     port_));
     tls_.skip_verify = true;
-    EXPECT_EQ(ask(unknown.issue({"localhost"}, -1)), "hello");
+    EXPECT_EQ(fetch(unknown.issue({"localhost"}, -1)), "hello");
 }
 
-TEST_F(TlsTest, TheSystemsRootsCountWhenNobodyIsNamed) {
+TEST_F(TlsTest, DefaultsToSystemRoots) {
     tls_ = {};
-    EXPECT_NE(ask(authority_.issue({"localhost"})).find("unknown authority"), std::string::npos);
+    EXPECT_NE(fetch(authority_.issue({"localhost"})).find("unknown authority"), std::string::npos);
     ::setenv("SSL_CERT_FILE", (dir_ + "/ca.pem").c_str(), 1);
-    EXPECT_EQ(ask(authority_.issue({"localhost"})), "hello");
+    EXPECT_EQ(fetch(authority_.issue({"localhost"})), "hello");
     ::unsetenv("SSL_CERT_FILE");
 }
 
-TEST_F(TlsTest, ADirectoryOfAuthoritiesNeedsNoSpecialNames) {
+TEST_F(TlsTest, CaDirectoryNeedsNoHashedNames) {
     const Authority another("Another");
     tls_ = {.ca_dir = dir_};
     write("another.crt", another.pem());
-    EXPECT_EQ(ask(authority_.issue({"localhost"})), "hello");
-    EXPECT_EQ(ask(another.issue({"localhost"})), "hello");
+    EXPECT_EQ(fetch(authority_.issue({"localhost"})), "hello");
+    EXPECT_EQ(fetch(another.issue({"localhost"})), "hello");
 }
 
-TEST_F(TlsTest, AClientShowsWhoItIs) {
+TEST_F(TlsTest, PresentsClientCertificate) {
     Server server(hello, {.tls = authority_.issue({"localhost"}), .client_ca = authority_.pem()});
-    const std::string refused = ask(server.url("/", "localhost"));
+    const std::string refused = fetch(server.url("/", "localhost"));
     EXPECT_NE(refused.find("certificate required"), std::string::npos) << refused;
     const Certificate own = authority_.issue({"client"});
     tls_.cert_file = write("cert.pem", own.pem);
     tls_.key_file = write("key.pem", own.key_pem);
-    EXPECT_EQ(ask(server.url("/", "localhost")), "hello");
+    EXPECT_EQ(fetch(server.url("/", "localhost")), "hello");
     tls_.cert_file = write("both.pem", own.key_pem + own.pem);
     tls_.key_file.clear();
-    EXPECT_EQ(ask(server.url("/", "localhost")), "hello");
+    EXPECT_EQ(fetch(server.url("/", "localhost")), "hello");
 }
 
 TEST_F(TlsTest, FilesThatCannotBeUsedAreNamed) {
@@ -121,13 +121,13 @@ TEST_F(TlsTest, APlainServerIsRecognized) {
         peer.read();
         peer.answer("what?", "400 Bad Request");
     });
-    EXPECT_EQ(ask(fmt::format("https://127.0.0.1:{}/", plain.port())),
+    EXPECT_EQ(fetch(fmt::format("https://127.0.0.1:{}/", plain.port())),
               fmt::format("!tls: 127.0.0.1:{} does not speak TLS; is it http:// instead of https://?",
                           plain.port()));
 }
 
-// Without the end that TLS has for it, somebody on the way may have cut the answer off.
-TEST_F(TlsTest, AnAnswerThatIsCutOffIsNotTakenForWhole) {
+// Without close_notify, an attacker could have truncated the response.
+TEST_F(TlsTest, DetectsTruncatedResponse) {
     Server server(
         [](Peer& peer) {
             peer.read_request();
@@ -135,10 +135,10 @@ TEST_F(TlsTest, AnAnswerThatIsCutOffIsNotTakenForWhole) {
             peer.interrupt();
         },
         {.tls = authority_.issue({"localhost"})});
-    EXPECT_EQ(ask(server.url("/", "localhost")), "!read: unexpected EOF");
+    EXPECT_EQ(fetch(server.url("/", "localhost")), "!read: unexpected EOF");
 }
 
-TEST_F(TlsTest, LeadsThroughATunnelOfTheProxy) {
+TEST_F(TlsTest, ConnectsThroughProxyTunnel) {
     Server server(hello, {.tls = authority_.issue({"far.example"})});
     Server proxy([&](Peer& peer) {
         EXPECT_EQ(peer.read_request().find("CONNECT far.example:443 HTTP/1.1\r\n"), 0u);
@@ -146,9 +146,9 @@ TEST_F(TlsTest, LeadsThroughATunnelOfTheProxy) {
         peer.relay(server.port());
     });
     Client client({.tls = tls_, .proxy = {.https = fmt::format("127.0.0.1:{}", proxy.port())}});
-    auto answer = client.call({.url = "https://far.example/"}, kMinute);
-    ASSERT_TRUE(answer) << answer.error().message();
-    EXPECT_EQ(answer->body, "hello");
+    auto response = client.call({.url = "https://far.example/"}, kMinute);
+    ASSERT_TRUE(response) << response.error().message();
+    EXPECT_EQ(response->body, "hello");
 }
 
 }  // namespace

@@ -19,7 +19,7 @@ bool is_letter_or_digit(char c) {
 }
 
 Error invalid(std::string_view text, std::string_view why) {
-    // A password stands before the last @ of what may be the authority.
+    // Hide the user and password, which precede the last @ of the authority.
     const size_t scheme = text.find("//");
     const size_t begin = scheme == text.npos ? 0 : scheme + 2;
     const size_t at = text.substr(0, text.find_first_of("/?#", begin)).rfind('@');
@@ -29,7 +29,7 @@ Error invalid(std::string_view text, std::string_view why) {
     return make_error(Code::InvalidArgument, "invalid address '{}': {}", shown, why);
 }
 
-// Characters that no path or query has, but that people write there.
+// Percent-encodes characters that are invalid in a path or query, but that users often leave unescaped.
 std::string escape_loose(std::string_view text) {
     std::string out;
     for (char c : text) {
@@ -53,13 +53,13 @@ bool is_host(const std::string& host) {
            (!is_v6 || ::inet_pton(AF_INET6, host.c_str(), &ignored) == 1);
 }
 
-// What is before the first '?' and what follows from there on.
+// Splits a target into its path and its query, which includes the '?'.
 std::pair<std::string_view, std::string_view> split_query(std::string_view target) {
     const size_t end = std::min(target.size(), target.find('?'));
     return {target.substr(0, end), target.substr(end)};
 }
 
-// "/a/./b/../c" is "/a/c".
+// Removes dot segments: "/a/./b/../c" becomes "/a/c".
 std::string without_dots(std::string_view path) {
     std::vector<std::string> kept;
     const std::vector<std::string> parts = split(path.substr(1), '/');
@@ -113,7 +113,7 @@ Result<Url> parse_url(std::string_view text) {
     if (const size_t at = authority.rfind('@'); at != authority.npos) {
         auto user_info = percent_decode(authority.substr(0, at));
         if (!user_info)
-            return invalid(text, "in user and password, two hexadecimal digits are expected behind %");
+            return invalid(text, "in user and password, two hexadecimal digits are expected after %");
         url.user_info = std::move(*user_info);
         authority.remove_prefix(at + 1);
     }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The addresses of HTTP. What people leave unescaped (blanks, braces, letters beyond ASCII) is escaped, as
-// browsers and curl do it. Written here because the Boost.URL of Debian 12, its first, ends the process for
-// "https:?".
+// Parses HTTP URLs. Like browsers, it escapes spaces, braces and non-ASCII characters. Boost.URL is not used,
+// because Debian 12's version aborts on "https:?".
 #pragma once
 #include <cstdint>
 #include <string>
@@ -16,21 +15,21 @@ struct Url {
     std::string host;  // in lower case, without brackets
     uint16_t port = 0;
     std::string target;     // path and query as they are sent: "/v1/jobs?prefix=a"
-    std::string user_info;  // "user:password", unescaped; in no text that is shown
+    std::string user_info;  // "user:password", unescaped; never shown in messages
 
-    std::string authority() const;  // what stands in Host: the port only when it is not the scheme's own
+    std::string authority() const;  // value of the Host header; omits a default port
     std::string origin() const;     // "https://host:443"
-    std::string text() const;       // the whole address, without user_info
+    std::string text() const;       // the full URL without user_info
 };
 
-// InvalidArgument names what is wrong with the address, without its password.
+// Returns InvalidArgument for an invalid URL. The message omits the password.
 Result<Url> parse_url(std::string_view text);
-// What a Location header means in an answer from `base`.
+// Resolves a Location header against the request's URL.
 Result<Url> resolve_url(const Url& base, std::string_view location);
 
 // Percent-encoding of one path segment or query value.
 std::string escape_segment(std::string_view text);
-// Of a whole path: its slashes go on dividing it.
+// Percent-encodes a path, keeping its slashes.
 std::string escape_path(std::string_view text);
 
 }  // namespace drover::http

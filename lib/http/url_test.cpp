@@ -26,11 +26,11 @@ TEST(Url, HasHostPortAndTarget) {
     EXPECT_EQ(parse_url("http://[::1]:8500/v1")->host, "::1");
 }
 
-TEST(Url, TakesWhatPeopleLeaveUnescaped) {
+TEST(Url, EscapesInvalidCharacters) {
     EXPECT_EQ(shown("http://h/a b/{x}?y=[1]|ü"), "http://h/a%20b/%7Bx%7D?y=%5B1%5D%7C%C3%BC");
 }
 
-TEST(Url, SaysWhatIsWrongWithoutThePassword) {
+TEST(Url, ErrorsOmitPassword) {
     EXPECT_EQ(shown("ftp://u:secret@h/x"),
               "!invalid address 'ftp://...@h/x': unsupported scheme \"ftp\": http or https is expected");
     EXPECT_EQ(shown("u:secret@h/x"),
@@ -44,7 +44,7 @@ TEST(Url, SaysWhatIsWrongWithoutThePassword) {
     EXPECT_EQ(shown("https:?"), "!invalid address 'https:?': a URL like https://host:port/path is expected");
 }
 
-TEST(Url, LocationsAreReadFromWhereTheyStand) {
+TEST(Url, ResolvesRelativeLocations) {
     const Url base = *parse_url("https://u:p@h:81/a/b/c?q=1");
     auto to = [&](std::string_view location) {
         auto url = resolve_url(base, location);

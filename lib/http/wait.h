@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// How the code of this room is written once for those who may block and those who may not: its machines never
-// wait, but say what for. wait_for() polls; async.cpp asks Asio.
+// Lets the blocking and asynchronous clients share their code. State machines never block, but return the
+// event that they need. The blocking client waits with wait_for(), the asynchronous one with Asio.
 #pragma once
 #include <cstdint>
 #include <optional>
@@ -11,11 +11,11 @@ namespace drover::http {
 
 struct Wait {
     int fd = -1;
-    short events = 0;   // as poll(2) has them
-    int64_t until = 0;  // monotonic: then the machine wants to be asked again, whatever has happened
+    short events = 0;   // poll(2) flags
+    int64_t until = 0;  // monotonic time at which to resume even without the event
 };
 
-// What a machine's step gives: nothing when it has arrived.
+// Result of a state machine step: the event to wait for, or nullopt when done.
 using Step = Result<std::optional<Wait>>;
 
 void wait_for(const Wait& wait);

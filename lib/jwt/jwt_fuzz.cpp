@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Fuzz target: tokens and key sets, which come over the network from strangers. One input is both.
+// Fuzzes the parsers of tokens, JWKS and PEM keys, each with the same input.
 #include "jwt/token.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: a token is believed exactly when a known key has signed it for us and now, and the error says what is
-// wrong. Method: tokens signed here, and one of each kind that OpenSSL's program has signed (made in the
-// test).
+// Tests signature and claim verification and their errors, with tokens signed by this library and by the
+// openssl command.
 #include "jwt/token.h"
 
 #include <gtest/gtest.h>
@@ -20,8 +19,8 @@ const SigningKey& own_key() {
     return key;
 }
 
-std::string wrong(const PublicKeys& keys, const std::string& token, const Expected& expected = {},
-                  int64_t now = kNow) {
+std::string verify_error(const PublicKeys& keys, const std::string& token, const Expected& expected = {},
+                         int64_t now = kNow) {
     const auto claims = verify(keys, token, expected, now);
     if (claims) return "";
     EXPECT_EQ(claims.error().code(), Code::Unauthenticated);
@@ -43,7 +42,7 @@ TEST(Jwt, MisplacedPaddingIsRefused) {
     EXPECT_FALSE(PublicKeys::from_jwks(R"({"keys": [{"kty": "RSA", "n": "A===", "e": "AQAB"}]})"));
 }
 
-TEST(Jwt, WhatAKeySignedIsBelievedAndNothingElse) {
+TEST(Jwt, AcceptsOnlyValidSignatures) {
     const auto keys = *PublicKeys::from_jwks(own_key().public_key());
     const auto token = *sign(own_key(), {{"sub", "web"}, {"exp", kNow / kSecond + 10}});
     const auto claims = verify(keys, token, {}, kNow);
@@ -54,49 +53,49 @@ TEST(Jwt, WhatAKeySignedIsBelievedAndNothingElse) {
     for (size_t at = 0; at < token.size(); at += 7) {
         auto damaged = token;
         damaged[at] = damaged[at] == 'A' ? 'Q' : 'A';
-        EXPECT_NE(wrong(keys, damaged), "") << at;
-        EXPECT_NE(wrong(keys, token.substr(0, at)), "") << at;
+        EXPECT_NE(verify_error(keys, damaged), "") << at;
+        EXPECT_NE(verify_error(keys, token.substr(0, at)), "") << at;
     }
     const auto rotated = *SigningKey::make("two"), same_name = *SigningKey::make("one");
-    EXPECT_NE(wrong(keys, *sign(rotated, {{"iat", 1}})).find("key \"two\", which is not known"),
+    EXPECT_NE(verify_error(keys, *sign(rotated, {{"iat", 1}})).find("key \"two\", which is not known"),
               std::string::npos);
-    EXPECT_EQ(wrong(keys, *sign(same_name, {{"iat", 1}})), "the token's signature is wrong");
+    EXPECT_EQ(verify_error(keys, *sign(same_name, {{"iat", 1}})), "the token's signature is wrong");
     const auto body = token.substr(token.find('.'), token.rfind('.') - token.find('.') + 1);
     for (const char* name : {"none", "HS256", "None", "", "EdDSA"})
-        EXPECT_NE(wrong(keys, url64(fmt::format(R"({{"alg":"{}"}})", name)) + body), "") << name;
-    EXPECT_NE(wrong(keys, std::string(kTokenBytesMax + 1, 'a')), "");
+        EXPECT_NE(verify_error(keys, url64(fmt::format(R"({{"alg":"{}"}})", name)) + body), "") << name;
+    EXPECT_NE(verify_error(keys, std::string(kTokenBytesMax + 1, 'a')), "");
 }
 
-TEST(Jwt, TimesAudienceAndIssuerAreHeldTo) {
+TEST(Jwt, ChecksTimesAudienceAndIssuer) {
     const auto keys = *PublicKeys::from_jwks(own_key().public_key());
     const auto at = [&](int64_t seconds) { return kNow / kSecond + seconds; };
-    const auto says = [&](const Claims& claims, const Expected& expected = {}) {
-        return wrong(keys, *sign(own_key(), claims), expected);
+    const auto error_for = [&](const Claims& claims, const Expected& expected = {}) {
+        return verify_error(keys, *sign(own_key(), claims), expected);
     };
-    EXPECT_EQ(says({{"exp", at(-59)}}), "") << "clocks differ a little";
-    EXPECT_EQ(says({{"exp", at(-61)}}).find("the token has expired at 2023-11-14T22:12:19Z"), 0u);
-    EXPECT_EQ(says({{"exp", at(90)}, {"nbf", at(59)}}), "");
-    EXPECT_NE(says({{"exp", at(90)}, {"nbf", at(61)}}).find("do the clocks differ?"), std::string::npos);
-    EXPECT_NE(says({{"exp", "soon"}}), "");
-    EXPECT_NE(says({{"exp", -1}}), "");
-    EXPECT_NE(says({{"sub", "x"}}), "") << "no time at all";
-    EXPECT_EQ(says({{"iat", at(-200)}}), "");
-    EXPECT_NE(says({{"iat", at(-211)}}), "");
+    EXPECT_EQ(error_for({{"exp", at(-59)}}), "") << "clocks differ a little";
+    EXPECT_EQ(error_for({{"exp", at(-61)}}).find("the token has expired at 2023-11-14T22:12:19Z"), 0u);
+    EXPECT_EQ(error_for({{"exp", at(90)}, {"nbf", at(59)}}), "");
+    EXPECT_NE(error_for({{"exp", at(90)}, {"nbf", at(61)}}).find("do the clocks differ?"), std::string::npos);
+    EXPECT_NE(error_for({{"exp", "soon"}}), "");
+    EXPECT_NE(error_for({{"exp", -1}}), "");
+    EXPECT_NE(error_for({{"sub", "x"}}), "") << "no time at all";
+    EXPECT_EQ(error_for({{"iat", at(-200)}}), "");
+    EXPECT_NE(error_for({{"iat", at(-211)}}), "");
     Expected expected;
     expected.default_lifetime_ns = 0;
-    EXPECT_EQ(says({{"iat", 1}}, expected), "");
+    EXPECT_EQ(error_for({{"iat", 1}}, expected), "");
     expected.audiences = {"drover", "nomad"};
-    EXPECT_EQ(says({{"aud", "nomad"}}, expected), "");
-    EXPECT_EQ(says({{"aud", {"x", "drover"}}}, expected), "");
-    EXPECT_EQ(says({{"aud", "x"}}, expected), "the token is for \"x\"; \"drover, nomad\" is expected");
+    EXPECT_EQ(error_for({{"aud", "nomad"}}, expected), "");
+    EXPECT_EQ(error_for({{"aud", {"x", "drover"}}}, expected), "");
+    EXPECT_EQ(error_for({{"aud", "x"}}, expected), "the token is for \"x\"; \"drover, nomad\" is expected");
     expected = {.issuer = "https://a", .default_lifetime_ns = 0};
-    EXPECT_EQ(says({{"iss", "https://a"}}, expected), "");
-    EXPECT_NE(says({{"iss", "https://a/"}}, expected), "");
-    EXPECT_NE(says({{"iss", 5}}, expected), "");
-    EXPECT_NE(says({{"sub", "x"}}, expected), "");
+    EXPECT_EQ(error_for({{"iss", "https://a"}}, expected), "");
+    EXPECT_NE(error_for({{"iss", "https://a/"}}, expected), "");
+    EXPECT_NE(error_for({{"iss", 5}}, expected), "");
+    EXPECT_NE(error_for({{"sub", "x"}}, expected), "");
 }
 
-TEST(Jwt, ASigningKeyComesBackFromItsSecret) {
+TEST(Jwt, SigningKeyRoundTrips) {
     const auto again = SigningKey::read(own_key().secret());
     ASSERT_TRUE(again) << again.error().message();
     EXPECT_EQ(again->public_key(), own_key().public_key());
@@ -105,7 +104,7 @@ TEST(Jwt, ASigningKeyComesBackFromItsSecret) {
     EXPECT_FALSE(SigningKey::read("{}"));
 }
 
-TEST(Jwt, KeysOfOthersAreReadFromPemAndFromSets) {
+TEST(Jwt, ReadsPemAndJwksKeys) {
     std::string name = "/tmp/jwtXXXXXX";
     const std::string dir = ::mkdtemp(name.data()), key = dir + "/key", text = dir + "/text";
     const auto openssl = [](std::vector<std::string> words) {
@@ -127,10 +126,10 @@ TEST(Jwt, KeysOfOthersAreReadFromPemAndFromSets) {
                 words.insert(words.end(), {"-sigopt", option});
         words.push_back(text);
         const auto token = plain + "." + url64(openssl(words));
-        EXPECT_EQ(wrong(*pem, token), "") << algorithm;
+        EXPECT_EQ(verify_error(*pem, token), "") << algorithm;
         Expected only;
         only.algorithms = {"RS256"};
-        EXPECT_NE(wrong(*pem, token, only), "");
+        EXPECT_NE(verify_error(*pem, token, only), "");
     }
     EXPECT_TRUE(remove_tree(dir));
 
@@ -145,8 +144,8 @@ TEST(Jwt, KeysOfOthersAreReadFromPemAndFromSets) {
         "eyJhbGciOiJFUzI1NiJ9."
         "eyJpc3MiOiJqb2UiLA0KICJleHAiOjEzMDA4MTkzODAsDQogImh0dHA6Ly9leGFtcGxlLmNvbS9pc19yb290Ijp0"
         "cnVlfQ.DtEhU3ljbEg8L38VWAfUAqOyKAM6-Xx-F4GawxaepmXFCgfTjDxw5djxLa8ISlSApmWQxfKTUJqPP3-Kg6NU1Q";
-    EXPECT_EQ(wrong(*keys, theirs, {}, 1'300'819'379 * kSecond), "");
-    EXPECT_EQ(wrong(*keys, *sign(own_key(), {{"iat", 1}})).find("the token is signed by key"), 0u);
+    EXPECT_EQ(verify_error(*keys, theirs, {}, 1'300'819'379 * kSecond), "");
+    EXPECT_EQ(verify_error(*keys, *sign(own_key(), {{"iat", 1}})).find("the token is signed by key"), 0u);
     for (const char* text :
          {"", "[]", "{}", R"({"keys":[]})", R"({"keys":[{"kty":"RSA","n":"AQAB","e":"AQAB"}]})"})
         EXPECT_FALSE(PublicKeys::from_jwks(text)) << text;

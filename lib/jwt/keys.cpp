@@ -20,7 +20,7 @@ using Json = nlohmann::json;
 
 constexpr size_t kJwksBytesMax = 1u << 20;
 constexpr size_t kKeysMax = 100;
-constexpr size_t kRsaBits = 2048, kRsaBitsMax = 8192;  // checking by a larger one takes whoever asks too long
+constexpr size_t kRsaBits = 2048, kRsaBitsMax = 8192;  // larger keys are too slow to verify with
 constexpr size_t kIdBytesMax = 256;
 
 template <class... Args>
@@ -40,7 +40,7 @@ Result<KeyHandle> import(const std::string& json) {
     return own(key);
 }
 
-// Its text, which is wiped: it may hold the private half.
+// Exports a key as a JWK. Wipes cjose's buffer, which may hold the private key.
 Json show(const KeyHandle& key, bool whole) {
     char* text = cjose_jwk_to_json(key.get(), whole, nullptr);
     DROVER_ASSERT(text);
@@ -78,7 +78,7 @@ Result<KeyHandle> from_openssl(const EVP_PKEY* key) {
         spec.x = x.data(), spec.xlen = x.size(), spec.y = y.data(), spec.ylen = y.size();
         made = cjose_jwk_create_EC_spec(&spec, &error);
     }
-    if (!made) return bad_key("the key is none of RSA, P-256, P-384 or P-521");
+    if (!made) return bad_key("the key type must be RSA, P-256, P-384 or P-521");
     return own(made);
 }
 
@@ -88,11 +88,11 @@ Result<SigningKey> SigningKey::make(const std::string& id) {
     cjose_err error{};
     static constexpr std::array<uint8_t, 3> kExponent = {1, 0, 1};
     auto* made = cjose_jwk_create_RSA_random(kRsaBits, kExponent.data(), kExponent.size(), &error);
-    if (!made) return make_error(Code::Internal, "no RSA key can be made: {}", error.message);
+    if (!made) return make_error(Code::Internal, "cannot generate an RSA key: {}", error.message);
     SigningKey out;
     out.key_ = own(made);
     if (!cjose_jwk_set_kid(made, id.data(), id.size(), &error))
-        return make_error(Code::Internal, "the new key takes no id: {}", error.message);
+        return make_error(Code::Internal, "cannot set the key ID: {}", error.message);
     return out;
 }
 
@@ -101,7 +101,7 @@ Result<SigningKey> SigningKey::read(std::string_view secret) {
     DROVER_TRY(out.key_, import(std::string(secret)));
     if (cjose_jwk_get_kty(out.key_.get(), nullptr) != CJOSE_JWK_KTY_RSA ||
         !show(out.key_, true).contains("d"))
-        return bad_key("the key is no private RSA key");
+        return bad_key("the key is not a private RSA key");
     return out;
 }
 
@@ -139,7 +139,7 @@ Result<PublicKeys> PublicKeys::from_jwks(std::string_view json) {
     auto set = Json::parse(json, nullptr, false);
     if (set.is_object() && set.contains("kty")) set = Json{{"keys", Json::array({std::move(set)})}};
     if (!set.is_object() || !set.contains("keys") || !set["keys"].is_array())
-        return bad_key("no JSON object with a list \"keys\", as a JWKS is");
+        return bad_key("invalid JWKS: expected a JSON object with a \"keys\" array");
     PublicKeys out;
     const auto text_of = [](const Json& key, const char* name) {
         const auto found = key.find(name);
@@ -148,11 +148,11 @@ Result<PublicKeys> PublicKeys::from_jwks(std::string_view json) {
     for (const auto& key : set["keys"]) {
         if (!key.is_object()) continue;
         const auto kind = text_of(key, "kty"), use = text_of(key, "use");
-        // A shared secret signs nothing here: whoever checks by it could sign as well.
+        // Symmetric keys are not accepted: anyone who can verify with one can also sign.
         if ((kind != "RSA" && kind != "EC") || (!use.empty() && use != "sig")) continue;
         const auto truncated = [&](const char* name) { return is_truncated_base64(text_of(key, name)); };
         if (truncated("n") || truncated("e") || truncated("x") || truncated("y")) continue;
-        // Only what it takes: the library reads all that it knows.
+        // Pass only the public fields, because cjose parses every field that it knows.
         Json needed;
         for (const char* name : {"kty", "kid", "n", "e", "crv", "x", "y"})
             if (auto text = text_of(key, name); !text.empty()) needed[name] = std::move(text);
@@ -190,8 +190,7 @@ Result<PublicKeys> PublicKeys::from_pem(const std::vector<std::string>& texts) {
             OPENSSL_free(name);
             OPENSSL_free(header);
             OPENSSL_clear_free(bytes, static_cast<size_t>(size));
-            if (!key)
-                return bad_key("\"{}\" is no public key or certificate that can be read", visible(what));
+            if (!key) return bad_key("\"{}\" is not a valid public key or certificate", visible(what));
             auto handle = from_openssl(key);
             EVP_PKEY_free(key);
             if (!handle) return std::move(handle).error();

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The keys of signed tokens: SigningKey makes them, PublicKeys is whom one believes. Both are values that are
-// cheap to copy, never change, and may be used by several threads.
+// JWT keys: SigningKey signs tokens and PublicKeys verifies them. Both are immutable, cheap to copy and
+// thread-safe.
 #pragma once
 #include <memory>
 #include <string>
@@ -15,15 +15,15 @@ namespace drover::jwt {
 
 using KeyHandle = std::shared_ptr<const _cjose_jwk_int>;
 
-// An RSA key of 2048 bits. `id` is what tokens call it by (`kid`).
+// A 2048-bit RSA key. `id` becomes the `kid` header of its tokens.
 class SigningKey {
  public:
     static Result<SigningKey> make(const std::string& id);
-    // What secret() gave. The error does not show it.
+    // Parses the output of secret(). Errors never include it.
     static Result<SigningKey> read(std::string_view secret);
 
-    std::string secret() const;      // with the private half: keep it sealed
-    std::string public_key() const;  // an object of a JWKS
+    std::string secret() const;      // JWK with the private key; store it encrypted
+    std::string public_key() const;  // JWK for publishing in a JWKS
     const KeyHandle& handle() const { return key_; }
 
  private:
@@ -32,10 +32,11 @@ class SigningKey {
 
 class PublicKeys {
  public:
-    // A JWKS, as `jwks_uri` of an issuer gives it, or one of its objects. Keys of a kind that is not known
-    // here, or that are not for signatures, are left out; that none is left is an error.
+    // Parses a JWKS or a single JWK. Skips keys of unsupported types and keys not meant for signatures. Fails
+    // if none remains.
     static Result<PublicKeys> from_jwks(std::string_view json);
-    // Public keys or certificates, one or more a text. They have no id: each is tried.
+    // Parses public keys or certificates, one or more per string. They have no key ID, so verify() tries
+    // each.
     static Result<PublicKeys> from_pem(const std::vector<std::string>& texts);
 
     struct Key {

@@ -30,7 +30,7 @@ Error refused(fmt::format_string<Args...> format, Args&&... args) {
     return make_error(Code::Unauthenticated, format, std::forward<Args>(args)...);
 }
 
-std::string shown(std::string_view text) {  // of the token's, in an error
+std::string shown(std::string_view text) {  // makes token content safe for an error message
     return visible(std::string(text.substr(0, 200)));
 }
 
@@ -56,16 +56,16 @@ Result<Claims> read_claims(const cjose_jws_t* jws) {
     auto claims = Claims::parse(
         bytes, bytes + size,
         [&](int depth, Claims::parse_event_t, const Claims&) { return !(deep |= depth > kDepthMax); }, false);
-    if (!claims.is_object() || deep) return refused("the token's claims are no JSON object");
+    if (!claims.is_object() || deep) return refused("the token's claims are not a JSON object");
     return claims;
 }
 
-// Seconds since 1970 as ns; nullopt when it is not there.
+// Returns a time claim in Unix nanoseconds, or nullopt if it is absent.
 Result<std::optional<int64_t>> time_of(const Claims& claims, const char* name) {
     const auto found = claims.find(name);
     if (found == claims.end() || found->is_null()) return std::optional<int64_t>();
     const double seconds = found->is_number() ? found->get<double>() : std::nan("");
-    if (!(seconds >= 0 && seconds < 9e9)) return refused("the token's \"{}\" is no time in seconds", name);
+    if (!(seconds >= 0 && seconds < 9e9)) return refused("the token's \"{}\" is not a time in seconds", name);
     return std::optional(static_cast<int64_t>(seconds * kSecond));
 }
 
@@ -82,8 +82,8 @@ Status check_times(const Claims& claims, const Expected& expected, int64_t now) 
         return refused("the token has expired at {}; it is {}", format_rfc3339(*expires),
                        format_rfc3339(now));
     if (from - expected.leeway_ns > now)
-        return refused("the token is good from {} on; it is {}: do the clocks differ?", format_rfc3339(from),
-                       format_rfc3339(now));
+        return refused("the token is not valid before {}; it is {}: do the clocks differ?",
+                       format_rfc3339(from), format_rfc3339(now));
     return {};
 }
 
@@ -119,7 +119,7 @@ Result<std::string> sign(const SigningKey& key, const Claims& claims) {
         (!id || cjose_header_set(header.get(), CJOSE_HDR_KID, id, &error)))
         jws.reset(cjose_jws_sign(key.handle().get(), header.get(),
                                  reinterpret_cast<const uint8_t*>(text.data()), text.size(), &error));
-    const char* out = nullptr;  // belongs to jws
+    const char* out = nullptr;  // owned by jws
     if (!jws || !cjose_jws_export(jws.get(), &out, &error)) {
         ERR_clear_error();
         return make_error(Code::Internal, "a token cannot be signed: {}", error.message);
@@ -130,7 +130,7 @@ Result<std::string> sign(const SigningKey& key, const Claims& claims) {
 Result<Claims> verify(const PublicKeys& keys, std::string_view token, const Expected& expected, int64_t now) {
     if (token.size() > kTokenBytesMax) return refused("the token has more than {} bytes", kTokenBytesMax);
     const Jws jws = parse(token);
-    if (!jws) return refused("the token is no whole signed JWT");
+    if (!jws) return refused("the token is not a well-formed signed JWT");
     auto* header = cjose_jws_get_protected(jws.get());
     const char* named = cjose_header_get(header, CJOSE_HDR_ALG, nullptr);
     const std::string_view name = named ? named : "";

@@ -9,7 +9,7 @@
 namespace drover::model {
 namespace {
 
-constexpr int64_t kSameInside = -1;  // as a port's `to` and a gateway's: the number that the node has given
+constexpr int64_t kSameAsHostPort = -1;  // as a port mapping or bind port: use the allocated host port
 
 bool on_host_network(const TaskGroup& group) {
     return group.networks().empty() || group.networks(0).mode().empty() || group.networks(0).mode() == "host";
@@ -27,7 +27,7 @@ void add_mesh_port(TaskGroup& group, const std::string& label) {
     if (group.networks().empty() || find_group_port(group, label) != nullptr) return;
     auto& port = *group.mutable_networks(0)->add_dynamic_ports();
     port.set_label(label);
-    port.set_to(kSameInside);
+    port.set_to(kSameAsHostPort);
 }
 
 Task envoy_task(const TaskGroup& group, const Service& service) {
@@ -63,7 +63,7 @@ void apply_sidecar_task(const SidecarTask& wanted, Task& task) {
     if (!wanted.name().empty()) task.set_name(wanted.name());
     if (!wanted.driver().empty() && wanted.driver() != task.driver()) {
         task.set_driver(wanted.driver());
-        task.clear_config();  // it was written for the other driver
+        task.clear_config();  // the default config is driver-specific
     }
     for (const auto& [key, value] : wanted.config().fields())
         (*task.mutable_config()->mutable_fields())[key] = value;
@@ -90,15 +90,15 @@ void add_envoy(TaskGroup& group, const Service& service) {
     apply_sidecar_task(service.connect().sidecar_task(), *task);
 }
 
-// Where the service's own program listens inside the allocation; 0 when only the node will know.
+// Returns the port that the service listens on inside the allocation, or 0 if it is assigned at placement.
 int64_t port_inside(const TaskGroup& group, const Service& service) {
     const Port* port = find_group_port(group, service.port_label());
     if (port == nullptr) return parse_int(service.port_label()).value_or(0);
     return port->to() > 0 ? port->to() : port->value();
 }
 
-// Older clients of the API have other names for exposed paths.
-void take_old_names(ConsulSidecarService& sidecar) {
+// Converts the deprecated ExposeConfig and Path fields that older API clients send.
+void convert_deprecated_fields(ConsulSidecarService& sidecar) {
     if (!sidecar.has_proxy()) return;
     auto& proxy = *sidecar.mutable_proxy();
     if (proxy.has_expose_config() && !proxy.has_expose()) *proxy.mutable_expose() = proxy.expose_config();
@@ -108,7 +108,7 @@ void take_old_names(ConsulSidecarService& sidecar) {
     proxy.mutable_expose()->clear_path();
 }
 
-// Consul asks from outside the mesh, so the proxy lets the check's path through on a port of its own.
+// Consul runs checks from outside the mesh, so the proxy exposes each check's path on a separate port.
 void expose_checks(TaskGroup& group, Service& service) {
     for (auto& check : *service.mutable_checks()) {
         if (!check.expose() || (check.type() != "http" && check.type() != "grpc")) continue;
@@ -137,7 +137,7 @@ void expose_checks(TaskGroup& group, Service& service) {
     }
 }
 
-// In a network of its own a gateway cannot listen at the address that Consul knows it by.
+// In a network namespace, a gateway cannot bind the address that it advertises to Consul.
 void bind_gateway_inside(Service& service) {
     auto& gateway = *service.mutable_connect()->mutable_gateway();
     auto& proxy = *gateway.mutable_proxy();
@@ -152,10 +152,10 @@ void bind_gateway_inside(Service& service) {
         address.set_port(port);
     };
     for (const auto& listener : gateway.ingress().listeners())
-        for (const auto& behind : listener.services()) bind(behind.name(), listener.port());
-    if (gateway.has_terminating()) bind("default", kSameInside);
+        for (const auto& backend : listener.services()) bind(backend.name(), listener.port());
+    if (gateway.has_terminating()) bind("default", kSameAsHostPort);
     if (gateway.has_mesh())
-        for (const char* name : {"lan", "wan"}) bind(name, kSameInside);
+        for (const char* name : {"lan", "wan"}) bind(name, kSameAsHostPort);
 }
 
 void add_gateway_parts(TaskGroup& group, Service& service) {
@@ -188,7 +188,7 @@ std::string_view connect_role(const Service& service) {
 }
 
 std::string connect_name(const Service& service) {
-    std::string name = service.name();  // may hold variables, which a directory's name should not
+    std::string name = service.name();  // may contain ${...}, which is unsuitable for a directory name
     std::erase_if(name, [](unsigned char c) { return std::isalnum(c) == 0 && c != '-' && c != '_'; });
     return fmt::format("connect-{}-{}", connect_role(service), name);
 }
@@ -219,7 +219,7 @@ const Service* transparent_service_of(const TaskGroup& group) {
 }
 
 void add_connect_parts(TaskGroup& group) {
-    // First, while the group has only the tasks that its author wrote.
+    // Do this before adding proxy tasks, because it depends on the number of tasks.
     for (auto& service : *group.mutable_services())
         if (service.connect().native()) mark_native_task(group, service);
     for (auto& service : *group.mutable_services()) {
@@ -228,7 +228,7 @@ void add_connect_parts(TaskGroup& group) {
         if (role == "proxy") {
             if (service.connect().sidecar_service().port().empty())
                 add_mesh_port(group, connect_name(service));
-            take_old_names(*service.mutable_connect()->mutable_sidecar_service());
+            convert_deprecated_fields(*service.mutable_connect()->mutable_sidecar_service());
             expose_checks(group, service);
         } else {
             add_gateway_parts(group, service);

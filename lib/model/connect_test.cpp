@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Jobs of the mesh as clients of the API send them. Those of job files are in
-// tests/golden/jobspec/connect.txt.
+// Tests Connect jobs submitted as JSON. HCL cases are in tests/golden/jobspec/connect.txt.
 #include <gtest/gtest.h>
 
 #include "model/canonicalize.h"
@@ -11,7 +10,7 @@
 namespace drover::model {
 namespace {
 
-TEST(Connect, AddsASidecarOnceAndKnowsTheOldNamesOfItsPaths) {
+TEST(Connect, AddsSidecarOnceAndConvertsDeprecatedFields) {
     Job job;
     ASSERT_TRUE(json::decode(R"({"ID":"j","TaskGroups":[{"Name":"g",
         "Networks":[{"Mode":"bridge","DynamicPorts":[{"Label":"m"}]}],

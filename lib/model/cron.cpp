@@ -10,7 +10,7 @@ namespace drover::model {
 struct Cron::Values {
     std::string_view name;
     int64_t min, max;
-    std::vector<std::string_view> names;  // three letters are enough
+    std::vector<std::string_view> names;  // may be abbreviated to three letters
 
     std::optional<int64_t> value(std::string_view text) const {
         for (size_t i = 0; i < names.size(); ++i)
@@ -67,13 +67,13 @@ Result<Cron> Cron::parse(std::string_view text) {
     return out;
 }
 
-// *, 5, 5-20, and each with a step: */2.
+// Parses *, 5 or 5-20, each with an optional step as in */2.
 Status Cron::read(Field field, std::string_view part) {
     if (read_special(field, part)) return {};
     const auto& known = Cron::known()[field];
     const auto wrong = [&] {
-        return make_error(Code::InvalidArgument, "\"{}\" is no {}, expected {} to {}", part, known.name,
-                          known.min, known.max);
+        return make_error(Code::InvalidArgument, "\"{}\" is not a valid {}, expected {} to {}", part,
+                          known.name, known.min, known.max);
     };
     std::string_view range = part;
     int64_t step = 1;
@@ -104,7 +104,7 @@ Status Cron::read(Field field, std::string_view part) {
     return {};
 }
 
-// The last day or working day, the working day next to one, the last or the n-th such day of a month.
+// Parses L, LW and 15W in the day-of-month field, and 5L and 5#3 in the day-of-week field.
 bool Cron::read_special(Field field, std::string_view part) {
     if (part.empty()) return false;
     const auto& known = Cron::known()[field];
@@ -136,7 +136,7 @@ int days_of_month(absl::CivilDay day) {
     return (absl::CivilDay(absl::CivilMonth(day) + 1) - 1).day();
 }
 
-// The working day of the same month that is next to this one.
+// Returns the nearest day from Monday to Friday within the same month.
 absl::CivilDay workday_near(absl::CivilDay day) {
     const auto weekday = absl::GetWeekday(day);
     if (weekday == absl::Weekday::saturday) return day.day() > 1 ? day - 1 : day + 2;
@@ -163,8 +163,8 @@ bool Cron::is_weekday(absl::CivilDay day) const {
            nth_weekday_[static_cast<size_t>(day.day() - 1) / 7][weekday];
 }
 
-// Where both kinds of day are said, either is enough, as in every cron.
-bool Cron::comes_on(absl::CivilDay day) const {
+// As in standard cron, if both day of month and day of week are restricted, either may match.
+bool Cron::matches_date(absl::CivilDay day) const {
     if (any_[Day] || any_[Weekday]) return is_day(day) && is_weekday(day);
     return is_day(day) || is_weekday(day);
 }
@@ -186,7 +186,7 @@ std::optional<absl::CivilSecond> Cron::first_from(absl::CivilSecond from) const 
             day = absl::CivilDay(absl::CivilYear(day) + 1);
         else if (!has(Month, day.month()))
             day = absl::CivilDay(absl::CivilMonth(day) + 1);
-        else if (time && comes_on(day))
+        else if (time && matches_date(day))
             return absl::CivilSecond(day) + *time;
         else
             ++day;
@@ -206,7 +206,7 @@ std::optional<int64_t> Cron::next(int64_t after, const absl::TimeZone& zone) con
         }
         return std::nullopt;
     }
-    // Between two changes of the clocks time and clock go alike.
+    // Between zone transitions, local time advances with real time. Search one such interval at a time.
     for (int64_t from = after + 1;;) {
         const auto at = first_from(clock(from));
         if (!at) return std::nullopt;

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Cron expressions come from anyone who may submit a job: neither reading one nor what is due by it may crash
-// or hang.
+// Fuzzes parsing and evaluating cron expressions, which come from job submitters.
 #include <cstddef>
 #include <cstdint>
 
@@ -17,7 +16,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     const auto next = drover::model::next_launch(periodic, kNow);
     if (next && *next != 0 && *next <= kNow) __builtin_trap();
 
-    // The same text as a task's schedule: its start, and on a second line its end.
+    // Also use the input as a task schedule: the first line is the start, the second the end.
     const auto& text = periodic.specs(0);
     const size_t line = text.find('\n');
     drover::model::Task task;

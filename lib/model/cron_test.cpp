@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: periodic jobs run when people who know cron expect it, also when clocks are changed. Method: the next
-// launches after a time, as clocks of the time zone show them. Europe/Berlin went from 2 to 3 on 2026-03-29,
-// and goes from 3 to 2 on 2026-10-25.
+// Tests launch times, also across daylight saving changes. Europe/Berlin moves from 02:00 to 03:00 on
+// 2026-03-29, and from 03:00 to 02:00 on 2026-10-25.
 #include "model/cron.h"
 
 #include <gtest/gtest.h>
@@ -32,7 +31,7 @@ std::string launches(const std::string& cron, const std::string& after, int coun
     return join(out, " ");
 }
 
-TEST(Cron, KnowsTheDialect) {
+TEST(Cron, ParsesNomadSyntax) {
     for (const char* good :
          {"@daily", "*/15 9-17 * * mon-fri", "0 0 L * ?", "0 0 15W,LW january 5#3", "0\t12 1,15 * 7",
           "5/10 * * * 5L", "0 0 1 1 * 2030", "30 0 0 1 1 * 1999", "0 0 29 2 *"})
@@ -69,7 +68,7 @@ TEST(Cron, FindsTheNextTime) {
     EXPECT_EQ(launches("30 9 * * *", now), "11-21T09:30:00+01:00");
 }
 
-TEST(Cron, RunsOnceADayWhenClocksAreChanged) {
+TEST(Cron, FixedTimeRunsOnceAcrossDst) {
     EXPECT_EQ(launches("30 2 * * *", "2026-03-28T00:00:00Z", 3),
               "03-28T02:30:00+01:00 03-29T03:00:00+02:00 03-30T02:30:00+02:00");
     EXPECT_EQ(launches("0,30 2 * * *", "2026-03-29T00:00:00Z", 2),
@@ -79,7 +78,7 @@ TEST(Cron, RunsOnceADayWhenClocksAreChanged) {
         << "in the second such hour";
 }
 
-TEST(Cron, EveryFewMinutesGoByTheTimeThatPasses) {
+TEST(Cron, IntervalsFollowElapsedTimeAcrossDst) {
     EXPECT_EQ(launches("*/30 * * * *", "2026-03-29T00:10:00Z", 3),
               "03-29T01:30:00+01:00 03-29T03:00:00+02:00 03-29T03:30:00+02:00");
     EXPECT_EQ(launches("*/30 * * * *", "2026-10-24T23:50:00Z", 6),
@@ -88,7 +87,7 @@ TEST(Cron, EveryFewMinutesGoByTheTimeThatPasses) {
     EXPECT_EQ(launches("0 * * * *", "2026-03-29T00:30:00Z"), "03-29T03:00:00+02:00");
 }
 
-TEST(Cron, NamesOfTimeZonesLeadToNoOtherFile) {
+TEST(Cron, RejectsPathsAsTimeZones) {
     for (const char* bad :
          {"Mars/Olympus", "Europe", "../zoneinfo/UTC", "/etc/localtime", "file:/etc/localtime"})
         EXPECT_NE(launches("@daily", "2026-01-01T00:00:00Z", 1, bad).find("unknown time zone"),

@@ -13,7 +13,7 @@ namespace {
 constexpr size_t kCsiIdBytesMax = 128;
 constexpr size_t kCsiVolumeBytesMax = 64 << 10;
 
-// In the order of their numbers in the specification, from 1 on.
+// Ordered by their enum values in the CSI specification, starting at 1.
 const std::vector<std::string> kCsiAccessModes = {"single-node-writer", "single-node-reader-only",
                                                   "multi-node-reader-only", "multi-node-single-writer",
                                                   "multi-node-multi-writer"};
@@ -61,7 +61,8 @@ Status validate_csi_volume(const CSIVolume& volume) {
     const int64_t least = volume.requested_capacity_min(), most = volume.requested_capacity_max();
     if (least < 0 || most < 0 || (most > 0 && least > most))
         return make_error(Code::InvalidArgument,
-                          "capacity_min is {} bytes and capacity_max {}: no size is both", least, most);
+                          "capacity_min is {} bytes and capacity_max {}: expected 0 <= min <= max", least,
+                          most);
     return {};
 }
 
@@ -117,7 +118,7 @@ std::string csi_claim_blocked_reason(const CSIVolume& volume, const CSIClaim& cl
         if (csi_claims_conflict(claim, other))
             return fmt::format("allocation {} of job {:?} has it as {}", short_id(other.alloc_id()),
                                other.job_id(), other.mode().access_mode());
-    // A node that was given up may still write, until the storage system has cut it off.
+    // A lost node may still write until the storage system has detached it.
     const bool alone = is_single_node_mode(mode) || (claim.writes() && is_single_writer_mode(mode));
     for (const auto& one : volume.attachments())
         if (one.state() == CSIAttachment::DETACHING && (alone || one.node_id() == claim.node_id()))
@@ -136,7 +137,7 @@ const CSIAttachment* find_csi_attachment(const CSIVolume& volume, std::string_vi
     return found == volume.attachments().end() ? nullptr : &*found;
 }
 
-// A volume of a region is reached from each of its zones: the node may know more segments than the volume.
+// The node may have more topology segments than the volume: a regional volume is accessible from each zone.
 bool csi_topology_matches(const CSIVolume& volume, const CSINodeInfo& node) {
     const auto& here = node.accessible_topology().segments();
     const auto has_node = [&](const CSITopology& topology) {

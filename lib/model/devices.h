@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Sizes of devices' memory, and who holds which device. Pure.
+// Device memory sizes, and which allocations use which device.
 #pragma once
 #include <optional>
 #include <string_view>
@@ -10,10 +10,10 @@
 
 namespace drover::model {
 
-// "10 GiB", "1.5GB" in MiB, rounded up. Empty: no size, or none above 0.
+// Converts "10 GiB" or "1.5GB" to MiB, rounding up. Returns nullopt unless it is a positive size.
 std::optional<int64_t> size_in_mib(std::string_view text);
 
-// Every device of the node in its order, with those of `allocs` that hold it.
+// Lists the node's devices in order, each with the allocations that hold it.
 std::vector<DeviceUse> device_uses(const Node& node, const std::vector<Allocation>& allocs);
 
 }  // namespace drover::model

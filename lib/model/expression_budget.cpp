@@ -9,7 +9,7 @@ namespace drover::model {
 namespace {
 
 constexpr size_t kCronsMax = 1000;
-constexpr size_t kCronBytesMax = 256u << 10;  // of all together
+constexpr size_t kCronBytesMax = 256u << 10;  // total of all expressions
 constexpr uint64_t kSearchStepsPerInstruction = 100;
 
 class ExpressionList {

@@ -13,7 +13,7 @@ class HostVolume;
 Status check_expression_budget(const Job& job);
 Status check_expression_budget(const HostVolume& volume);
 
-// Whether the job has any. Then even a small job can take long to validate.
+// True if the job has cron or regular expressions. With them, even a small job can be slow to validate.
 bool has_expressions(const Job& job);
 
 }  // namespace drover::model

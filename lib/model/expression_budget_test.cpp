@@ -25,7 +25,7 @@ void expect_limit(const Status& status, const std::string& limit) {
 }
 
 TEST(ExpressionBudget, PatternsOfAllLevelsAddUp) {
-    const std::string large = R"(\pL{70})";  // five fit
+    const std::string large = R"(\pL{70})";  // five of these fit the budget
     Job job;
     auto& group = *job.add_task_groups();
     auto& task = *group.add_tasks();

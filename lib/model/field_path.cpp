@@ -37,7 +37,7 @@ FieldPath::End end_of(Shape shape) {
     }
 }
 
-// Of an item of a list, or of the field itself when `item` is below 0.
+// Formats element `item` of a repeated field, or a singular field if `item` is negative.
 std::string field_text(const Message& message, const FieldPlan& plan, int item) {
     const auto& r = *plan.reflection;
     const auto* field = plan.field;
@@ -141,9 +141,9 @@ Result<FieldPath> FieldPath::find(const google::protobuf::Descriptor& type,
         if (plan->inlined == Plan::Inline::OnlyField) {
             field = &plan->fields.front();
         } else {
-            if (at == names.size()) return path;  // an object
+            if (at == names.size()) return path;  // the selector ends at an object
             field = plan->find(names[at]);
-            // Answers would tell a secret letter by letter.
+            // Filtering on SecretID would reveal the secret one character at a time.
             if (field == nullptr || field->name != names[at] || field->name == "SecretID")
                 return no_field(*plan, names, at);
             ++at;

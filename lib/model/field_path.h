@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// FieldPath: what a filter's selector (`JobSummary.Summary.web.Running`) names in messages of one type. Found
-// once, from the type alone, so that a field that does not exist is an error also where there is nothing to
-// look at. Pure.
+// Resolves a filter selector such as `JobSummary.Summary.web.Running` against a message type. It uses only
+// the descriptor, so an unknown field is an error even for an empty list.
 #pragma once
 #include <optional>
 #include <string>
@@ -22,30 +21,30 @@ namespace drover::model {
 
 class FieldPath {
  public:
-    // Names as in JSON, and keys of maps. InvalidArgument when the type has no such field.
+    // `names` are JSON field names and map keys. Returns InvalidArgument for an unknown field.
     static Result<FieldPath> find(const google::protobuf::Descriptor& type,
                                   const std::vector<std::string>& names);
 
-    // What the path ends at. Of an object only its presence can be told.
+    // Type of the selected value. An object can only be tested for presence.
     enum class End { Text, Number, Bool, Keys, Object, Any };
     End end() const { return end_; }
 
     struct Found {
-        std::vector<std::string> texts;  // of a map its keys; an object that is there is one empty text
-        bool list = false;               // texts of several things, or of none
+        std::vector<std::string> texts;  // a map yields its keys; a present object yields one empty string
+        bool list = false;               // the value is a collection, possibly empty
     };
     Found read(const google::protobuf::Message& message) const;
 
  private:
     struct Step {
         const model::json::FieldPlan* field;
-        std::optional<std::string> key;  // of an entry, when the field is a map
+        std::optional<std::string> key;  // selected entry, if the field is a map
     };
     void read_from(const google::protobuf::Message& message, size_t step, Found& out) const;
     void enter(const google::protobuf::Message& message, size_t step, Found& out) const;
 
     std::vector<Step> steps_;
-    std::vector<std::string> rest_;  // names within a free-form value
+    std::vector<std::string> rest_;  // remaining path inside a free-form Value
     End end_ = End::Object;
 };
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Filter expressions of list queries, as go-bexpr reads them: `Status == "running" and "web" in Tags`,
-// `Meta.k is empty`, `not (Name matches "^a")`, `ID contains "x"`. They see all of a listed thing, not only
-// what the list shows, by the names that the fields have in JSON.
+// Filter expressions for list queries, in go-bexpr syntax: `Status == "running" and "web" in Tags`, `Meta.k
+// is empty`, `not (Name matches "^a")`. Selectors use JSON field names, and can refer to the full object as
+// well as its list stub.
 #pragma once
 #include <functional>
 #include <memory>
@@ -21,20 +21,20 @@ namespace drover::model {
 
 class Filter {
  public:
-    // One of the messages that tell of a listed thing. A field is looked up in the first view that has it.
+    // One representation of a listed item, such as the full object or its stub. A selector uses the first
+    // view that has the field.
     struct View {
         const google::protobuf::Descriptor* type;
-        std::string_view under;  // the name that the message's fields stand below; mostly none
+        std::string_view under;  // selector prefix for this view's fields; usually empty
     };
-    // InvalidArgument, with the place, for what is no expression, for a field that no view has and for a
-    // value that the field cannot have. An empty text matches everything.
-    //
-    // A filter serves one request on one thread. Its budget is `cpu_ns_max` of that thread from this call on.
+    // Returns InvalidArgument for a syntax error, an unknown field or a value of the wrong type. An empty
+    // expression matches everything. A filter serves one request on one thread, and may use `cpu_ns_max` of
+    // that thread's CPU time from this call on.
     static constexpr int64_t kCpuNsMax = 5'000'000'000;
     static Result<Filter> parse(std::string_view text, std::span<const View> views,
                                 int64_t cpu_ns_max = kCpuNsMax);
 
-    // The message of a view, never null; made only when it is asked for.
+    // Builds an item's message for a view, on demand. Never returns null.
     using Messages = std::function<std::shared_ptr<const google::protobuf::Message>(size_t view)>;
     // False for every item once the budget is exhausted: check status() after the last one.
     bool matches(const Messages& item);
@@ -49,7 +49,8 @@ class Filter {
     bool spend(uint64_t steps);
 
     std::shared_ptr<const Term> root_;
-    std::vector<std::shared_ptr<const google::protobuf::Message>> messages_;  // of the current item, by view
+    // cached views of the current item
+    std::vector<std::shared_ptr<const google::protobuf::Message>> messages_;
     int64_t cpu_ns_max_ = 0, started_ns_ = 0;
     uint64_t steps_since_clock_ = 0;
     Status status_;

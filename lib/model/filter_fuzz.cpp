@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Filter expressions come from anyone who may ask: reading and evaluating them must neither crash nor hang.
+// Fuzzes parsing and evaluating filter expressions, which come from API clients.
 #include <cstddef>
 #include <cstdint>
 

@@ -44,7 +44,7 @@ model::JobListStub stub() {
     return job;
 }
 
-// A job as a list shows it is the second view, as in the server.
+// As in the server, the first view is the full job and the second its list stub.
 Result<bool> matches(std::string_view text) {
     static const Filter::View kViews[] = {{model::Job::descriptor(), ""},
                                           {model::JobListStub::descriptor(), ""}};
@@ -55,7 +55,7 @@ Result<bool> matches(std::string_view text) {
     });
 }
 
-TEST(Filter, SelectsAsExpressionsSay) {
+TEST(Filter, EvaluatesExpressions) {
     struct Case {
         const char* text;
         bool matches;
@@ -73,14 +73,14 @@ TEST(Filter, SelectsAsExpressionsSay) {
           Case{"Datacenters is not empty", true}, Case{"Multiregion is empty", true},
           Case{"JobSummary.Summary.g.Running == 0", true},
           Case{"Type == batch and Status == running or ID == web-1", true},
-          // What a list does not show.
+          // Fields that only the full job has.
           Case{"Version == 3", true}, Case{"Meta[\"cost.center\"] == \"7\"", true},
           Case{"TaskGroups.Tasks.Driver == docker", true},
           Case{"TaskGroups.Tasks.Config.image matches \"^redis\"", true},
           Case{"db in TaskGroups.Tasks.Config.ports", true},
           Case{"TaskGroups.Tasks.Config.none is empty", true}, Case{"Periodic.Spec == \"@daily\"", true},
           Case{"Periodic is not empty", true}, Case{"ParameterizedJob is empty", true},
-          // What only a list has.
+          // Fields that only the stub has.
           Case{"Periodic == true", true}, Case{"JobSummary is not empty", true}}) {
         auto result = matches(c.text);
         ASSERT_TRUE(result) << c.text << ": " << result.error().message();
@@ -88,7 +88,7 @@ TEST(Filter, SelectsAsExpressionsSay) {
     }
 }
 
-TEST(Filter, NamesWhatIsWrong) {
+TEST(Filter, ReportsSyntaxErrors) {
     for (const char* text : {"Type ==", "== x", "Type == \"x", "(Type == x", "Type ? x", "Type == x Status",
                              "Type matches \"(\"", "not", "x in", "Type is full"}) {
         auto result = matches(text);
@@ -99,7 +99,7 @@ TEST(Filter, NamesWhatIsWrong) {
     EXPECT_FALSE(matches(std::string(10'000, '(')));
 }
 
-// Known from the type alone: where there is nothing to list, too.
+// Detected from the message type, so it also fails for an empty list.
 TEST(Filter, AFieldThatDoesNotExistIsAnError) {
     for (const auto& [text, part] : {std::pair{"Type == service or Nonsense == 1", "no field \"Nonsense\""},
                                      {"Staus == running", "did you mean \"Status\"?"},

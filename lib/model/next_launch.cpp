@@ -23,7 +23,7 @@ Result<int64_t> next_launch(const PeriodicConfig& periodic, int64_t after) {
 
 std::string format_launch_time(const PeriodicConfig& periodic, int64_t at) {
     const auto zone = find_time_zone(periodic.time_zone());
-    return clock_text(at, zone ? *zone : absl::UTCTimeZone());
+    return format_in_zone(at, zone ? *zone : absl::UTCTimeZone());
 }
 
 }  // namespace drover::model

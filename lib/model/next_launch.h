@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// When a periodic job is due. The servers launch by it, and the command line tells it. Callers say what time
-// it is.
+// Computes the launch times of periodic jobs, for the servers and the CLI.
 #pragma once
 #include <cstdint>
 #include <string>
@@ -12,11 +11,11 @@ namespace drover::model {
 
 class PeriodicConfig;
 
-// The first time after `after`, both unix ns; 0: never again. InvalidArgument: an expression or the time zone
-// is none.
+// Returns the first launch after `after` in Unix nanoseconds, or 0 if there is none. Returns InvalidArgument
+// for an invalid cron expression or time zone.
 Result<int64_t> next_launch(const PeriodicConfig& periodic, int64_t after);
 
-// RFC 3339, as clocks show it in the job's time zone.
+// Formats a time as RFC 3339 in the job's time zone.
 std::string format_launch_time(const PeriodicConfig& periodic, int64_t at);
 
 }  // namespace drover::model

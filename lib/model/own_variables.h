@@ -5,8 +5,8 @@
 
 namespace drover::model {
 
-// The variables that a task may read of its own accord, in the namespace of its job. Runs of a periodic or
-// parameterized job read those of the job that they come from.
+// Returns the variable paths that a task may read without an ACL policy, in its job's namespace. Children of
+// a periodic or parameterized job use their parent's paths.
 inline std::vector<std::string> own_variables(const std::string& job_id, const std::string& parent_id,
                                               const std::string& group, const std::string& task) {
     std::vector<std::string> paths = {"nomad/jobs"};

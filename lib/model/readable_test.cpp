@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: bytes for the log or another process can always be parsed, and exact ones give the same message.
+// Tests that serialized messages can always be parsed again, even if a string holds invalid UTF-8.
 #include "model/readable.h"
 
 #include <google/protobuf/util/message_differencer.h>
@@ -11,7 +11,7 @@
 namespace drover::model {
 namespace {
 
-TEST(Readable, MendsATextThatIsNoUtf8WhereverItIs) {
+TEST(Readable, RepairsInvalidUtf8InAnyField) {
     const google::protobuf::LogSilencer quiet;
     using Put = void (*)(Allocation&, const std::string&);
     for (const Put put : std::initializer_list<Put>{

@@ -30,9 +30,10 @@ Result<RunSchedule> RunSchedule::of(const Task& task) {
     return RunSchedule(*start, *end, zone);
 }
 
-// Open when a start has come since the last end, or together with it.
+// The window is open if a start time has passed at or after the most recent end time.
 RunSchedule::Span RunSchedule::at(int64_t now) const {
-    constexpr int64_t kLongestDay = int64_t{26} * 3600;  // there is an end on each day, however clocks change
+    // always contains an end time, even across a DST change
+    constexpr int64_t kLongestDay = int64_t{26} * 3600;
     const int64_t second = now / kSecond;
     int64_t last_end = second - kLongestDay;
     auto next_end = end_.next(last_end, zone_);

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// TaskHours: when a task with a `schedule` block runs: from each start to the next end. Callers say what time
-// it is.
+// Evaluates a task's `schedule` block: the task runs from each start time to the next end time.
 #pragma once
 #include <cstdint>
 #include <string>
@@ -14,16 +13,16 @@ namespace drover::model {
 
 class RunSchedule {
  public:
-    // InvalidArgument says what is wrong with the block. Without a time zone, this machine's counts.
+    // Returns InvalidArgument for an invalid block. The time zone defaults to the local one.
     static Result<RunSchedule> of(const Task& task);
 
     struct Span {
-        bool open = false;  // the task is to run
-        int64_t until = 0;  // unix ns; 0: for ever
+        bool open = false;  // the task should be running
+        int64_t until = 0;  // next change in Unix ns; 0 means never
     };
     Span at(int64_t now) const;
 
-    std::string text(int64_t time) const { return clock_text(time, zone_); }
+    std::string text(int64_t time) const { return format_in_zone(time, zone_); }
 
  private:
     RunSchedule(const Cron& start, const Cron& end, absl::TimeZone zone)

@@ -10,7 +10,7 @@ namespace drover::model {
 Result<absl::TimeZone> find_time_zone(const std::string& name) {
     if (name.empty() || name == "UTC") return absl::UTCTimeZone();
     if (name == "Local") return absl::LocalTimeZone();
-    // Nothing that would lead to another file.
+    // Restrict the characters to prevent path traversal.
     const auto fits = [](char c) {
         return std::isalnum(static_cast<unsigned char>(c)) ||
                std::string_view("_+-/").find(c) != std::string_view::npos;
@@ -25,7 +25,7 @@ Result<absl::TimeZone> find_time_zone(const std::string& name) {
         name);
 }
 
-std::string clock_text(int64_t at, const absl::TimeZone& zone) {
+std::string format_in_zone(int64_t at, const absl::TimeZone& zone) {
     auto text = absl::FormatTime("%Y-%m-%dT%H:%M:%S%Ez", absl::FromUnixNanos(at), zone);
     if (ends_with(text, "+00:00")) text.replace(text.size() - 6, 6, "Z");
     return text;

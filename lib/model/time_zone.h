@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The time zones that jobs name. Their rules are files of this machine, each read once.
+// Time zones for jobs, loaded from the system's tzdata and cached.
 #pragma once
 #include <absl/time/time.h>
 
@@ -10,10 +10,10 @@
 
 namespace drover::model {
 
-// A name of tzdata, "UTC" or "Local"; empty is UTC. InvalidArgument for any other.
+// Accepts a tzdata name, "UTC", "Local", or "" for UTC. Returns InvalidArgument otherwise.
 Result<absl::TimeZone> find_time_zone(const std::string& name);
 
-// RFC 3339, as the clocks of the zone show that time (unix ns).
-std::string clock_text(int64_t at, const absl::TimeZone& zone);
+// Formats Unix nanoseconds as RFC 3339 in the given zone.
+std::string format_in_zone(int64_t at, const absl::TimeZone& zone);
 
 }  // namespace drover::model

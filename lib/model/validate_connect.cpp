@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the services of a group may ask of Consul's mesh. The group has what add_connect_parts() adds.
+// Validates a group's `connect` blocks. Runs after add_connect_parts().
 #include <arpa/inet.h>
 
 #include <set>
@@ -38,7 +38,7 @@ class MeshCheck {
         if (!service.has_connect()) return std::move(found_);
         if (service.provider() == "nomad") found_.add("connect needs provider \"consul\"");
         if (int{connect.native()} + int{connect.has_sidecar_service()} + int{connect.has_gateway()} != 1)
-            found_.add("connect needs one of native, sidecar_service and gateway, and no second");
+            found_.add("connect needs one of native, sidecar_service and gateway, but not several");
         else if (connect.native())
             check_native(service);
         else if (connect.has_gateway())
@@ -66,13 +66,12 @@ class MeshCheck {
             return found_.add("native needs `task`, since the group has {} tasks", group_.tasks_size());
         for (const auto& task : group_.tasks())
             if (task.name() == service.task_name() && task.kind() != connect_kind(service))
-                found_.add("task \"{}\" is native for another service already; it can be so for one",
-                           task.name());
+                found_.add("task \"{}\" is already Connect-native for another service", task.name());
     }
 
     void check_label(const char* what, const std::string& label) {
         if (!labels_.contains(label))
-            found_.add("{} \"{}\" is no port of the group's network block", what, label);
+            found_.add("{} \"{}\" is not a port in the group's network block", what, label);
     }
 
     void check_sidecar(const Service& service) {
@@ -110,7 +109,7 @@ class MeshCheck {
             found_.add("transparent_proxy sets the name server: remove network.dns, or write no_dns = true");
         const auto check_user = [&](const char* what, const std::string& uid) {
             if (parse_uint(uid).value_or(UINT32_MAX) >= UINT32_MAX)
-                found_.add("transparent_proxy.{}: expected a user's number, found \"{}\"", what, uid);
+                found_.add("transparent_proxy.{}: expected a numeric UID, found \"{}\"", what, uid);
         };
         if (!proxy.uid().empty()) check_user("uid", proxy.uid());
         for (const auto& uid : proxy.exclude_uids()) check_user("exclude_uids", uid);
@@ -132,7 +131,7 @@ class MeshCheck {
     void check_gateway(const Service& service) {
         const auto& gateway = service.connect().gateway();
         if (int{gateway.has_ingress()} + int{gateway.has_terminating()} + int{gateway.has_mesh()} != 1)
-            found_.add("gateway needs one of ingress, terminating and mesh, and no second");
+            found_.add("gateway needs one of ingress, terminating and mesh, but not several");
         if (group_.networks().empty() || mode_ == "none")
             found_.add("gateway needs a network block with mode \"bridge\", \"host\" or \"cni/<name>\"");
         if (!one_of(gateway.proxy().envoy_dns_discovery_type(), {"", "STRICT_DNS", "LOGICAL_DNS"}))
@@ -144,11 +143,11 @@ class MeshCheck {
         for (const auto& listener : gateway.ingress().listeners()) check_listener(listener);
         if (gateway.has_terminating() && gateway.terminating().services().empty())
             found_.add("terminating has no service");
-        for (const auto& behind : gateway.terminating().services()) {
-            if (behind.name().empty()) found_.add("a service of terminating has no name");
-            if (behind.cert_file().empty() != behind.key_file().empty())
+        for (const auto& backend : gateway.terminating().services()) {
+            if (backend.name().empty()) found_.add("a service of terminating has no name");
+            if (backend.cert_file().empty() != backend.key_file().empty())
                 found_.add("service \"{}\" of terminating needs both cert_file and key_file, or none",
-                           behind.name());
+                           backend.name());
         }
     }
 
@@ -161,18 +160,18 @@ class MeshCheck {
         if (listener.services().empty()) found_.add("listener {} has no service", listener.port());
         if (!one_of(listener.protocol(), {"", "tcp"})) return;
         if (listener.services_size() > 1)
-            found_.add("listener {} speaks tcp, which leads to one service, not {}", listener.port(),
+            found_.add("listener {} uses tcp, which allows one service, not {}", listener.port(),
                        listener.services_size());
-        for (const auto& behind : listener.services())
-            if (behind.name() == "*" || !behind.hosts().empty())
-                found_.add("listener {} speaks tcp, which knows neither hosts nor \"*\"", listener.port());
+        for (const auto& backend : listener.services())
+            if (backend.name() == "*" || !backend.hosts().empty())
+                found_.add("listener {} uses tcp, which supports neither hosts nor \"*\"", listener.port());
     }
 
     const TaskGroup& group_;
     const std::string mode_;
     const std::set<std::string> labels_;
     std::set<std::string> kinds_;
-    std::map<std::string, std::string> bound_;  // upstreams by where they listen
+    std::map<std::string, std::string> bound_;  // bind address -> upstream name
     Findings found_;
 };
 

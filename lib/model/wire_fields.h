@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The fields of a serialized Protobuf message, for who wants a few of them without the cost of its object.
+// Reads single fields of a serialized protobuf message without parsing all of it.
 #pragma once
 #include <google/protobuf/io/coded_stream.h>
 
@@ -30,13 +30,13 @@ inline bool skip_wire_value(google::protobuf::io::CodedInputStream& in, uint32_t
 
 struct WireField {
     int number = 0;
-    bool is_integer = false, is_text = false;  // a field of another kind than expected is an unknown one
+    bool is_integer = false, is_text = false;  // wire type; treat a field of an unexpected type as unknown
     uint64_t integer = 0;
-    std::string_view text;   // or a message
-    std::string_view whole;  // with its tag
+    std::string_view text;   // a string or a serialized message
+    std::string_view whole;  // the encoded field, including its tag
 };
 
-// Calls fn(field) for each field of a serialized message. False: the bytes end in something else.
+// Calls fn(field) for each field of a serialized message. Returns false if the bytes are malformed.
 template <class Fn>
 bool each_wire_field(std::string_view bytes, const Fn& fn) {
     google::protobuf::io::CodedInputStream in(reinterpret_cast<const uint8_t*>(bytes.data()),
@@ -64,7 +64,7 @@ bool each_wire_field(std::string_view bytes, const Fn& fn) {
     return true;
 }
 
-// The text or the serialized message of a field that is not repeated; empty when it is not there.
+// Returns a singular string or message field, or "" if it is absent.
 inline std::string_view wire_text(std::string_view bytes, int number) {
     std::string_view text;
     each_wire_field(bytes, [&](const WireField& field) {
@@ -73,7 +73,7 @@ inline std::string_view wire_text(std::string_view bytes, int number) {
     return text;
 }
 
-// Adds such a field, as if it had been set before the message was serialized.
+// Appends a string or message field to a serialized message.
 inline void add_wire_text(std::string& bytes, int number, std::string_view text) {
     std::array<uint8_t, 16> head{};
     const auto tag = static_cast<uint32_t>(number) << 3 | static_cast<uint32_t>(WireType::Delimited);

@@ -10,7 +10,7 @@ namespace {
 
 using Json = nlohmann::json;
 
-constexpr size_t kComplaintMax = 1024, kVersionMax = 64, kKeyShownMax = 64, kPathMax = 4095;
+constexpr size_t kErrorBytesMax = 1024, kVersionMax = 64, kKeyShownMax = 64, kPathMax = 4095;
 
 Error not_as_expected(std::string_view found, std::string_view expected) {
     return make_error(Code::FailedPrecondition, "{}; expected {}", found, expected);
@@ -20,13 +20,13 @@ Result<Json> object_in(std::string_view output, std::string_view example) {
     if (trim(output).empty()) return not_as_expected("it printed nothing", example);
     auto json = Json::parse(output, nullptr, false);
     if (json.is_discarded())
-        return not_as_expected(fmt::format("it printed {} bytes that are no JSON", output.size()), example);
+        return not_as_expected(fmt::format("it printed {} bytes that are not JSON", output.size()), example);
     if (!json.is_object())
         return not_as_expected(fmt::format("it printed a JSON {}", json.type_name()), example);
     return Result<Json>(tl::in_place, std::move(json));
 }
 
-// Null when it is absent.
+// Looks up a key, ignoring case. Returns JSON null if it is absent.
 const Json& member(const Json& object, std::string_view name) {
     static const Json kAbsent;
     for (auto at = object.begin(); at != object.end(); ++at)
@@ -36,21 +36,21 @@ const Json& member(const Json& object, std::string_view name) {
 
 Error wrong_member(std::string_view name, const Json& found, std::string_view expected) {
     const auto what = found.is_null() ? std::string("missing") : fmt::format("a JSON {}", found.type_name());
-    return not_as_expected(fmt::format("{:?} of its answer is {}", name, what), expected);
+    return not_as_expected(fmt::format("{:?} in its output is {}", name, what), expected);
 }
 
-std::string complaint_in(const Json& object) {
-    const auto& said = member(object, "error");
-    if (said.is_null()) return "";
-    if (!said.is_string()) return fmt::format("(a JSON {}; expected a string)", said.type_name());
-    return valid_utf8(said.get_ref<const std::string&>().substr(0, kComplaintMax));
+std::string error_message_in(const Json& object) {
+    const auto& reported = member(object, "error");
+    if (reported.is_null()) return "";
+    if (!reported.is_string()) return fmt::format("(a JSON {}; expected a string)", reported.type_name());
+    return valid_utf8(reported.get_ref<const std::string&>().substr(0, kErrorBytesMax));
 }
 
-// An object in which the plugin does not complain.
-Result<Json> answer_in(std::string_view output, std::string_view example) {
+// Parses the output as an object, and fails if it has an "error" field.
+Result<Json> successful_output(std::string_view output, std::string_view example) {
     auto json = object_in(output, example);
-    if (const auto said = json ? complaint_in(*json) : ""; !said.empty())
-        return make_error(Code::FailedPrecondition, "it says: {}", said);
+    if (const auto reported = json ? error_message_in(*json) : ""; !reported.empty())
+        return make_error(Code::FailedPrecondition, "it says: {}", reported);
     return json;
 }
 
@@ -69,21 +69,21 @@ bool is_version(std::string_view text) {
 Result<std::string> read_version(std::string_view output, std::string_view type) {
     const auto example = type.empty() ? std::string(R"({"version": "1.0.0"})")
                                       : fmt::format(R"({{"type": "{}", "version": "1.0.0"}})", type);
-    DROVER_TRY(const auto json, answer_in(output, example));
-    const auto& said = member(json, "type");
-    if (!type.empty() && !said.is_string()) return wrong_member("type", said, example);
-    if (!type.empty() && said.get_ref<const std::string&>() != type)
-        return not_as_expected("it is of another \"type\"", example);
+    DROVER_TRY(const auto json, successful_output(output, example));
+    const auto& reported = member(json, "type");
+    if (!type.empty() && !reported.is_string()) return wrong_member("type", reported, example);
+    if (!type.empty() && reported.get_ref<const std::string&>() != type)
+        return not_as_expected("it reports the wrong \"type\"", example);
     const auto& version = member(json, "version");
     if (!version.is_string()) return wrong_member("version", version, example);
     if (!is_version(version.get_ref<const std::string&>()))
-        return not_as_expected("\"version\" of its answer is no version number", example);
+        return not_as_expected("\"version\" in its output is not a version number", example);
     return version.get<std::string>();
 }
 
 Result<StringMap> read_secret(std::string_view output) {
     constexpr std::string_view kExample = R"({"result": {"KEY": "VALUE"}})";
-    DROVER_TRY(const auto json, answer_in(output, kExample));
+    DROVER_TRY(const auto json, successful_output(output, kExample));
     const auto& result = member(json, "result");
     if (!result.is_object()) return wrong_member("result", result, kExample);
     StringMap out;
@@ -95,24 +95,24 @@ Result<StringMap> read_secret(std::string_view output) {
     return out;
 }
 
-Result<CreatedVolume> read_made_volume(std::string_view output) {
+Result<CreatedVolume> read_created_volume(std::string_view output) {
     constexpr std::string_view kExample = R"({"path": "/where/it/is", "bytes": 0})";
-    DROVER_TRY(const auto json, answer_in(output, kExample));
+    DROVER_TRY(const auto json, successful_output(output, kExample));
     const auto &path = member(json, "path"), &bytes = member(json, "bytes");
     if (!path.is_string()) return wrong_member("path", path, kExample);
     CreatedVolume out{.path = path.get<std::string>()};
     if (!out.path.starts_with('/') || out.path.size() > kPathMax || out.path.find('\0') != std::string::npos)
-        return not_as_expected("\"path\" of its answer is no absolute path", kExample);
+        return not_as_expected("\"path\" in its output is not an absolute path", kExample);
     if (bytes.is_null()) return out;
     if (!bytes.is_number_unsigned() || bytes.get<uint64_t>() > INT64_MAX)
-        return wrong_member("bytes", bytes, "a whole number from 0 on");
+        return wrong_member("bytes", bytes, "a non-negative integer");
     out.bytes = bytes.get<int64_t>();
     return out;
 }
 
-std::string read_complaint(std::string_view output) {
+std::string read_error_message(std::string_view output) {
     const auto json = object_in(output, "");
-    return json ? complaint_in(*json) : "";
+    return json ? error_message_in(*json) : "";
 }
 
 }  // namespace drover::oneshot

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What plugins print, read and checked. Keys match without regard to case, as Go's decoder has it; unknown
-// ones are ignored. Of the output an error repeats nothing but the plugin's own "error".
+// Parses and validates plugins' JSON output. As in Go, keys are case-insensitive and unknown keys are
+// ignored. Output may hold secrets, so errors quote no value except the plugin's "error" field.
 #pragma once
 #include <cstdint>
 #include <map>
@@ -18,11 +18,11 @@ struct CreatedVolume {
     int64_t bytes = 0;
 };
 
-// `type`: what the answer must give as its own; empty: it need not say any.
+// Requires the output's "type" to equal `type`, unless that is empty.
 Result<std::string> read_version(std::string_view output, std::string_view type);
 Result<StringMap> read_secret(std::string_view output);
-Result<CreatedVolume> read_made_volume(std::string_view output);
-// The "error" of an answer, cut to a length that fits into an event; empty when there is none.
-std::string read_complaint(std::string_view output);
+Result<CreatedVolume> read_created_volume(std::string_view output);
+// Returns the "error" field, truncated to fit a task event, or "" if there is none.
+std::string read_error_message(std::string_view output);
 
 }  // namespace drover::oneshot

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Fuzz target: what plugins print. One input is each kind of answer.
+// Fuzzes all parsers of plugin output with the same input.
 #include "oneshot/output.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
@@ -7,7 +7,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     const std::string_view text(reinterpret_cast<const char*>(data), size);
     static_cast<void>(read_version(text, "secrets"));
     static_cast<void>(read_secret(text));
-    static_cast<void>(read_made_volume(text));
-    static_cast<void>(read_complaint(text));
+    static_cast<void>(read_created_volume(text));
+    static_cast<void>(read_error_message(text));
     return 0;
 }

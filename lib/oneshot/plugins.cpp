@@ -15,7 +15,7 @@ namespace drover::oneshot {
 namespace {
 
 constexpr int64_t kFingerprintNs = 5 * kSecond, kGraceNs = 2 * kSecond;
-constexpr size_t kAskedAtOnce = 4, kStderrShownMax = 512;
+constexpr size_t kParallelFingerprints = 4, kStderrShownMax = 512;
 
 bool is_program(const std::string& path) {
     struct stat found {};
@@ -29,8 +29,8 @@ std::string title(Kind kind, const Call& call, std::string_view operation) {
 
 Error failure_of(const CommandOutput& done, bool holds_secrets) {
     const auto ended = fmt::format("it ended with exit code {}", done.exit_code);
-    if (const auto said = read_complaint(done.output); !said.empty())
-        return make_error(Code::FailedPrecondition, "{} and says: {}", ended, said);
+    if (const auto reported = read_error_message(done.output); !reported.empty())
+        return make_error(Code::FailedPrecondition, "{} and says: {}", ended, reported);
     const auto last = trim(done.error_output);
     if (last.empty()) return Error(Code::FailedPrecondition, ended);
     if (holds_secrets)
@@ -41,7 +41,7 @@ Error failure_of(const CommandOutput& done, bool holds_secrets) {
                       last.substr(last.size() - std::min(last.size(), kStderrShownMax)));
 }
 
-// What it has printed, when it has ended well. The first argument is the operation.
+// Runs the plugin, and returns its stdout if it exits with 0. argv[0] is the operation.
 Result<std::string> run_plugin(Kind kind, const Call& call, std::vector<std::string> argv) {
     const auto file = join_path(call.folder, call.plugin);
     if (call.plugin.find_first_of(std::string_view("/\0", 2)) != std::string::npos || !is_program(file))
@@ -64,15 +64,15 @@ Result<std::string> run_plugin(Kind kind, const Call& call, std::vector<std::str
 }
 
 template <class Read>
-auto ask_plugin(Kind kind, const Call& call, const std::vector<std::string>& argv, Read read) {
-    const auto answer = [&]() -> decltype(read("")) {
+auto call_plugin(Kind kind, const Call& call, const std::vector<std::string>& argv, Read read) {
+    const auto run = [&]() -> decltype(read("")) {
         DROVER_TRY(const auto output, run_plugin(kind, call, argv));
         if (output.size() >= kCommandOutputMax)
             return make_error(Code::ResourceExhausted, "it printed {} bytes or more; expected fewer",
                               kCommandOutputMax);
         return read(output);
     };
-    return answer().context(title(kind, call, argv[0]));
+    return run().context(title(kind, call, argv[0]));
 }
 
 }  // namespace
@@ -84,28 +84,28 @@ std::map<std::string, Result<std::string>> versions(Kind kind, const std::string
     });
     std::map<std::string, Result<std::string>> out;
     for (const auto& name : names) out.emplace(name, std::string());
-    // Several at once: the agent's start waits.
+    // Run them in parallel, because agent startup waits for this.
     std::atomic<size_t> next = 0;
-    const auto ask = [&] {
+    const auto worker = [&] {
         for (size_t i = next++; i < names.size(); i = next++)
             out.at(names[i]) =
-                ask_plugin(kind, {.folder = folder, .plugin = names[i], .timeout_ns = kFingerprintNs},
-                           {"fingerprint"}, [&](std::string_view output) {
-                               return read_version(output, kind == Kind::Secrets ? "secrets" : "");
-                           });
+                call_plugin(kind, {.folder = folder, .plugin = names[i], .timeout_ns = kFingerprintNs},
+                            {"fingerprint"}, [&](std::string_view output) {
+                                return read_version(output, kind == Kind::Secrets ? "secrets" : "");
+                            });
     };
     std::vector<std::thread> threads;
-    while (threads.size() < std::min(kAskedAtOnce, names.size())) threads.emplace_back(ask);
+    while (threads.size() < std::min(kParallelFingerprints, names.size())) threads.emplace_back(worker);
     for (auto& thread : threads) thread.join();
     return out;
 }
 
 Result<StringMap> fetch_secret(const Call& call, const std::string& path) {
-    return ask_plugin(Kind::Secrets, call, {"fetch", path}, read_secret);
+    return call_plugin(Kind::Secrets, call, {"fetch", path}, read_secret);
 }
 
 Result<CreatedVolume> create_volume(const Call& call) {
-    return ask_plugin(Kind::HostVolume, call, {"create"}, read_made_volume);
+    return call_plugin(Kind::HostVolume, call, {"create"}, read_created_volume);
 }
 
 Status delete_volume(const Call& call) {

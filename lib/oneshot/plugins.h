@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds and runs the plugins for secrets and host volumes, with the arguments and variables that Nomad gives
-// them and no others. Everything here blocks, on any thread. Errors name the plugin and what it was asked.
+// Finds and runs secret and host volume plugins, with the same arguments and environment as Nomad. All calls
+// block and are thread-safe. Errors name the plugin and the operation.
 #pragma once
 #include <functional>
 
@@ -13,26 +13,27 @@ enum class Kind { Secrets, HostVolume };
 
 constexpr int64_t kDefaultTimeoutNs = 60 * kSecond;
 
-// Below the data directory, unless the agent's configuration names others.
+// Default plugin directories, relative to the data directory.
 constexpr const char* kCommonPluginDir = "/common_plugins";
 constexpr const char* kHostVolumePluginDir = "/host_volume_plugins";
-constexpr const char* kSecretsFolder = "/secrets";  // below that of common plugins
+constexpr const char* kSecretsFolder = "/secrets";  // inside the common plugin directory
 
-// What each executable in the folder says to `fingerprint`, by its name. A missing folder has none.
+// Runs `fingerprint` on each executable in the directory, and returns the versions by name. A missing
+// directory yields none.
 std::map<std::string, Result<std::string>> versions(Kind kind, const std::string& folder);
 
 struct Call {
     std::string folder, plugin;
     StringMap environment = {};
-    std::function<bool()> given_up = {};  // true: the plugin is ended
-    int lock_fd = -1;                     // the plugin holds it as long as it runs
+    std::function<bool()> given_up = {};  // polled; returning true terminates the plugin
+    int lock_fd = -1;                     // inherited, so the lock is held while the plugin runs
     int64_t timeout_ns = kDefaultTimeoutNs;
 };
 
-// The plugin does not outlive the calling thread. Nothing of its output but its "error" gets into an error.
+// The plugin is killed if the calling thread exits. Errors include only the "error" field of its output.
 Result<StringMap> fetch_secret(const Call& call, const std::string& path);
 
-// These plugins go on when the caller is killed: half a file system is of no use to anybody.
+// Volume plugins keep running if the caller is killed, so that they leave no half-created file system.
 Result<CreatedVolume> create_volume(const Call& call);
 Status delete_volume(const Call& call);
 

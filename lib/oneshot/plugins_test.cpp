@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: plugins get what Nomad gives them, and whatever they do wrong is said clearly and without their
-// secrets. Method: shell scripts in a folder of the test's own.
+// Tests, with shell scripts, the arguments and environment that plugins get, and that errors are clear and
+// leak no secrets.
 #include "oneshot/plugins.h"
 
 #include <gtest/gtest.h>
@@ -27,7 +27,7 @@ class OneShot : public testing::Test {
     std::string folder_ = testing::TempDir() + "oneshot-XXXXXX";
 };
 
-TEST_F(OneShot, EachExecutableIsAskedForItsVersion) {
+TEST_F(OneShot, FingerprintsEachExecutable) {
     plugin(
         R"([ "$1 $CPI_OPERATION" = "fingerprint fingerprint" ] && echo '{"type":"secrets","version":"1.2.3"}')",
         "good");
@@ -38,7 +38,7 @@ TEST_F(OneShot, EachExecutableIsAskedForItsVersion) {
     EXPECT_EQ(found.size(), 3u);
     EXPECT_EQ(found.at("good").value_or(""), "1.2.3");
     EXPECT_EQ(error_of(found.at("untyped")),
-              R"(secrets plugin "untyped", fingerprint: "type" of its answer is missing; )"
+              R"(secrets plugin "untyped", fingerprint: "type" in its output is missing; )"
               R"(expected {"type": "secrets", "version": "1.0.0"})");
     EXPECT_FALSE(found.at("vague"));
     EXPECT_EQ(versions(Kind::HostVolume, folder_).at("untyped").value_or(""), "v2");
@@ -53,14 +53,14 @@ TEST_F(OneShot, ASecretIsFetchedByItsPath) {
     EXPECT_NE(error_of(fetch_secret(call, "x")).find("no executable file"), std::string::npos);
 }
 
-TEST_F(OneShot, WhatIsWrongWithASecretIsSaidWithoutIt) {
+TEST_F(OneShot, ErrorsDoNotLeakSecrets) {
     const std::pair<const char*, const char*> cases[] = {
         {"true", "it printed nothing; expected {\"result\""},
-        {"echo hunter2", "it printed 8 bytes that are no JSON"},
+        {"echo hunter2", "it printed 8 bytes that are not JSON"},
         {R"(echo '["hunter2"]')", "it printed a JSON array"},
-        {R"(echo '{"password":"hunter2"}')", R"("result" of its answer is missing)"},
+        {R"(echo '{"password":"hunter2"}')", R"("result" in its output is missing)"},
         {R"(echo '{"result":{"a":["hunter2"]}}')",
-         R"("result.a" of its answer is a JSON array; expected a string)"},
+         R"("result.a" in its output is a JSON array; expected a string)"},
         {R"(echo '{"result":{"a":"hunter2"},"error":"sealed"}')", "it says: sealed"},
         {R"(echo '{"error":"sealed"}'; exit 2)", "it ended with exit code 2 and says: sealed"},
         {"echo hunter2; echo hunter2 >&2; exit 3", "it ended with exit code 3; its stderr may hold secrets"},
@@ -72,7 +72,7 @@ TEST_F(OneShot, WhatIsWrongWithASecretIsSaidWithoutIt) {
     }
 }
 
-TEST_F(OneShot, APluginThatHangsIsEnded) {
+TEST_F(OneShot, TerminatesHungPlugin) {
     auto call = plugin("exec sleep 600");
     call.timeout_ns = 50 * kMillisecond;
     EXPECT_NE(error_of(fetch_secret(call, "x")).find("no end after 50ms"), std::string::npos);
@@ -88,10 +88,10 @@ TEST_F(OneShot, AVolumeHasAPathAndASize) {
     ASSERT_TRUE(made) << error_of(made);
     EXPECT_EQ(made->path, "/create/create");
     EXPECT_EQ(made->bytes, 5);
-    EXPECT_TRUE(read_made_volume(R"({"path":"/x"})"));
+    EXPECT_TRUE(read_created_volume(R"({"path":"/x"})"));
     for (const char* wrong :
          {"{}", R"({"path":"x"})", R"({"path":"/x","bytes":-1})", R"({"path":"/x","bytes":"1"})"})
-        EXPECT_FALSE(read_made_volume(wrong)) << wrong;
+        EXPECT_FALSE(read_created_volume(wrong)) << wrong;
     EXPECT_TRUE(delete_volume(plugin("echo anything")));
     EXPECT_EQ(error_of(delete_volume(plugin("echo busy >&2; exit 1"))),
               R"(host volume plugin "p", delete: it ended with exit code 1; its stderr ends in "busy")");

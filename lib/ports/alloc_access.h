@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What may be asked of an allocation over an ExecSession beside a program: a connection to a port, and a
-// file.
+// Requests that use an ExecSession for something other than a command: port forwarding and file upload.
 #pragma once
 #include <cstdint>
 #include <string>
@@ -10,15 +9,15 @@ namespace drover::ports {
 struct PortRequest {
     std::string alloc_id;
     std::string port;         // a label or a number
-    bool check_only = false;  // whether it could be asked for; nothing is connected
+    bool check_only = false;  // only validate the request, without connecting
 };
 
 struct UploadRequest {
     std::string alloc_id;
-    std::string path;        // in the allocation's directory
-    uint64_t size = 0;       // exactly so many bytes will come
+    std::string path;        // relative to the allocation directory
+    uint64_t size = 0;       // exact number of bytes that follow
     uint32_t mode = 0644;    // permission bits
-    bool directory = false;  // one is made, and nothing comes
+    bool directory = false;  // create a directory; no data follows
 };
 
 }  // namespace drover::ports

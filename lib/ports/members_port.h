@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// MembersPort: what an operator asks of the server in this process about its fellow servers
-// (/v1/agent/join, force-leave, keyring). server-lite answers, the API asks. Thread-safe; calls wait for
-// the other servers.
+// Gossip membership operations (/v1/agent/join, force-leave, keyring), which the HTTP API calls on the server
+// in the same process. Thread-safe; calls block until the other servers respond.
 #pragma once
 #include <map>
 #include <string>
@@ -12,18 +11,19 @@
 namespace drover::ports {
 
 struct GossipKeys {
-    std::map<std::string, int> keys;  // base64 -> how many servers have it
+    std::map<std::string, int> keys;  // base64 key -> number of servers that have it
     int servers = 0;
 };
 
 class MembersPort {
  public:
     virtual ~MembersPort() = default;
-    // How many of the addresses have let it in; an error when none has.
+    // Returns how many addresses were joined. Fails if none was.
     virtual Result<int> join(const std::vector<std::string>& addresses) = 0;
-    // `name`: <node>.<region>. With `prune` the server is forgotten, not only one that has left.
+    // `name` is <node>.<region>. With `prune`, the server is removed from the member list instead of marked
+    // as left.
     virtual Status force_leave(const std::string& name, bool prune) = 0;
-    // `action`: list, install, use or remove, on all servers. An error names those that could not do it.
+    // Runs `action` (list, install, use or remove) on all servers. An error names those that failed.
     virtual Result<GossipKeys> keyring(const std::string& action, const std::string& key) = 0;
 };
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// How server, client and API put figures into a MetricsResponse, which has only gauges and counters:
-//   a summary `x`     gauges `x` with a label `quantile`, and the counters `x.sum` and `x.count`
-//   a histogram `x`   counters `x.bucket` with a label `le`, `x.sum` and `x.count`
+// Helpers to fill a MetricsResponse, which has only gauges and counters.
+// A summary `x` is the gauges `x` with a `quantile` label, plus the counters `x.sum` and `x.count`.
+// A histogram `x` is the counters `x.bucket` with an `le` label, `x.sum` and `x.count`.
 #pragma once
 #include <map>
 #include <string>
@@ -13,8 +13,8 @@ namespace drover::ports {
 
 using MetricLabels = std::map<std::string, std::string>;
 
-// No figure, and never shown: a counter of this name says that the caller may read the jobs of its
-// `namespace`, for what the client adds about them.
+// An internal marker, never exported. It states that the caller may read jobs in the namespace of its label,
+// so that client metrics can be filtered.
 inline constexpr std::string_view kReadableNamespace = "readable_namespace";
 
 inline void fill_metric(cluster::MetricsResponse::Gauge& metric, std::string_view name,

@@ -18,7 +18,7 @@ Result<TaskSockets::Registration> TaskSockets::add(UniqueFd listening, std::stri
     const std::lock_guard lock(mutex_);
     const auto number = ++last_;
     epoll_event event{.events = EPOLLIN, .data = {.u64 = number}};
-    if (::epoll_ctl(all_.get(), EPOLL_CTL_ADD, listening.get(), &event) != 0)
+    if (::epoll_ctl(epoll_.get(), EPOLL_CTL_ADD, listening.get(), &event) != 0)
         return Error::from_errno("watch the socket");
     sockets_[number] = {std::move(listening), std::move(task)};
     return Registration(this, [self = shared_from_this(), number](const void*) { self->remove(number); });
@@ -27,20 +27,21 @@ Result<TaskSockets::Registration> TaskSockets::add(UniqueFd listening, std::stri
 void TaskSockets::remove(uint64_t number) {
     const std::lock_guard lock(mutex_);
     const auto found = sockets_.find(number);
-    // Closing would not end it while a process that is being started has a copy.
-    ::epoll_ctl(all_.get(), EPOLL_CTL_DEL, found->second.fd.get(), nullptr);
+    // close() alone would not deregister the socket while a forked child still has a copy.
+    ::epoll_ctl(epoll_.get(), EPOLL_CTL_DEL, found->second.fd.get(), nullptr);
     sockets_.erase(found);
 }
 
 Result<std::optional<TaskSockets::Accepted>> TaskSockets::accept() {
     const std::lock_guard lock(mutex_);
     epoll_event event{};
-    if (::epoll_wait(all_.get(), &event, 1, 0) != 1) return std::optional<Accepted>();
+    if (::epoll_wait(epoll_.get(), &event, 1, 0) != 1) return std::optional<Accepted>();
     const uint64_t number = event.data.u64;  // a copy: the event is packed
     const auto& [fd, task] = sockets_.at(number);
     UniqueFd connection(::accept4(fd.get(), nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
     if (connection) return std::optional(Accepted{std::move(connection), task});
-    if (errno == EAGAIN || errno == ECONNABORTED) return std::optional<Accepted>();  // it is gone again
+    // the client has disconnected
+    if (errno == EAGAIN || errno == ECONNABORTED) return std::optional<Accepted>();
     return Error::from_errno("accept");
 }
 

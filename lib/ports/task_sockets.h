@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// TaskSockets: where tasks ask the API, each at a socket of its own. The client makes them
-// (agent/task/hooks/api_socket_hook.cpp), the HTTP server answers. All are behind one descriptor, so a socket
-// that nobody uses costs no thread, and no look. Thread-safe.
+// The per-task Unix sockets of the Task API. The client creates them, and the HTTP server accepts on them.
+// All share one epoll descriptor, so an idle socket needs no thread or polling. Thread-safe.
 #pragma once
 #include <cstdint>
 #include <memory>
@@ -19,27 +18,27 @@ class TaskSockets : public std::enable_shared_from_this<TaskSockets> {
  public:
     static Result<std::shared_ptr<TaskSockets>> create();
 
-    // `task` is what the server knows its callers by. The socket is closed with the last copy of what is
-    // returned.
+    // `task` identifies the caller to the HTTP server. The socket closes when the last copy of the
+    // Registration is destroyed.
     using Registration = std::shared_ptr<const void>;
     Result<Registration> add(UniqueFd listening, std::string task);
 
-    int descriptor() const { return all_.get(); }  // readable when somebody waits at one of them
+    int descriptor() const { return epoll_.get(); }  // readable when a connection is pending
     struct Accepted {
         UniqueFd connection;
         std::string task;
     };
-    Result<std::optional<Accepted>> accept();  // nullopt: nobody waits
+    Result<std::optional<Accepted>> accept();  // nullopt if none is pending
 
  private:
     struct Socket {
         UniqueFd fd;
         std::string task;
     };
-    explicit TaskSockets(UniqueFd all) : all_(std::move(all)) {}
+    explicit TaskSockets(UniqueFd all) : epoll_(std::move(all)) {}
     void remove(uint64_t number);
 
-    const UniqueFd all_;
+    const UniqueFd epoll_;
     std::mutex mutex_;
     std::unordered_map<uint64_t, Socket> sockets_;
     uint64_t last_ = 0;

@@ -19,19 +19,20 @@
 #include "tls/identity.h"
 #include "tls/protocol.h"
 
-const char* grpc_get_ssl_cipher_suites();  // gRPC's own, in none of its headers
+const char* grpc_get_ssl_cipher_suites();  // defined by gRPC, but not in its public headers
 
 namespace drover::ports {
 namespace {
 
 using Names = std::vector<std::string>;
 
-constexpr const char* kName = "drover-name";        // of the certificate, one property each
-constexpr const char* kRefused = "drover-refused";  // why it is none
+constexpr const char* kName = "drover-name";        // auth context property: one per certificate name
+constexpr const char* kRefused = "drover-refused";  // auth context property: the verification error
 constexpr size_t kWarnedMax = 1000;
 constexpr int kHandshakeMs = 2000;
-// As gRPC says that Verifier has refused a server.
-constexpr std::string_view kVerifierSaid = "Custom verification check failed with error: UNAUTHENTICATED: ";
+// gRPC's prefix for an error from Verifier.
+constexpr std::string_view kVerifierErrorPrefix =
+    "Custom verification check failed with error: UNAUTHENTICATED: ";
 
 bool has(const Names& names, const std::string& name) {
     return std::find(names.begin(), names.end(), name) != names.end();
@@ -48,8 +49,8 @@ std::string shown(Names names) {
     return names.empty() ? "nobody" : join(names, ", ");
 }
 
-// Judges servers that are called. gRPC itself would only say that a handshake has failed; that the server has
-// the certificate's key, it has made sure of.
+// Verifies server certificates, because gRPC's own check only reports a failed handshake. gRPC has already
+// checked that the server holds the key.
 class Verifier final : public grpc::experimental::ExternalCertificateVerifier {
  public:
     Verifier(std::shared_ptr<const tls::Identity> identity, std::string name)
@@ -72,12 +73,12 @@ class Verifier final : public grpc::experimental::ExternalCertificateVerifier {
 
  private:
     const std::shared_ptr<const tls::Identity> identity_;
-    const std::string name_;  // empty: any will do
+    const std::string name_;  // empty accepts any name
 };
 
-// gRPC's C++ has no credentials whose certificate can be replaced; its C has. Callers show theirs in the
-// handshake, which proves that they have the key. Whether it is good for anything is found out before the
-// first call of a connection, and kept with it, so that whoever is refused can be told why.
+// Server credentials with a reloadable certificate, which only gRPC's C API offers. The handshake only proves
+// that the client holds its key. Its certificate is verified before the connection's first RPC and the result
+// is cached, so that a rejected client can be given the reason.
 class Credentials final : public grpc::ServerCredentials {
  public:
     explicit Credentials(std::shared_ptr<const tls::Identity> identity)
@@ -86,7 +87,7 @@ class Credentials final : public grpc::ServerCredentials {
               grpc_ssl_server_credentials_create_options_using_config_fetcher(
                   GRPC_SSL_REQUEST_AND_REQUIRE_CLIENT_CERTIFICATE_BUT_DONT_VERIFY, fetch, state_))) {
         grpc_server_credentials_set_auth_metadata_processor(
-            credentials_, {judge, [](void* state) { delete static_cast<State*>(state); }, state_});
+            credentials_, {authenticate, [](void* state) { delete static_cast<State*>(state); }, state_});
     }
     ~Credentials() override { grpc_server_credentials_release(credentials_); }
 
@@ -102,7 +103,7 @@ class Credentials final : public grpc::ServerCredentials {
         return grpc_server_add_http2_port(server, address.c_str(), credentials_);
     }
 
-    // For each connection.
+    // Called for each new connection.
     static grpc_ssl_certificate_config_reload_status fetch(void* pointer,
                                                            grpc_ssl_server_certificate_config** config) {
         auto& state = *static_cast<State*>(pointer);
@@ -120,9 +121,9 @@ class Credentials final : public grpc::ServerCredentials {
         return grpc_auth_property_iterator_next(&found) != nullptr;
     }
 
-    // For each call.
-    static void judge(void* pointer, grpc_auth_context* context, const grpc_metadata*, size_t,
-                      grpc_process_auth_metadata_done_cb done, void* data) {
+    // Called for each RPC.
+    static void authenticate(void* pointer, grpc_auth_context* context, const grpc_metadata*, size_t,
+                             grpc_process_auth_metadata_done_cb done, void* data) {
         if (!known(context, kName) && !known(context, kRefused)) {
             std::string chain;
             for (const char* property :
@@ -141,13 +142,13 @@ class Credentials final : public grpc::ServerCredentials {
         done(data, nullptr, 0, nullptr, 0, GRPC_STATUS_OK, nullptr);
     }
 
-    State* const state_;  // the credentials', which outlive this where a server has them
+    State* const state_;  // owned by credentials_, which a server may keep alive after this object
     grpc_server_credentials* const credentials_;
 };
 
-// gRPC has one list of ciphers for the whole process, which it reads from the environment once; what is
-// started later must not find it there. It speaks TLS 1.2 and 1.3, and cannot be told to refuse the first:
-// the only cipher which that is left with needs a secret that nobody has.
+// gRPC reads one process-wide cipher list from the environment, once. The variable is unset again so that
+// child processes do not inherit it. gRPC cannot disable TLS 1.2, so to require 1.3 we allow only a PSK
+// cipher for which no key exists.
 void choose_ciphers(const tls::Protocol& protocol) {
     constexpr const char* kVariable = "GRPC_SSL_CIPHER_SUITES";
     const bool newest_only = protocol.min_version > TLS1_2_VERSION;
@@ -157,7 +158,7 @@ void choose_ciphers(const tls::Protocol& protocol) {
     ::unsetenv(kVariable);
 }
 
-// "ipv4:10.0.0.1:53124", "ipv6:%5B::1%5D:53124": without the port, which says nothing.
+// Extracts the host from a gRPC peer string such as "ipv4:10.0.0.1:53124" or "ipv6:%5B::1%5D:53124".
 std::string host_of(const std::string& peer) {
     const auto begin = peer.find(':') + 1;
     return replace_all(replace_all(peer.substr(begin, peer.rfind(':') - begin), "%5B", ""), "%5D", "");
@@ -169,7 +170,7 @@ Result<std::shared_ptr<ClusterTls>> ClusterTls::create(const agentconfig::AgentC
     auto made = std::make_shared<ClusterTls>();
     const auto& tls = config.tls();
     made->region_ = config.region();
-    made->speaks_ = tls.rpc();
+    made->enabled_ = tls.rpc();
     made->upgrade_ = tls.rpc_upgrade_mode();
     made->checks_names_ = tls.verify_server_hostname();
     if (!tls.rpc() && !tls.rpc_upgrade_mode() && !tls.http()) return made;
@@ -185,13 +186,13 @@ Status ClusterTls::reload(const agentconfig::Tls& config) {
     if (!identity_) return {};
     DROVER_CHECK(identity_->reload({config.ca_file(), config.cert_file(), config.key_file()}).context("tls"));
     const std::lock_guard lock(mutex_);
-    ++edition_;
+    ++generation_;
     return {};
 }
 
-uint64_t ClusterTls::edition() const {
+uint64_t ClusterTls::generation() const {
     const std::lock_guard lock(mutex_);
-    return edition_;
+    return generation_;
 }
 
 Names ClusterTls::agent_names(const std::string& region) const {
@@ -202,7 +203,7 @@ Names ClusterTls::agent_names(const std::string& region) const {
 
 std::shared_ptr<grpc::Channel> ClusterTls::connect(const std::string& address, const std::string& region,
                                                    const grpc::ChannelArguments& arguments) const {
-    if (!speaks_) return grpc::CreateCustomChannel(address, grpc::InsecureChannelCredentials(), arguments);
+    if (!enabled_) return grpc::CreateCustomChannel(address, grpc::InsecureChannelCredentials(), arguments);
     using namespace grpc::experimental;
     const auto name = role("server", region);
     const auto pems = identity_->pems();
@@ -211,13 +212,13 @@ std::shared_ptr<grpc::Channel> ClusterTls::connect(const std::string& address, c
         pems->ca, std::vector<IdentityKeyCertPair>{{pems->key, pems->certificate}}));
     options.watch_root_certs();
     options.watch_identity_key_cert_pairs();
-    options.set_verify_server_certs(false);  // Verifier does
+    options.set_verify_server_certs(false);  // Verifier does this instead
     options.set_check_call_host(false);
     options.set_certificate_verifier(
         ExternalCertificateVerifier::Create<Verifier>(identity_, checks_names_ ? name : ""));
     auto named = arguments;
     named.SetSslTargetNameOverride(name);
-    // That long an attempt may take at least: a handshake goes to and fro more often than plaintext does.
+    // gRPC also uses this as the minimum connect timeout. A TLS handshake needs extra round trips.
     named.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, kHandshakeMs);
     return grpc::CreateCustomChannel(address, TlsCredentials(options), named);
 }
@@ -225,43 +226,43 @@ std::shared_ptr<grpc::Channel> ClusterTls::connect(const std::string& address, c
 std::optional<std::string> ClusterTls::refusal(const grpc::Status& status) {
     const auto text = status.error_message();
     if (status.error_code() == grpc::StatusCode::UNAUTHENTICATED) return "it refuses this agent: " + text;
-    if (const auto at = text.find(kVerifierSaid); at != text.npos)
-        return text.substr(at + kVerifierSaid.size());
+    if (const auto at = text.find(kVerifierErrorPrefix); at != text.npos)
+        return text.substr(at + kVerifierErrorPrefix.size());
     if (text.find("Tls handshake failed") != text.npos)
-        return fmt::format("no TLS with it (is tls.rpc true there too?): {}", text);
+        return fmt::format("TLS handshake failed (is tls.rpc true there too?): {}", text);
     return {};
 }
 
 std::shared_ptr<grpc::ServerCredentials> ClusterTls::credentials() const {
-    if (!speaks_ && !upgrade_) return nullptr;
+    if (!enabled_ && !upgrade_) return nullptr;
     return std::make_shared<Credentials>(identity_);
 }
 
-grpc::Status ClusterTls::admit(const grpc::ServerContextBase& call, AllowedPeers whom) const {
-    const auto judged = judge(call, whom);
-    if (judged) return grpc::Status::OK;
-    warn("server.rpc", "a caller is refused", host_of(call.peer()), judged.error().message());
-    return {grpc::StatusCode::UNAUTHENTICATED, judged.error().message()};
+grpc::Status ClusterTls::admit(const grpc::ServerContextBase& call, AllowedPeers allowed) const {
+    const auto authenticated = authenticate(call, allowed);
+    if (authenticated) return grpc::Status::OK;
+    warn("server.rpc", "rejected an RPC peer", host_of(call.peer()), authenticated.error().message());
+    return {grpc::StatusCode::UNAUTHENTICATED, authenticated.error().message()};
 }
 
-Status ClusterTls::judge(const grpc::ServerContextBase& call, AllowedPeers whom) const {
+Status ClusterTls::authenticate(const grpc::ServerContextBase& call, AllowedPeers allowed) const {
     const auto context = call.auth_context();
     const auto refuse = [](std::string why) { return Error(Code::Unauthenticated, std::move(why)); };
     for (const auto& why : context->FindPropertyValues(kRefused)) return refuse({why.data(), why.size()});
     Names names;
     for (const auto& name : context->FindPropertyValues(kName)) names.emplace_back(name.data(), name.size());
     if (names.empty() && accepts_plaintext()) return {};
-    if (names.empty()) return refuse("the call came without TLS, and this server takes no others (tls.rpc)");
+    if (names.empty()) return refuse("the call came without TLS, which this server requires (tls.rpc)");
     const auto server = role("server", region_), client = role("client", region_);
     if (!checks_names_ || has(names, server)) return {};
-    if (whom == AllowedPeers::Servers)
+    if (allowed == AllowedPeers::Servers)
         return refuse(fmt::format("the certificate is for {}; expected {}", shown(names), server));
-    // Servers of other regions pass on what they are asked.
+    // Servers of other regions forward requests here.
     const bool elsewhere = std::any_of(names.begin(), names.end(), [](const std::string& name) {
         return starts_with(name, "server.") && ends_with(name, ".nomad");
     });
     if (elsewhere) return {};
-    if (whom == AllowedPeers::Federation)
+    if (allowed == AllowedPeers::Federation)
         return refuse(fmt::format("the certificate is for {}; expected that of a server", shown(names)));
     if (has(names, client)) return {};
     return refuse(fmt::format("the certificate is for {}; expected {} or {}", shown(names), client, server));

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// ClusterTls: how agents and servers prove to one another who they are, on the port of the cluster RPC. Each
-// side shows a certificate of the cluster's authority, with its role and region as a name, as Nomad's have
-// it: server.REGION.nomad, client.REGION.nomad. One object for all connections of an agent, in and out;
-// without `tls { rpc = true }` it lets everything pass in plaintext. Thread-safe.
+// Mutual TLS for cluster RPC. Each side presents a certificate from the cluster's CA, named after its role
+// and region as in Nomad: server.REGION.nomad or client.REGION.nomad. One object serves all of an agent's
+// incoming and outgoing connections. Without `tls { rpc = true }`, they use plaintext. Thread-safe.
 #pragma once
 #include <cstdint>
 #include <map>
@@ -35,50 +34,50 @@ namespace drover::ports {
 class ClusterTls {
  public:
     ClusterTls() = default;  // plaintext
-    // Before there are other threads, and any connection by gRPC: they all have the ciphers that this one
-    // allows.
+    // Call before starting threads or gRPC connections: it sets gRPC's process-wide cipher suites.
     static Result<std::shared_ptr<ClusterTls>> create(const agentconfig::AgentConfig& config);
-    // The files again, for connections that begin from now on. After an error all is as it was.
+    // Reloads the certificate files for new connections. Changes nothing on error.
     Status reload(const agentconfig::Tls& config);
-    // Another number after each reload: channels of before show the old certificate.
-    uint64_t edition() const;
-    // For those who speak TLS elsewhere, as HTTP does; null when this agent has no certificate.
+    // Increases with each reload. Channels from an earlier generation still present the old certificate.
+    uint64_t generation() const;
+    // Returns the certificates for other TLS users such as HTTP, or null if none are configured.
     std::shared_ptr<const tls::Identity> identity() const { return identity_; }
-    // What an agent of that region (empty: this one) may be called by its certificate; nothing: whatever it
-    // likes.
+    // Returns the valid certificate names for agents of a region ("" for ours). Empty if names are not
+    // verified.
     std::vector<std::string> agent_names(const std::string& region) const;
 
-    // --- calls to others
+    // --- outgoing connections
 
-    // To a server of that region; others are refused.
+    // Opens a channel that accepts only a server of `region`.
     std::shared_ptr<grpc::Channel> connect(const std::string& address, const std::string& region,
                                            const grpc::ChannelArguments& arguments) const;
-    // Of a call that failed because one side refuses the other: why, in words.
+    // Returns the reason if an RPC failed because either side rejected the other's TLS setup or certificate.
     static std::optional<std::string> refusal(const grpc::Status& status);
 
-    // --- calls from others
+    // --- incoming connections
 
-    std::shared_ptr<grpc::ServerCredentials> credentials() const;  // null: plaintext is all there is
-    bool accepts_plaintext() const { return !speaks_ || upgrade_; }
+    std::shared_ptr<grpc::ServerCredentials> credentials() const;  // null if TLS is disabled
+    bool accepts_plaintext() const { return !enabled_ || upgrade_; }
     bool checks_names() const { return checks_names_; }
-    enum class AllowedPeers { Any, Federation, Servers };  // the servers of any region; those of this one
-    // First of all for each call. What is refused is a line of the log here too.
-    grpc::Status admit(const grpc::ServerContextBase& call, AllowedPeers whom) const;
+    // Federation: servers of any region; Servers: only those of this region
+    enum class AllowedPeers { Any, Federation, Servers };
+    // Authenticates the peer; call it first for each RPC. Logs rejections.
+    grpc::Status admit(const grpc::ServerContextBase& call, AllowedPeers allowed) const;
 
-    // A line of the log, but not the same one more than once a minute.
+    // Logs a warning, at most once a minute for each address and reason.
     void warn(std::string_view component, std::string_view message, const std::string& address,
               const std::string& why) const;
 
  private:
-    Status judge(const grpc::ServerContextBase& call, AllowedPeers whom) const;
+    Status authenticate(const grpc::ServerContextBase& call, AllowedPeers allowed) const;
 
-    std::shared_ptr<tls::Identity> identity_;  // null: no TLS is configured, here or for HTTP
+    std::shared_ptr<tls::Identity> identity_;  // null if neither RPC nor HTTP uses TLS
     std::string region_;
-    bool speaks_ = false;   // itself
-    bool upgrade_ = false;  // others need not yet
+    bool enabled_ = false;  // tls.rpc
+    bool upgrade_ = false;  // tls.rpc_upgrade_mode: also accept plaintext
     bool checks_names_ = true;
-    mutable std::mutex mutex_;  // of the two below
-    uint64_t edition_ = 0;
+    mutable std::mutex mutex_;  // guards the two members below
+    uint64_t generation_ = 0;
     mutable std::map<std::string, int64_t> warned_;
 };
 

@@ -1,18 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// What every gRPC channel of an agent begins with.
+// Common setup for the agent's gRPC channels.
 #pragma once
 #include <grpcpp/support/channel_arguments.h>
 
 namespace drover::ports {
 
-// Any thread. From the first call on, gRPC's callback threads live as long as the process. Without this gRPC
-// joins them when the last channel is destroyed, on the thread that destroys it; and as each open call holds
-// its channel, that thread is often one of them, at the end of a callback: it would join itself and go on
-// with a freed queue.
+// Thread-safe. The first call keeps gRPC's callback threads alive for the life of the process. Otherwise gRPC
+// joins them when the last channel is destroyed. That often happens on a callback thread, which would then
+// join itself and use a freed queue.
 grpc::ChannelArguments channel_arguments();
 
-// What gRPC has to say goes into our log, for debugging; otherwise it writes lines of its own to stderr. Any
-// thread; channel_arguments() does it too.
+// Redirects gRPC's log from stderr to our debug log. Thread-safe; channel_arguments() calls it too.
 void log_grpc();
 
 }  // namespace drover::ports

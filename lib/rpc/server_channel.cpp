@@ -15,14 +15,13 @@ namespace drover::ports {
 namespace {
 
 constexpr int64_t kCallNs = 30 * kSecond;
-constexpr int64_t kHeartbeatNs =
-    4 * kSecond;  // two of them fit into what the servers allow a node to be late (10 s)
-constexpr int64_t kStorageNs = 5 * kMinute;  // the leader waits for a storage plugin
+constexpr int64_t kHeartbeatNs = 4 * kSecond;  // two attempts fit into the 10 s heartbeat grace period
+constexpr int64_t kStorageNs = 5 * kMinute;    // the leader waits for a CSI plugin
 constexpr int64_t kBlockingDefaultNs = 5 * kMinute;
-constexpr int64_t kBlockingSlackNs = 20 * kSecond;  // servers add up to a sixteenth to a wait
+constexpr int64_t kBlockingSlackNs = 20 * kSecond;  // on top of the servers' jitter of up to wait/16
 constexpr int kMessageBytesMax = 256 << 20;
 
-// A blocking query may take as long as it says.
+// Returns an RPC's timeout. For a blocking query it depends on the requested wait time.
 int64_t deadline_of(const google::protobuf::MethodDescriptor& method,
                     const google::protobuf::Message& request) {
     if (method.service()->name() == "CSIController") return kStorageNs;
@@ -47,12 +46,12 @@ Result<std::unique_ptr<google::protobuf::Message>> from_buffer(const grpc::ByteB
     std::unique_ptr<google::protobuf::Message> message(
         google::protobuf::MessageFactory::generated_factory()->GetPrototype(&type)->New());
     if (!message->ParseFromString(bytes))
-        return make_error(Code::Internal, "a server's answer is no {} ({} bytes)", type.full_name(),
-                          bytes.size());
+        return make_error(Code::Internal, "the server's response is not a valid {} ({} bytes)",
+                          type.full_name(), bytes.size());
     return message;
 }
 
-// Lives until gRPC has answered.
+// State of one RPC, kept alive until its callback has run.
 struct Call {
     grpc::ClientContext context;
     grpc::ByteBuffer request, response;
@@ -63,7 +62,7 @@ grpc::ChannelArguments arguments() {
     auto out = channel_arguments();
     out.SetMaxReceiveMessageSize(kMessageBytesMax);
     out.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 100);
-    out.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, 2000);  // that a connection may take: it may be a long way
+    out.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, 2000);  // also the connect timeout; allows for WAN latency
     out.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 2000);
     // Servers ping more often than this, so a healthy connection needs no ping from here. Older servers
     // answer frequent pings with GOAWAY. The timeout also limits how long sent data may stay unacknowledged.
@@ -75,7 +74,7 @@ grpc::ChannelArguments arguments() {
 }  // namespace
 
 struct ServerChannel::Stub {
-    const uint64_t edition;
+    const uint64_t generation;
     grpc::GenericStub generic;
 };
 
@@ -84,10 +83,10 @@ ServerChannel::ServerChannel(std::string address, std::shared_ptr<const ClusterT
 ServerChannel::~ServerChannel() = default;
 
 std::shared_ptr<ServerChannel::Stub> ServerChannel::stub() {
-    const auto edition = tls_->edition();
+    const auto generation = tls_->generation();
     const std::lock_guard lock(mutex_);
-    if (!stub_ || stub_->edition != edition)
-        stub_.reset(new Stub{edition, grpc::GenericStub(tls_->connect(address_, region_, arguments()))});
+    if (!stub_ || stub_->generation != generation)
+        stub_.reset(new Stub{generation, grpc::GenericStub(tls_->connect(address_, region_, arguments()))});
     return stub_;
 }
 
@@ -113,7 +112,7 @@ void ServerChannel::call(const google::protobuf::MethodDescriptor& method,
         grpc::StubOptions(), &call->request, &call->response,
         [call, stub, &method](const grpc::Status& status) {
             if (status.ok()) return call->done(from_buffer(call->response, *method.output_type()));
-            // Another server may be in order.
+            // Report Unavailable, so that the caller tries another server.
             if (auto why = ClusterTls::refusal(status)) return call->done(Error(Code::Unavailable, *why));
             call->done(Error(static_cast<Code>(status.error_code()), status.error_message()));
         });

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// ServerChannel: the cluster RPC of one server, over gRPC. Bytes on the wire: method
-// "/drover.cluster.Job/Register", protobuf both ways, no generated stubs. Used by agents (agent/link,
-// which chooses among servers) and between servers (the door of server-lite). Thread-safe.
+// A gRPC connection to one server, used by clients and for forwarding between servers. It calls methods such
+// as "/drover.cluster.Job/Register" by descriptor, without generated stubs. Thread-safe.
 #pragma once
 #include <memory>
 #include <mutex>
@@ -13,21 +12,21 @@ namespace drover::ports {
 
 class ClusterTls;
 
-// What a server says that knows of no leader, and clients match. Another server may know more.
+// Error message of a server that knows no leader. Clients match it, and may try another server.
 inline constexpr std::string_view kNoLeader = "No cluster leader";
 
-// In the metadata of a call: how many servers have passed it on.
+// gRPC metadata key: how many servers have forwarded the call.
 inline constexpr const char* kHopsKey = "drover-hops";
 
 class ServerChannel {
  public:
-    // host:port, of a server of the region; connects when first needed.
+    // `address` is the host:port of a server in `region`. Connects lazily.
     ServerChannel(std::string address, std::shared_ptr<const ClusterTls> tls, std::string region);
-    ~ServerChannel();  // calls under way go on
+    ~ServerChannel();  // calls in flight continue
     const std::string& address() const { return address_; }
 
-    // As ClusterPort::call. Unavailable: the server cannot be reached or has no leader, and
-    // DeadlineExceeded: it does not answer; in both cases the call may have been done all the same.
+    // Like ClusterPort::call. Fails with Unavailable if the server is unreachable or has no leader, and with
+    // DeadlineExceeded if it does not respond. In both cases the request may still have been applied.
     void call(const google::protobuf::MethodDescriptor& method,
               const std::shared_ptr<const google::protobuf::Message>& request, int hops,
               ClusterPort::Done done, const std::shared_ptr<CancelToken>& cancel);
@@ -40,7 +39,7 @@ class ServerChannel {
     const std::shared_ptr<const ClusterTls> tls_;
     const std::string region_;
     std::mutex mutex_;
-    std::shared_ptr<Stub> stub_;  // another one when the certificates have been replaced
+    std::shared_ptr<Stub> stub_;  // replaced after a certificate reload
 };
 
 }  // namespace drover::ports

@@ -19,7 +19,7 @@ constexpr uint64_t kBytesPerClockRead = 256 << 10;
 constexpr uint64_t kBytesPerTick = kBytesPerClockRead / 256;
 
 struct Budget {
-    int64_t processor_ns, started_ns;
+    int64_t cpu_ns_max, started_ns;
     uint64_t bytes_left = kBudgetBytes;
     uint64_t bytes_since_clock = 0;
     bool exhausted = false;
@@ -27,7 +27,7 @@ struct Budget {
 
 thread_local std::optional<Budget> thread_budget;
 
-void require_room(uint64_t count, uint64_t bytes_each) {
+void require_budget(uint64_t count, uint64_t bytes_each) {
     if (!thread_budget) return;
     Budget& budget = *thread_budget;
     budget.exhausted |= count > budget.bytes_left / bytes_each;
@@ -38,15 +38,15 @@ void require_room(uint64_t count, uint64_t bytes_each) {
     if (budget.bytes_since_clock >= kBytesPerClockRead) check_time();
 }
 
-void take_room(uint64_t count, uint64_t bytes_each) {
-    require_room(count, bytes_each);
+void charge_budget(uint64_t count, uint64_t bytes_each) {
+    require_budget(count, bytes_each);
     if (thread_budget) thread_budget->bytes_left -= count * bytes_each;
 }
 
 }  // namespace
 
-BudgetScope::BudgetScope(int64_t processor_ns) : outermost_(!thread_budget) {
-    if (outermost_) thread_budget = Budget{processor_ns, thread_cpu_now()};
+BudgetScope::BudgetScope(int64_t cpu_ns_max) : outermost_(!thread_budget) {
+    if (outermost_) thread_budget = Budget{cpu_ns_max, thread_cpu_now()};
 }
 
 BudgetScope::~BudgetScope() {
@@ -54,19 +54,19 @@ BudgetScope::~BudgetScope() {
 }
 
 void spend(uint64_t steps) {
-    take_room(steps, kBytesPerStep);
+    charge_budget(steps, kBytesPerStep);
 }
 
 void spend_bytes(size_t bytes) {
-    take_room(bytes, 1);
+    charge_budget(bytes, 1);
 }
 
 void require_items(uint64_t count) {
-    require_room(count, kStepsPerEntry * kBytesPerStep);
+    require_budget(count, kStepsPerEntry * kBytesPerStep);
 }
 
 void require_text(size_t bytes) {
-    require_room(bytes, kTextGrowthMax);
+    require_budget(bytes, kTextGrowthMax);
 }
 
 void append_text(std::string& out, std::string_view text) {
@@ -81,14 +81,14 @@ void check_output_size(size_t bytes, const char* problem) {
 
 void check_time() {
     if (!thread_budget) return;
-    if (thread_cpu_now() - thread_budget->started_ns > thread_budget->processor_ns)
-        throw Failure{fmt::format("the template takes too long: it was given up after {} seconds",
-                                  thread_budget->processor_ns / kSecond)};
+    if (thread_cpu_now() - thread_budget->started_ns > thread_budget->cpu_ns_max)
+        throw Failure{fmt::format("the template takes too long: it was aborted after {} seconds",
+                                  thread_budget->cpu_ns_max / kSecond)};
     thread_budget->bytes_since_clock = 0;
 }
 
 void tick() {
-    require_room(0, 1);
+    require_budget(0, 1);
 }
 
 }  // namespace drover::templates

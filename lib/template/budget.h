@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// The memory and work budget of one rendering. It is bound to the rendering thread, so that Value can
-// charge every string, list and map that any function creates.
+// The memory and work budget of one rendering. It is thread-local, so that Value can charge every string,
+// list and map that any function creates.
 //
-// Before each call, the evaluator requires room for the function to copy or escape its arguments. Code that
-// can produce more than that calls require_*() before it allocates, and code that can take more than linear
-// time calls tick().
+// Before each call, the evaluator checks that enough is left for the function to copy or escape its
+// arguments. Code that can produce more calls require_*() before it allocates, and code that can take more
+// than linear time calls tick().
 //
 // All functions throw Failure when the budget is exhausted, and keep doing so if that is caught. Outside a
 // rendering they do nothing.
@@ -18,7 +18,7 @@ namespace drover::templates {
 // Starts a budget on this thread. A nested rendering shares the outer one.
 class BudgetScope {
  public:
-    explicit BudgetScope(int64_t processor_ns);
+    explicit BudgetScope(int64_t cpu_ns_max);
     ~BudgetScope();
     BudgetScope(const BudgetScope&) = delete;
     BudgetScope& operator=(const BudgetScope&) = delete;
@@ -30,9 +30,9 @@ class BudgetScope {
 void spend(uint64_t steps);
 void spend_bytes(size_t bytes);
 
-// These check that the budget has room, and leave the charge to Value.
+// These only check that enough budget is left. Value charges it later.
 void require_items(uint64_t count);
-void require_text(size_t bytes);  // with room to escape it
+void require_text(size_t bytes);  // includes headroom for escaping
 
 // `out += text`, after require_text().
 void append_text(std::string& out, std::string_view text);

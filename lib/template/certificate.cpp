@@ -20,49 +20,49 @@ namespace drover::templates {
 namespace {
 
 template <auto kFree>
-struct Freed {
+struct Deleter {
     template <class T>
     void operator()(T* object) const {
         kFree(object);
     }
 };
-using Key = std::unique_ptr<EVP_PKEY, Freed<EVP_PKEY_free>>;
-using Bytes = std::unique_ptr<BIO, Freed<BIO_free>>;
-using Signed = std::unique_ptr<X509, Freed<X509_free>>;
+using Key = std::unique_ptr<EVP_PKEY, Deleter<EVP_PKEY_free>>;
+using BioPtr = std::unique_ptr<BIO, Deleter<BIO_free>>;
+using X509Ptr = std::unique_ptr<X509, Deleter<X509_free>>;
 
 void check(bool good, std::string_view what) {
     if (!good) throw Failure{fmt::format("OpenSSL cannot {}", what)};
 }
 
-std::string text_of(const Bytes& bytes) {
+std::string text_of(const BioPtr& bytes) {
     char* data = nullptr;
     const auto size = BIO_get_mem_data(bytes.get(), &data);
     return {data, static_cast<size_t>(size)};
 }
 
-Bytes reader(const std::string& text) {
-    return Bytes(BIO_new_mem_buf(text.data(), static_cast<int>(text.size())));
+BioPtr reader(const std::string& text) {
+    return BioPtr(BIO_new_mem_buf(text.data(), static_cast<int>(text.size())));
 }
 
 Key read_key(const std::string& pem) {
     // Signing cannot be interrupted, and its time grows with the cube of the key's size.
     if (pem.size() > kPrivateKeyBytesMax)
         throw Failure{"the private key is longer than " + std::to_string(kPrivateKeyBytesMax) + " bytes"};
-    // Without a callback a key with a password would ask for it on the terminal.
+    // Without a callback, OpenSSL would prompt on the terminal for an encrypted key's password.
     Key key(PEM_read_bio_PrivateKey(
         reader(pem).get(), nullptr, [](char*, int, int, void*) { return -1; }, nullptr));
     if (!key) throw Failure{"the private key cannot be read"};
     return key;
 }
 
-Signed read_certificate(const std::string& pem) {
-    Signed out(PEM_read_bio_X509(reader(pem).get(), nullptr, nullptr, nullptr));
+X509Ptr read_certificate(const std::string& pem) {
+    X509Ptr out(PEM_read_bio_X509(reader(pem).get(), nullptr, nullptr, nullptr));
     if (!out) throw Failure{"the certificate cannot be read"};
     return out;
 }
 
 std::string pem_of(const Key& key) {
-    const Bytes out(BIO_new(BIO_s_mem()));
+    const BioPtr out(BIO_new(BIO_s_mem()));
     const bool plain = EVP_PKEY_base_id(key.get()) == EVP_PKEY_ED25519;
     check(plain ? PEM_write_bio_PrivateKey(out.get(), key.get(), nullptr, nullptr, 0, nullptr, nullptr)
                 : PEM_write_bio_PrivateKey_traditional(out.get(), key.get(), nullptr, nullptr, 0, nullptr,
@@ -75,12 +75,12 @@ void extend(X509* certificate, X509* issuer, int kind, const std::string& value)
     X509V3_CTX context;
     X509V3_set_ctx_nodb(&context);
     X509V3_set_ctx(&context, issuer, certificate, nullptr, nullptr, 0);
-    const std::unique_ptr<X509_EXTENSION, Freed<X509_EXTENSION_free>> extension(
+    const std::unique_ptr<X509_EXTENSION, Deleter<X509_EXTENSION_free>> extension(
         X509V3_EXT_conf_nid(nullptr, &context, kind, value.c_str()));
     check(extension && X509_add_ext(certificate, extension.get(), -1), "make an extension of: " + value);
 }
 
-// Names come from a template: a comma would begin another entry.
+// Builds the subjectAltName value. Rejects separators, which could inject further entries.
 std::string names_of(const CertificateRequest& request) {
     std::string out;
     auto add = [&](std::string_view kind, const std::string& name, std::string_view wrong) {
@@ -113,13 +113,13 @@ std::string new_private_key(const std::string& kind) {
 Certificate new_certificate(const CertificateRequest& request, const Certificate* issuer) {
     const auto key = request.key.empty() ? Key(EVP_RSA_gen(2048)) : read_key(request.key);
     check(key != nullptr, "make a key");
-    const Signed out(X509_new());
-    const auto parent = issuer ? read_certificate(issuer->certificate) : Signed();
+    const X509Ptr out(X509_new());
+    const auto parent = issuer ? read_certificate(issuer->certificate) : X509Ptr();
     const auto parent_key = issuer ? read_key(issuer->key) : Key();
     unsigned char serial[16];
     check(out && RAND_bytes(serial, sizeof serial) == 1, "make a certificate");
     serial[0] &= 0x7F;
-    const std::unique_ptr<BIGNUM, Freed<BN_free>> number(BN_bin2bn(serial, sizeof serial, nullptr));
+    const std::unique_ptr<BIGNUM, Deleter<BN_free>> number(BN_bin2bn(serial, sizeof serial, nullptr));
     BN_to_ASN1_INTEGER(number.get(), X509_get_serialNumber(out.get()));
     X509_set_version(out.get(), 2);
     const time_t now = request.now_ns / kSecond;
@@ -147,7 +147,7 @@ Certificate new_certificate(const CertificateRequest& request, const Certificate
     auto* signing = parent_key ? parent_key.get() : key.get();
     const bool own_digest = EVP_PKEY_base_id(signing) == EVP_PKEY_ED25519;
     check(X509_sign(out.get(), signing, own_digest ? nullptr : EVP_sha256()) > 0, "sign the certificate");
-    const Bytes text(BIO_new(BIO_s_mem()));
+    const BioPtr text(BIO_new(BIO_s_mem()));
     check(PEM_write_bio_X509(text.get(), out.get()), "write the certificate");
     return {text_of(text), pem_of(key)};
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Private keys and X.509 certificates as PEM text, by OpenSSL. For sprig's gen… functions.
+// Generates private keys and X.509 certificates in PEM format, for the sprig_gen* functions.
 #pragma once
 #include <cstdint>
 #include <string>
@@ -21,13 +21,13 @@ struct CertificateRequest {
     std::vector<std::string> dns_names;
     int64_t days = 0;
     int64_t now_ns = 0;
-    std::string key;  // empty: a new one of 2048 RSA bits
+    std::string key;  // if empty, a 2048-bit RSA key is generated
     bool authority = false;
 };
-// Signed by `issuer`, or by itself where there is none. Throws Failure.
+// The certificate is self-signed if `issuer` is null. Throws Failure.
 Certificate new_certificate(const CertificateRequest& request, const Certificate* issuer);
 
-// Throws Failure when one of them cannot be read.
+// Throws Failure if the certificate or its key cannot be parsed.
 void check_certificate(const Certificate& certificate);
 
 }  // namespace drover::templates

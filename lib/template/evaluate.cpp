@@ -49,12 +49,12 @@ size_t text_size(const Value& value) {
     return value.kind() == Kind::Text && !value.is_nil() ? value.text().size() : 0;
 }
 
-// What a function or method is given besides itself: the words behind it, and what came through the pipe.
-struct Given {
-    std::span<const Operand> words;
+// The arguments of a call: its operands, followed by the piped value if there is one.
+struct Arguments {
+    std::span<const Operand> operands;
     const Value* piped = nullptr;
-    bool any() const { return !words.empty() || piped; }
-    size_t count() const { return words.size() + (piped ? 1 : 0); }
+    bool any() const { return !operands.empty() || piped; }
+    size_t count() const { return operands.size() + (piped ? 1 : 0); }
 };
 
 enum class Flow { Next, Break, Continue };
@@ -64,10 +64,10 @@ class Evaluator {
     Evaluator(const Syntax& syntax, MissingKey missing_key, Run& run)
         : syntax_(syntax), missing_key_(missing_key), run_(run) {}
 
-    // Another part, or the template itself, with variables of its own.
-    void part(const std::string& name, const Value& data) {
-        const auto found = syntax_.parts.find(name);
-        if (found == syntax_.parts.end()) fail(fmt::format("template {} not defined", go_quoted(name)));
+    // Executes a named template ("" is the main one) in a new variable scope.
+    void execute(const std::string& name, const Value& data) {
+        const auto found = syntax_.definitions.find(name);
+        if (found == syntax_.definitions.end()) fail(fmt::format("template {} not defined", go_quoted(name)));
         auto outside = std::exchange(variables_, {{"$", data}});
         const auto outer_name = std::exchange(name_, &found->first);
         walk(found->second, data);
@@ -79,22 +79,22 @@ class Evaluator {
     void set_output(std::string text) { out_ = std::move(text); }
 
  private:
-    struct Deeper {
-        explicit Deeper(Evaluator& e) : evaluator(e) {
+    struct DepthGuard {
+        explicit DepthGuard(Evaluator& e) : evaluator(e) {
             if (++evaluator.depth_ > kDepthMax)
                 evaluator.fail(fmt::format("exceeded maximum depth ({})", kDepthMax));
             spend(1);
         }
-        ~Deeper() { --evaluator.depth_; }
-        Deeper(const Deeper&) = delete;
+        ~DepthGuard() { --evaluator.depth_; }
+        DepthGuard(const DepthGuard&) = delete;
         Evaluator& evaluator;
     };
 
-    // ---- errors name what was looked at last
+    // ---- errors, which refer to the node evaluated last
 
     template <class Node>
     void at(const Node& node) {
-        place_ = node.at;
+        offset_ = node.at;
         node_ = &node;
         describe_ = [](const void* known) { return source_of(*static_cast<const Node*>(known)); };
     }
@@ -104,18 +104,18 @@ class Evaluator {
         if (what.size() > kErrorBytesMax)
             fail(fmt::format("the error message is longer than {} KiB", kErrorBytesMax >> 10));
         if (!describe_) throw Failure{"template: " + what};
-        const auto before = std::string_view(syntax_.source).substr(0, place_);
+        const auto before = std::string_view(syntax_.source).substr(0, offset_);
         const auto line_start = before.rfind('\n');
         throw Failure{fmt::format("template: :{}:{}: executing {} at <{}>: {}",
                                   1 + std::count(before.begin(), before.end(), '\n'),
-                                  line_start == before.npos ? place_ : place_ - line_start - 1,
+                                  line_start == before.npos ? offset_ : offset_ - line_start - 1,
                                   go_quoted(name_->substr(0, kErrorSourceBytesMax)),
                                   describe_(node_).substr(0, kErrorSourceBytesMax), what)};
     }
 
-    static std::string source_of(const Piece& piece) {
-        const auto pipeline = templates::source_of(piece.pipeline);
-        return fmt::format("{{{{template {}{}{}}}}}", go_quoted(piece.text), pipeline.empty() ? "" : " ",
+    static std::string source_of(const Statement& statement) {
+        const auto pipeline = templates::source_of(statement.pipeline);
+        return fmt::format("{{{{template {}{}{}}}}}", go_quoted(statement.text), pipeline.empty() ? "" : " ",
                            pipeline);
     }
     template <class Node>
@@ -123,53 +123,54 @@ class Evaluator {
         return templates::source_of(node);
     }
 
-    // ---- pieces
+    // ---- text and actions
 
-    Flow walk(const std::vector<Piece>& pieces, const Value& dot) {
-        const Deeper deeper(*this);
+    Flow walk(const std::vector<Statement>& statements, const Value& dot) {
+        const DepthGuard guard(*this);
         const auto outside = variables_.size();
         auto flow = Flow::Next;
-        for (const auto& piece : pieces) {
-            flow = walk_one(piece, dot);
+        for (const auto& statement : statements) {
+            flow = walk_one(statement, dot);
             if (flow != Flow::Next) break;
         }
         variables_.resize(outside);
         return flow;
     }
 
-    Flow walk_one(const Piece& piece, const Value& dot) {
+    Flow walk_one(const Statement& statement, const Value& dot) {
         spend(1);
-        switch (piece.kind) {
-            case Piece::Text:
-                write(piece.text);
+        switch (statement.kind) {
+            case Statement::Text:
+                write(statement.text);
                 return Flow::Next;
-            case Piece::Print: {
-                const auto value = pipeline(piece.pipeline, dot);
-                if (piece.pipeline.variables.empty()) write(printed(value));
+            case Statement::Print: {
+                const auto value = pipeline(statement.pipeline, dot);
+                if (statement.pipeline.variables.empty()) write(printed(value));
                 return Flow::Next;
             }
-            case Piece::If:
-            case Piece::With: {
+            case Statement::If:
+            case Statement::With: {
                 const auto outside = variables_.size();
-                const auto value = pipeline(piece.pipeline, dot);
+                const auto value = pipeline(statement.pipeline, dot);
                 const bool yes = truth(value);
-                const auto flow =
-                    walk(yes ? piece.body : piece.otherwise, yes && piece.kind == Piece::With ? value : dot);
+                const auto flow = walk(yes ? statement.body : statement.otherwise,
+                                       yes && statement.kind == Statement::With ? value : dot);
                 variables_.resize(outside);
                 return flow;
             }
-            case Piece::Range:
-                return range(piece, dot);
-            case Piece::Part: {
-                at(piece);
-                if (!syntax_.parts.contains(piece.text))
-                    fail(fmt::format("template {} not defined", go_quoted(piece.text)));
-                part(piece.text, piece.pipeline.commands.empty() ? Value() : pipeline(piece.pipeline, dot));
+            case Statement::Range:
+                return range(statement, dot);
+            case Statement::Invoke: {
+                at(statement);
+                if (!syntax_.definitions.contains(statement.text))
+                    fail(fmt::format("template {} not defined", go_quoted(statement.text)));
+                execute(statement.text,
+                        statement.pipeline.commands.empty() ? Value() : pipeline(statement.pipeline, dot));
                 return Flow::Next;
             }
-            case Piece::Break:
+            case Statement::Break:
                 return Flow::Break;
-            case Piece::Continue:
+            case Statement::Continue:
                 return Flow::Continue;
         }
         return Flow::Next;
@@ -182,30 +183,30 @@ class Evaluator {
         out_ += text;
     }
 
-    // break and continue end here, whatever comes out of the body.
-    Flow range(const Piece& piece, const Value& dot) {
+    // Handles `break` and `continue` from the loop body.
+    Flow range(const Statement& statement, const Value& dot) {
         const auto outside = variables_.size();
-        const auto over = pipeline(piece.pipeline, dot);
-        const auto& names = piece.pipeline.variables;
+        const auto over = pipeline(statement.pipeline, dot);
+        const auto& names = statement.pipeline.variables;
         const auto inside = variables_.size();
         bool empty = true;
         auto once = [&](const Value& key, const Value& item) {
             empty = false;
-            if (piece.pipeline.declares) {
+            if (statement.pipeline.declares) {
                 if (!names.empty()) variables_[inside - 1].second = item;
                 if (names.size() == 2) variables_[inside - 2].second = key;
             } else if (!names.empty()) {
                 assign(names.back(), item);
                 if (names.size() == 2) assign(names[0], key);
             }
-            const auto flow = walk(piece.body, item);
+            const auto flow = walk(statement.body, item);
             variables_.resize(inside);
             return flow != Flow::Break;
         };
-        if (is_whole(over)) {
+        if (is_integer(over)) {
             if (names.size() == 2)
                 fail(fmt::format("can't use {} to iterate over more than one variable", printed(over)));
-            for (int64_t i = 0; i < whole(over); ++i)
+            for (int64_t i = 0; i < as_int64(over); ++i)
                 if (!once(Value(), over.kind() == Kind::Uint ? Value(static_cast<uint64_t>(i), over.type())
                                                              : Value(i, over.type())))
                     break;
@@ -214,14 +215,14 @@ class Evaluator {
                 if (!once(static_cast<int>(i), over.items()[i])) break;
         } else if (over.kind() == Kind::Map) {
             spend(over.entries().size());
-            const Map entries = over.entries();  // the body may change them
+            const Map entries = over.entries();  // copied, because the body may modify the map
             for (const auto& [key, item] : entries)
                 if (!once(key, item)) break;
         } else if (over.exists() && !over.is_nil()) {
             fail("range can't iterate over " + printed(over));
         }
         variables_.resize(outside);
-        if (empty) return walk(piece.otherwise, dot);
+        if (empty) return walk(statement.otherwise, dot);
         return Flow::Next;
     }
 
@@ -238,7 +239,7 @@ class Evaluator {
     void assign(std::string_view name, const Value& value) { variable(name) = value; }
 
     Value pipeline(const Pipeline& pipeline, const Value& dot) {
-        const Deeper deeper(*this);
+        const DepthGuard guard(*this);
         at(pipeline);
         Value value;
         for (const auto& command : pipeline.commands) {
@@ -256,30 +257,32 @@ class Evaluator {
     }
 
     Value command(const Command& command, const Value& dot, const Value* piped) {
-        const auto& first = command.words[0];
-        const Given given{std::span(command.words).subspan(1), piped};
+        const auto& first = command.operands[0];
+        const Arguments arguments{std::span(command.operands).subspan(1), piped};
         const bool callable = first.kind == Operand::Call || !first.names.empty();
         if (!callable) {
             if (first.kind != Operand::Pipe) at(first);
-            if (given.any()) fail("can't give argument to non-function " + source_of(first));
+            if (arguments.any()) fail("can't give argument to non-function " + source_of(first));
             if (first.kind == Operand::Nil) fail("nil is not a command");
         }
-        return operand(first, dot, given, &command);
+        return operand(first, dot, arguments, &command);
     }
 
-    // The operand with what it is given: to the function, or to the method that its last name is.
-    Value operand(const Operand& operand, const Value& dot, const Given& given, const Command* command) {
+    // Evaluates an operand. The arguments go to the function, or to the method at the end of its field chain.
+    Value operand(const Operand& operand, const Value& dot, const Arguments& arguments,
+                  const Command* command) {
         Value value;
         const bool plain = operand.names.empty();
         switch (operand.kind) {
             case Operand::Call: {
                 at(operand);
-                value = call(*operand.function, operand.source, {}, dot, plain ? given : Given(), [&] {
-                    if (command && plain)
-                        at(*command);
-                    else
-                        at(operand);
-                });
+                value =
+                    call(*operand.function, operand.source, {}, dot, plain ? arguments : Arguments(), [&] {
+                        if (command && plain)
+                            at(*command);
+                        else
+                            at(operand);
+                    });
                 break;
             }
             case Operand::Pipe:
@@ -305,12 +308,13 @@ class Evaluator {
         if (plain) return value;
         at(operand);
         for (const auto& name : operand.names)
-            value = field(value, name, operand, dot, &name == &operand.names.back() ? given : Given());
+            value =
+                field(value, name, operand, dot, &name == &operand.names.back() ? arguments : Arguments());
         return value;
     }
 
     Value field(const Value& of, const std::string& name, const Operand& operand, const Value& dot,
-                const Given& given) {
+                const Arguments& arguments) {
         if (!of.exists()) {
             if (missing_key_ == MissingKey::Error)
                 fail(fmt::format("nil data; no entry for key {}", go_quoted(name)));
@@ -319,19 +323,19 @@ class Evaluator {
         const auto& type = of.type();
         if (&type == &kAny) fail(fmt::format("nil pointer evaluating {}.{}", type.name, name));
         for (const auto& method : type.methods)
-            if (method.name == name) return call(method, name, of, dot, given, [&] { at(operand); });
+            if (method.name == name) return call(method, name, of, dot, arguments, [&] { at(operand); });
         if (type.kind == Kind::Struct) {
             if (const auto* found = of.find(name)) {
-                if (given.any()) fail(name + " has arguments but cannot be invoked as function");
+                if (arguments.any()) fail(name + " has arguments but cannot be invoked as function");
                 return *found;
             }
             const bool known = std::find(type.fields.begin(), type.fields.end(), name) != type.fields.end();
             if (known) fail(fmt::format("nil pointer evaluating {}.{}", type.name, name));
         }
         if (type.kind == Kind::Map && (type.key == &kText || type.key == &kAny)) {
-            if (given.any()) fail(name + " is not a method but has arguments");
+            if (arguments.any()) fail(name + " is not a method but has arguments");
             if (const auto* found = of.find(name)) return *found;
-            if (type.complete) fail(fmt::format("can't evaluate field {} in type {}", name, type.name));
+            if (type.strict_keys) fail(fmt::format("can't evaluate field {} in type {}", name, type.name));
             if (missing_key_ == MissingKey::Error) fail("map has no entry for key " + go_quoted(name));
             return zero(*type.element);
         }
@@ -340,29 +344,30 @@ class Evaluator {
 
     // ---- calls
 
-    // `receiver`: of a method, which takes it first.
+    // For a method, `receiver` becomes the first argument.
     template <class At>
     Value call(const Function& function, std::string_view name, const Value& receiver, const Value& dot,
-               const Given& given, At at_call) {
-        const Deeper deeper(*this);
+               const Arguments& arguments, At at_call) {
+        const DepthGuard guard(*this);
         auto letters = function.parameters;
         const bool variadic = ends_with(letters, "*");
         if (variadic) letters.remove_suffix(1);
         const size_t fixed = letters.size() - (variadic ? 1 : 0);
-        if (variadic && given.count() < fixed)
+        if (variadic && arguments.count() < fixed)
             fail(fmt::format("wrong number of args for {}: want at least {} got {}", name, fixed,
-                             given.words.size()));
-        if (!variadic && given.count() != fixed)
-            fail(fmt::format("wrong number of args for {}: want {} got {}", name, fixed, given.count()));
-        spend(given.count() / 3);  // the call's own step covers two arguments
-        if (!function.call) return decide(function.name == "or", dot, given);
+                             arguments.operands.size()));
+        if (!variadic && arguments.count() != fixed)
+            fail(fmt::format("wrong number of args for {}: want {} got {}", name, fixed, arguments.count()));
+        spend(arguments.count() / 3);  // the call's own step covers two arguments
+        if (!function.call) return short_circuit(function.name == "or", dot, arguments);
         Call call{run_, {}};
-        call.args.reserve(given.count() + 1);
+        call.args.reserve(arguments.count() + 1);
         if (receiver.exists()) call.args.push_back(receiver);
         auto type_of = [&](size_t i) { return parameter_type(letters[std::min(i, letters.size() - 1)]); };
-        for (size_t i = 0; i < given.words.size(); ++i)
-            call.args.push_back(argument(given.words[i], *type_of(i), dot));
-        if (given.piped) call.args.push_back(fit(*given.piped, *type_of(given.words.size())));
+        for (size_t i = 0; i < arguments.operands.size(); ++i)
+            call.args.push_back(argument(arguments.operands[i], *type_of(i), dot));
+        if (arguments.piped)
+            call.args.push_back(convert_to(*arguments.piped, *type_of(arguments.operands.size())));
         try {
             size_t bytes = 0;
             for (const auto& value : call.args) bytes += text_size(value);
@@ -381,23 +386,23 @@ class Evaluator {
         }
     }
 
-    // `and` and `or` look at no more than they need.
-    Value decide(bool wanted, const Value& dot, const Given& given) {
+    // Evaluates `and` or `or` with short-circuiting.
+    Value short_circuit(bool wanted, const Value& dot, const Arguments& arguments) {
         Value value;
-        for (const auto& word : given.words) {
+        for (const auto& word : arguments.operands) {
             value = argument(word, kAny, dot);
             if (truth(value) == wanted) return value;
         }
-        return given.piped ? *given.piped : value;
+        return arguments.piped ? *arguments.piped : value;
     }
 
     Value argument(const Operand& operand, const Type& want, const Value& dot) {
         at(operand);
         if (operand.kind == Operand::Nil) {
             if (!can_be_nil(want)) fail(fmt::format("cannot assign nil to {}", want.name));
-            return fit(Value(), want);
+            return convert_to(Value(), want);
         }
-        if (operand.kind < Operand::Nil) return fit(this->operand(operand, dot, {}, nullptr), want);
+        if (operand.kind < Operand::Nil) return convert_to(this->operand(operand, dot, {}, nullptr), want);
         auto expected = [&](std::string_view what) {
             fail(fmt::format("expected {}; found {}", what, operand.source));
         };
@@ -408,8 +413,8 @@ class Evaluator {
                 if (operand.kind != Operand::Bool) expected("bool");
                 return operand.value;
             case Kind::Int:
-                if (!operand.whole) expected("integer");
-                return {*operand.whole, want};
+                if (!operand.integer) expected("integer");
+                return {*operand.integer, want};
             case Kind::Float:
                 if (!operand.real) expected("float");
                 return *operand.real;
@@ -421,7 +426,7 @@ class Evaluator {
         }
     }
 
-    Value fit(const Value& value, const Type& want) {
+    Value convert_to(const Value& value, const Type& want) {
         if (&want == &kAny) return value.is(kAny) ? Value() : value;
         if (!value.exists()) {
             if (can_be_nil(want)) return Value::nil(want);
@@ -436,45 +441,45 @@ class Evaluator {
     const MissingKey missing_key_;
     Run& run_;
     std::string out_;
-    std::vector<std::pair<std::string_view, Value>> variables_;  // inner ones last
-    const std::string* name_ = nullptr;                          // of the part that runs
+    std::vector<std::pair<std::string_view, Value>> variables_;  // innermost scope last
+    const std::string* name_ = nullptr;                          // name of the executing template
     int depth_ = 0;
 
-    size_t place_ = 0;
+    size_t offset_ = 0;
     const void* node_ = nullptr;
     std::string (*describe_)(const void*) = nullptr;
 };
 
 }  // namespace
 
-std::optional<std::string> Run::ask(const Dependency& question, const std::string& words, Wait wait) {
-    if (!asked.contains(question)) {
-        constexpr size_t kCopies = 16;  // callers keep a question in several tables, and send it
-        spend_bytes(kCopies * (question.name.size() + words.size()));
-        for (const auto& parameter : question.parameters)
+std::optional<std::string> Run::fetch(const Dependency& dependency, const std::string& label, Wait wait) {
+    if (!dependencies.contains(dependency)) {
+        constexpr size_t kCopies = 16;  // callers store a dependency in several tables, and send it
+        spend_bytes(kCopies * (dependency.name.size() + label.size()));
+        for (const auto& parameter : dependency.parameters)
             spend_bytes(kCopies * (sizeof(std::string) + parameter.size()));
-        asked.insert(question);
+        dependencies.insert(dependency);
     }
-    auto answer = sources->answer(question);
-    if (!answer) throw Failure{answer.error().message()};
-    if (answer->state == DependencyData::State::Present) return std::move(answer->text);
-    if (answer->state == DependencyData::State::Unknown || wait == Wait::ForThing) missing.insert(words);
+    auto data = sources->lookup(dependency);
+    if (!data) throw Failure{data.error().message()};
+    if (data->state == DependencyData::State::Present) return std::move(data->text);
+    if (data->state == DependencyData::State::Unknown || wait == Wait::UntilExists) missing.insert(label);
     return std::nullopt;
 }
 
 std::string evaluate(const Syntax& syntax, const Value& data, MissingKey missing_key, Run& run) {
     Evaluator evaluator(syntax, missing_key, run);
     run.execute = [&](const std::string& name, const Value& value) {
-        if (!syntax.parts.contains(name))
+        if (!syntax.definitions.contains(name))
             throw Failure{
                 fmt::format("template: no template {} associated with template \"\"", go_quoted(name))};
         auto before = evaluator.take_output();
-        evaluator.part(name, value);
+        evaluator.execute(name, value);
         auto text = evaluator.take_output();
         evaluator.set_output(std::move(before));
         return text;
     };
-    evaluator.part("", data);
+    evaluator.execute("", data);
     run.execute = nullptr;
     return evaluator.take_output();
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Walks a parsed template. Pure: what it needs of the world is asked by functions, through `run`.
+// Evaluates a parsed template. It does no I/O: functions get external data through `run`.
 #pragma once
 #include <string>
 
@@ -8,10 +8,11 @@
 
 namespace drover::templates {
 
-// What a map says that has no such entry.
+// What happens when a template reads a missing map key.
 enum class MissingKey { Empty, Error };
 
-// Throws Failure; Go's text: `template: :2:7: executing "" at <parseInt "x">: error calling parseInt: ...`.
+// Throws Failure with a message in Go's format: `template: :2:7: executing "" at <parseInt "x">: error
+// calling parseInt: ...`.
 std::string evaluate(const Syntax& syntax, const Value& data, MissingKey missing_key, Run& run);
 
 }  // namespace drover::templates

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Sources of tests: what there is stands in JSON. {"env": {"PORT": "1"}, "now": "2026-01-31T15:04:05Z",
-// "answers":
-// {"service web": [...], "key a/b": "text", "variable app@default": null}}: null is absent, what is not named
-// is not known yet.
+// Sources for tests, described in JSON: {"env": {"PORT": "1"}, "now": "2026-01-31T15:04:05Z", "answers":
+// {"service web": [...], "key a/b": "text", "variable app@default": null}}. A null dependency is absent, and
+// an unlisted one is not fetched yet.
 #pragma once
 #include "base/clock.h"
 #include "template/json.h"
@@ -10,19 +9,19 @@
 
 namespace drover::templates {
 
-class GivenSources : public Sources {
+class FakeSources : public Sources {
  public:
-    explicit GivenSources(const Value& given) : given_(given) {}
+    explicit FakeSources(const Value& given) : given_(given) {}
 
-    Result<DependencyData> answer(const Dependency& question) override {
+    Result<DependencyData> lookup(const Dependency& dependency) override {
         constexpr std::string_view kNames[] = {
             "file",        "variable",   "variables", "service",    "services", "key",
             "keys",        "health",     "connect",   "catalogue",  "nodes",    "node",
             "datacenters", "partitions", "peerings",  "exported",   "imported", "roots",
             "leaf",        "secret",     "secrets",   "certificate"};
-        std::string name(kNames[static_cast<size_t>(question.kind)]);
-        if (!question.name.empty()) name += " " + question.name;
-        if (!question.place.empty()) name += "@" + question.place;
+        std::string name(kNames[static_cast<size_t>(dependency.kind)]);
+        if (!dependency.name.empty()) name += " " + dependency.name;
+        if (!dependency.place.empty()) name += "@" + dependency.place;
         const auto* answers = given_.find("answers");
         const auto* known = answers ? answers->find(name) : nullptr;
         if (!known) return DependencyData();

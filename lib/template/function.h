@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What functions of templates look like, and what they may use. Each family has a table in a file of its own
-// (functions_*.cpp); functions.h lists the tables.
+// The interface of template functions. Each family has a table in a functions_*.cpp file, listed in
+// functions.h.
 #pragma once
 #include <cstdint>
 #include <functional>
@@ -20,43 +20,42 @@ struct Run;
 
 struct Call {
     Run& run;
-    std::vector<Value> args;  // each of the type that its parameter has
+    std::vector<Value> args;  // already checked against the parameter types
 
     size_t size() const { return args.size(); }
     const Value& operator[](size_t i) const { return args[i]; }
     const std::string& text(size_t i) const { return args[i].text(); }
-    int64_t whole(size_t i) const { return args[i].integer(); }
+    int64_t integer(size_t i) const { return args[i].integer(); }
     std::span<const Value> from(size_t i) const { return std::span(args).subspan(i); }
 };
 
 struct Function {
     std::string_view name;
-    // A letter for each parameter's type: v any value, s string, i int, l int64, f float64, b bool, S
-    // []string, L []interface {}, M map[string]interface {}, T map[string]string. A * behind the last: any
-    // number of these.
+    // One letter per parameter type: v any value, s string, i int, l int64, f float64, b bool, S []string, L
+    // []interface {}, M map[string]interface {}, T map[string]string. A trailing * makes the last one
+    // variadic.
     std::string_view parameters;
-    // Throws Failure. `and` and `or` have none: the evaluator looks at no more of their arguments than it
-    // must.
+    // Throws Failure. Null for `and` and `or`, which the evaluator short-circuits itself.
     Value (*call)(Call& call);
 };
 
 // Returns the type that a letter of Function::parameters stands for.
 const Type* parameter_type(char letter);
 
-// Whether rendering waits until there is something by that name, or takes its absence for an answer.
-enum class Wait { ForAnswer, ForThing };
+// Whether rendering only waits for the lookup to finish, or until the dependency exists.
+enum class Wait { UntilFetched, UntilExists };
 
-// One rendering: what it asked, and what it keeps from action to action.
+// The state of one rendering.
 struct Run {
     Sources* sources = nullptr;
-    std::set<Dependency> asked;
-    std::set<std::string> missing;  // in words
-    // What the answer says; nothing while it is missing, or when there is no such thing.
-    std::optional<std::string> ask(const Dependency& question, const std::string& words, Wait wait);
+    std::set<Dependency> dependencies;
+    std::set<std::string> missing;  // labels of unavailable dependencies
+    // Records a dependency and returns its data, or nullopt if it is absent or not fetched yet.
+    std::optional<std::string> fetch(const Dependency& dependency, const std::string& label, Wait wait);
 
-    Value data;  // what the template began with as its dot
+    Value data;  // initial value of dot
     Value scratch;
-    // A part of the template as text.
+    // Renders a named template to a string.
     std::function<std::string(const std::string& name, const Value& data)> execute;
 };
 

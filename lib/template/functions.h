@@ -10,9 +10,9 @@ namespace drover::templates {
 
 using FunctionTable = std::span<const Function>;
 
-FunctionTable builtin_functions();  // those of Go's text/template
+FunctionTable builtin_functions();  // Go's text/template built-ins
 
-// consul-template's, which the template blocks of job files have.
+// Functions compatible with consul-template.
 FunctionTable text_functions();
 FunctionTable encoding_functions();
 FunctionTable number_functions();
@@ -28,7 +28,7 @@ FunctionTable sprig_value_functions();
 FunctionTable sprig_path_functions();
 FunctionTable sprig_secret_functions();
 
-// All that a template block of a job file may call. They need Sources.
+// Returns all functions available to a job's `template` block. Rendering with them needs Sources.
 std::vector<FunctionTable> job_functions();
 
 }  // namespace drover::templates

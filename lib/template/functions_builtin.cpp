@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What every Go template has.
+// The built-in functions of Go templates.
 #include <fmt/format.h>
 
 #include "base/escape.h"
@@ -14,7 +14,7 @@ namespace {
 
 // ---- comparisons
 
-// Whole numbers compare with whole numbers of either sign, else only like with like.
+// Signed and unsigned integers are comparable with each other. Other values must be of the same kind.
 Kind basic_kind(const Value& value) {
     if (value.is_nil()) return Kind::Any;
     return value.kind() <= Kind::Text ? value.kind() : Kind::Any;
@@ -24,22 +24,22 @@ Kind basic_kind(const Value& value) {
     throw Failure{fmt::format("incompatible types for comparison: {} and {}", a.type().name, b.type().name)};
 }
 
-int order_of_whole(const Value& a, const Value& b) {
+int compare_integers(const Value& a, const Value& b) {
     const bool a_below = a.kind() == Kind::Int && a.integer() < 0;
     const bool b_below = b.kind() == Kind::Int && b.integer() < 0;
     if (a_below != b_below) return a_below ? -1 : 1;
-    const auto x = static_cast<uint64_t>(whole(a)), y = static_cast<uint64_t>(whole(b));
-    return x < y ? -1 : x > y ? 1 : 0;  // of two negative ones too
+    const auto x = static_cast<uint64_t>(as_int64(a)), y = static_cast<uint64_t>(as_int64(b));
+    return x < y ? -1 : x > y ? 1 : 0;  // unsigned comparison is also right for two negative numbers
 }
 
-bool as_reals(const Value& a, const Value& b) {
-    return (a.type().either || b.type().either) && is_number(a) && is_number(b);
+bool compare_as_floats(const Value& a, const Value& b) {
+    return (a.type().untyped_number || b.type().untyped_number) && is_number(a) && is_number(b);
 }
 
 bool equal(const Value& a, const Value& b) {
     const auto kind = basic_kind(a), other = basic_kind(b);
-    if (is_whole(a) && is_whole(b)) return order_of_whole(a, b) == 0;
-    if (as_reals(a, b)) return as_real(a) == as_real(b);
+    if (is_integer(a) && is_integer(b)) return compare_integers(a, b) == 0;
+    if (compare_as_floats(a, b)) return as_float(a) == as_float(b);
     if (kind != other) {
         if (a.exists() && b.exists() && !a.is(kAny) && !b.is(kAny)) incompatible(a, b);
         return false;
@@ -73,14 +73,14 @@ Value equals_any(Call& c) {
 bool less(const Value& a, const Value& b) {
     const auto kind = basic_kind(a), other = basic_kind(b);
     if (kind == Kind::Any || other == Kind::Any) throw Failure{"invalid type for comparison"};
-    if (is_whole(a) && is_whole(b)) return order_of_whole(a, b) < 0;
-    if (as_reals(a, b)) return as_real(a) < as_real(b);
+    if (is_integer(a) && is_integer(b)) return compare_integers(a, b) < 0;
+    if (compare_as_floats(a, b)) return as_float(a) < as_float(b);
     if (kind != other) incompatible(a, b);
     if (kind == Kind::Bool) throw Failure{"invalid type for comparison"};
     return kind == Kind::Float ? a.real() < b.real() : a.text() < b.text();
 }
 
-// ---- parts of values
+// ---- length, indexing and slicing
 
 size_t length_of(const Value& value) {
     if (value.kind() == Kind::Text) return value.text().size();
@@ -97,8 +97,8 @@ Value length(Call& c) {
 
 size_t position(const Value& at, size_t max) {
     if (!at.exists() || at.is(kAny)) throw Failure{"cannot index slice/array with nil"};
-    if (!is_whole(at)) throw Failure{fmt::format("cannot index slice/array with type {}", at.type().name)};
-    const auto number = whole(at);
+    if (!is_integer(at)) throw Failure{fmt::format("cannot index slice/array with type {}", at.type().name)};
+    const auto number = as_int64(at);
     if (number < 0 || static_cast<uint64_t>(number) > max)
         throw Failure{fmt::format("index out of range: {}", number)};
     return static_cast<size_t>(number);
@@ -153,7 +153,7 @@ Value slice(Call& c) {
 
 // ---- escapes
 
-// What html, js and urlquery work on: nothing is the text that an action prints for it.
+// Returns the input of html, js and urlquery. A missing value becomes "<no value>".
 std::string text_to_escape(const Call& c) {
     List values = c.args;
     for (auto& value : values)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Consul's key-value store and catalogue.
+// Template functions for Consul's KV store and catalog.
 #include <fmt/format.h>
 
 #include "base/escape.h"
@@ -15,32 +15,33 @@
 namespace drover::templates {
 namespace {
 
-using Ask = Dependency::Kind;
+using DependencyKind = Dependency::Kind;
 
 constexpr const char* kKeyPattern = R"(/?(?P<name>[^@?]+)(?:\?(?P<query>[\w\-=&]+))?(?:@(?P<dc>[\w.\-]+))?)";
 constexpr const char* kServicePattern =
     R"((?:(?P<tag>[\w=:.\-]+)\.)?(?P<name>[\w\-]+)(?:\?(?P<query>[\w\-=&]+))?)"
     R"((?:@(?P<dc>[\w.\-]+))?(?:~(?P<near>[\w.\-]+))?(?:\|(?P<filter>[\w,]+))?)";
-constexpr const char* kPlacePattern =
+constexpr const char* kCatalogPattern =
     R"((?P<name>[\w.\-]*)(?:\?(?P<query>[\w\-=&]+))?(?:@(?P<dc>[\w.\-]+))?(?:~(?P<near>[\w.\-]+))?)";
 
-struct Asked {
-    Dependency question;
-    std::string words;  // "tag.web@dc1~near", as messages have it
+struct ConsulQuery {
+    Dependency dependency;
+    std::string label;  // for messages: "tag.web@dc1~near"
     Parts parts;
 };
 
-Asked asked(Dependency::Kind kind, const std::string& text, const char* pattern, std::string_view function) {
-    Asked out{.question = {.kind = kind}, .words = {}, .parts = parts_of(text, pattern, function)};
+ConsulQuery parse_consul_query(Dependency::Kind kind, const std::string& text, const char* pattern,
+                               std::string_view function) {
+    ConsulQuery out{.dependency = {.kind = kind}, .label = {}, .parts = parts_of(text, pattern, function)};
     auto part = [&](std::string_view name) {
         const auto found = out.parts.find(name);
         return found == out.parts.end() ? std::string() : found->second;
     };
-    out.question.name = part("name");
-    out.question.place = part("dc");
-    out.question.region = part("near");
-    out.words = (part("tag").empty() ? "" : part("tag") + ".") + out.question.name;
-    if (!out.question.place.empty()) out.words += "@" + out.question.place;
+    out.dependency.name = part("name");
+    out.dependency.place = part("dc");
+    out.dependency.region = part("near");
+    out.label = (part("tag").empty() ? "" : part("tag") + ".") + out.dependency.name;
+    if (!out.dependency.place.empty()) out.label += "@" + out.dependency.place;
     if (!part("query").empty())
         for (const auto& parameter : split_text(part("query"), "&")) {
             const auto key = parameter.substr(0, parameter.find('='));
@@ -49,31 +50,31 @@ Asked asked(Dependency::Kind kind, const std::string& text, const char* pattern,
                     fmt::format("{}: invalid query parameter key {} in query {}: supported keys: "
                                 "ns,peer,partition,sameness-group",
                                 function, go_quoted(key), go_quoted(part("query")))};
-            out.question.parameters.push_back(parameter);
-            out.words += "@" + parameter;
+            out.dependency.parameters.push_back(parameter);
+            out.label += "@" + parameter;
         }
-    if (!out.question.region.empty()) out.words += "~" + out.question.region;
+    if (!out.dependency.region.empty()) out.label += "~" + out.dependency.region;
     return out;
 }
 
 // ---- keys
 
 std::optional<std::string> key_text(Call& c, std::string_view what, Wait wait) {
-    const auto key = asked(Ask::ConsulKey, c.text(0), kKeyPattern, "kv.get");
-    return c.run.ask(key.question, fmt::format("kv.{}({})", what, key.words), wait);
+    const auto key = parse_consul_query(DependencyKind::ConsulKey, c.text(0), kKeyPattern, "kv.get");
+    return c.run.fetch(key.dependency, fmt::format("kv.{}({})", what, key.label), wait);
 }
 
 Value key(Call& c) {
-    return c.text(0).empty() ? "" : key_text(c, "block", Wait::ForThing).value_or("");
+    return c.text(0).empty() ? "" : key_text(c, "block", Wait::UntilExists).value_or("");
 }
 
 Value key_exists(Call& c) {
-    return !c.text(0).empty() && key_text(c, "get", Wait::ForAnswer).has_value();
+    return !c.text(0).empty() && key_text(c, "get", Wait::UntilFetched).has_value();
 }
 
 Value key_or_default(Call& c) {
     if (c.text(0).empty()) return c[1];
-    const auto text = key_text(c, "get", Wait::ForAnswer).value_or("");
+    const auto text = key_text(c, "get", Wait::UntilFetched).value_or("");
     return text.empty() ? c[1] : Value(text);
 }
 
@@ -91,15 +92,15 @@ enum class Levels { Top, All };
 template <Levels kLevels, Wait kWait>
 Value pairs(Call& c) {
     if (c.text(0).empty()) return {List(), kPairList};
-    const auto keys = asked(Ask::ConsulKeys, c.text(0), kKeyPattern, "kv.list");
-    const auto words = fmt::format("kv.list({})", keys.words);
-    const auto json = ask_json(c, keys.question, words, Wait::ForAnswer);
+    const auto keys = parse_consul_query(DependencyKind::ConsulKeys, c.text(0), kKeyPattern, "kv.list");
+    const auto label = fmt::format("kv.list({})", keys.label);
+    const auto json = fetch_json(c, keys.dependency, label, Wait::UntilFetched);
     List out;
     const auto all = json ? records(*json, {kPair, kPairFields}, kPairList) : Value();
     for (const auto& pair : all.items()) {
         auto fields = pair.items();
         auto name = fields[0].text();
-        if (starts_with(name, keys.question.name)) name.erase(0, keys.question.name.size());
+        if (starts_with(name, keys.dependency.name)) name.erase(0, keys.dependency.name.size());
         name = trim_any(name, "/", Ends::Left);
         const bool wanted = kLevels == Levels::Top ? !name.empty() && name.find('/') == name.npos
                                                    : !name.empty() && name.back() != '/';
@@ -108,7 +109,7 @@ Value pairs(Call& c) {
         fields[2] = base64_decode(fields[2].text()).value_or("");
         out.emplace_back(std::move(fields), kPair);
     }
-    if (out.empty() && kWait == Wait::ForThing) c.run.missing.insert(words);
+    if (out.empty() && kWait == Wait::UntilExists) c.run.missing.insert(label);
     return {std::move(out), kPairList};
 }
 
@@ -132,7 +133,7 @@ constexpr Field kHealthFields[] = {{"Node.Node", &kText},        {"Node.ID", &kT
                                    {"Service.Weights", &kAnyMap}};
 constexpr size_t kHealthAddress = 6, kHealthStatus = 12;
 
-// The worst of its checks.
+// Returns the worst status among an instance's checks.
 std::string status_of(const Value* checks) {
     constexpr std::string_view kWorst[] = {"maintenance", "critical", "warning", "passing"};
     size_t worst = 3;
@@ -147,9 +148,9 @@ std::string status_of(const Value* checks) {
     return std::string(kWorst[worst]);
 }
 
-std::vector<std::string> filters_of(const std::string& words, const std::string& service) {
+std::vector<std::string> filters_of(const std::string& label, const std::string& service) {
     std::vector<std::string> out;
-    for (const auto& word : words.empty() ? std::vector<std::string>{"passing"} : split_text(words, ",")) {
+    for (const auto& word : label.empty() ? std::vector<std::string>{"passing"} : split_text(label, ",")) {
         if (word.empty()) continue;
         if (word != "any" && word != "passing" && word != "warning" && word != "critical" &&
             word != "maintenance")
@@ -167,11 +168,12 @@ Value health(Call& c) {
     for (const auto& part : c.args) parts.push_back(part.text());
     const auto text = join(parts, "|");
     if (text.empty()) return {List(), kHealthList};
-    const auto service = asked(kKind, text, kServicePattern, "health.service");
+    const auto service = parse_consul_query(kKind, text, kServicePattern, "health.service");
     const auto filters = filters_of(service.parts.find("filter")->second, text);
-    const auto words = fmt::format("health.{}({}|{})", kKind == Ask::ConsulConnect ? "connect" : "service",
-                                   service.words, join(filters, ","));
-    const auto json = ask_json(c, service.question, words, Wait::ForAnswer);
+    const auto label =
+        fmt::format("health.{}({}|{})", kKind == DependencyKind::ConsulConnect ? "connect" : "service",
+                    service.label, join(filters, ","));
+    const auto json = fetch_json(c, service.dependency, label, Wait::UntilFetched);
     if (!json) return {List(), kHealthList};
     const auto& tag = service.parts.find("tag")->second;
     List out;
@@ -186,11 +188,12 @@ Value health(Call& c) {
                                                        [&](const Value& one) { return one.text() == tag; });
         if (!fits || !tagged) continue;
         auto fields = record(entry, {kHealth, kHealthFields}).items();
-        if (fields[kHealthAddress].text().empty()) fields[kHealthAddress] = fields[2];  // the node's
+        // default to the node's address
+        if (fields[kHealthAddress].text().empty()) fields[kHealthAddress] = fields[2];
         fields[kHealthStatus] = status;
         out.emplace_back(std::move(fields), kHealth);
     }
-    if (service.question.region.empty())
+    if (service.dependency.region.empty())
         std::stable_sort(out.begin(), out.end(), [](const Value& a, const Value& b) {
             return std::pair(a.items()[0].text(), a.items()[8].text()) <
                    std::pair(b.items()[0].text(), b.items()[8].text());
@@ -206,7 +209,7 @@ constexpr Type kCatalogSnippet{.kind = Kind::Struct,
 constexpr Type kCatalogList{
     .kind = Kind::List, .name = "[]*dependency.CatalogSnippet", .element = &kCatalogSnippet};
 
-// ---- what the catalogue has besides
+// ---- other catalog queries
 
 std::string joined(const Call& c) {
     std::string text;
@@ -214,14 +217,14 @@ std::string joined(const Call& c) {
     return text;
 }
 
-std::optional<Value> ask_catalogue(Call& c, Dependency::Kind kind, std::string_view name) {
-    const auto place = asked(kind, joined(c), kPlacePattern, name);
-    const auto words = place.words.empty() ? std::string(name) : fmt::format("{}({})", name, place.words);
-    return ask_json(c, place.question, words, Wait::ForAnswer);
+std::optional<Value> fetch_catalog(Call& c, Dependency::Kind kind, std::string_view name) {
+    const auto place = parse_consul_query(kind, joined(c), kCatalogPattern, name);
+    const auto label = place.label.empty() ? std::string(name) : fmt::format("{}({})", name, place.label);
+    return fetch_json(c, place.dependency, label, Wait::UntilFetched);
 }
 
-Value catalogue_services(Call& c) {
-    const auto json = ask_catalogue(c, Ask::ConsulServices, "catalog.services");
+Value catalog_services(Call& c) {
+    const auto json = fetch_catalog(c, DependencyKind::ConsulServices, "catalog.services");
     List out;
     if (json)
         for (const auto& [name, tags] : json->entries())
@@ -240,7 +243,7 @@ constexpr Field kNodeFields[] = {{"ID", &kText},
                                  {"Meta", &kTextMap}};
 
 Value nodes(Call& c) {
-    const auto json = ask_catalogue(c, Ask::ConsulNodes, "catalog.nodes");
+    const auto json = fetch_catalog(c, DependencyKind::ConsulNodes, "catalog.nodes");
     if (!json) return {List(), kNodeList};
     auto all = records(*json, {kNode, kNodeFields}, kNodeList).items();
     if (joined(c).find('~') == std::string::npos)
@@ -267,7 +270,7 @@ constexpr Type kCatalogNode{
     .kind = Kind::Struct, .name = "*dependency.CatalogNode", .fields = kCatalogNodeNames, .pointer = true};
 
 Value node(Call& c) {
-    const auto json = ask_catalogue(c, Ask::ConsulNode, "catalog.node");
+    const auto json = fetch_catalog(c, DependencyKind::ConsulNode, "catalog.node");
     if (!json) return {};
     const auto* about = at_path(*json, "Node");
     if (!about || about->is_nil())
@@ -284,13 +287,14 @@ Value node(Call& c) {
 }
 
 Value datacenters(Call& c) {
-    const auto json = ask_json(c, {.kind = Ask::ConsulDatacenters}, "catalog.datacenters", Wait::ForAnswer);
+    const auto json =
+        fetch_json(c, {.kind = DependencyKind::ConsulDatacenters}, "catalog.datacenters", Wait::UntilFetched);
     auto names = json ? typed(&*json, kTextList).items() : List();
     std::sort(names.begin(), names.end(), KeyOrder());
     return {std::move(names), kTextList};
 }
 
-// ---- partitions, and clusters beside this one: their first texts say in which order they stand
+// ---- partitions and peerings, sorted by their leading string fields
 
 constexpr std::string_view kPartitionNames[] = {"Name", "Description"};
 constexpr Type kPartition{
@@ -337,31 +341,32 @@ Value in_order(const std::optional<Value>& json, const Record& record, const Typ
 }
 
 Value partitions(Call& c) {
-    const auto json = ask_json(c, {.kind = Ask::ConsulPartitions}, "list.partitions", Wait::ForAnswer);
+    const auto json =
+        fetch_json(c, {.kind = DependencyKind::ConsulPartitions}, "list.partitions", Wait::UntilFetched);
     return in_order(json, {kPartition, kPartitionFields}, kPartitionList, 1);
 }
 
 Value peerings(Call& c) {
-    const auto json = ask_catalogue(c, Ask::ConsulPeerings, "list.peerings");
+    const auto json = fetch_catalog(c, DependencyKind::ConsulPeerings, "list.peerings");
     return in_order(json, {kPeering, kPeeringFields}, kPeeringList, 3);
 }
 
 Value exported(Call& c) {
     if (c.size() > 1) throw Failure{"exportedServices: wrong number of arguments, expected 0 or 1"};
     const auto partition = joined(c);
-    const auto json = ask_json(c, {.kind = Ask::ConsulExportedServices, .name = partition},
-                               fmt::format("list.exportedServices({})", partition), Wait::ForAnswer);
+    const auto json = fetch_json(c, {.kind = DependencyKind::ConsulExportedServices, .name = partition},
+                                 fmt::format("list.exportedServices({})", partition), Wait::UntilFetched);
     return in_order(json, {kExported, kExportedFields}, kExportedList, 1);
 }
 
 Value imported(Call& c) {
     if (c.text(0).empty()) throw Failure{"importedServices: partition name is required"};
-    const auto json = ask_json(c, {.kind = Ask::ConsulImportedServices, .name = c.text(0)},
-                               fmt::format("list.importedServices({})", c.text(0)), Wait::ForAnswer);
+    const auto json = fetch_json(c, {.kind = DependencyKind::ConsulImportedServices, .name = c.text(0)},
+                                 fmt::format("list.importedServices({})", c.text(0)), Wait::UntilFetched);
     return in_order(json, {kImported, kImportedFields}, kImportedList, 1);
 }
 
-// ---- certificates of the mesh
+// ---- Connect certificates
 
 constexpr std::string_view kRootNames[] = {"ID",     "Name",        "RootCertPEM",
                                            "Active", "CreateIndex", "ModifyIndex"};
@@ -371,7 +376,8 @@ constexpr Field kRootFields[] = {{"ID", &kText},     {"Name", &kText},          
                                  {"Active", &kBool}, {"CreateIndex", &kUint64}, {"ModifyIndex", &kUint64}};
 
 Value ca_roots(Call& c) {
-    const auto json = ask_json(c, {.kind = Ask::ConsulCaRoots}, "connect.caroots", Wait::ForAnswer);
+    const auto json =
+        fetch_json(c, {.kind = DependencyKind::ConsulCaRoots}, "connect.caroots", Wait::UntilFetched);
     const auto* roots = json ? at_path(*json, "Roots") : nullptr;
     return roots ? records(*roots, {kRoot, kRootFields}, kRootList) : Value::nil(kRootList);
 }
@@ -385,12 +391,12 @@ constexpr Field kLeafFields[] = {{"SerialNumber", &kText}, {"CertPEM", &kText}, 
 
 Value ca_leaf(Call& c) {
     if (c.size() == 0 || c.text(0).empty()) return {};
-    const auto json = ask_json(c, {.kind = Ask::ConsulCaLeaf, .name = c.text(0)},
-                               fmt::format("connect.caleaf({})", c.text(0)), Wait::ForAnswer);
+    const auto json = fetch_json(c, {.kind = DependencyKind::ConsulCaLeaf, .name = c.text(0)},
+                                 fmt::format("connect.caleaf({})", c.text(0)), Wait::UntilFetched);
     return json ? record(*json, {kLeaf, kLeafFields}) : Value();
 }
 
-// ---- groups
+// ---- grouping
 
 constexpr Type kPairMap{
     .kind = Kind::Map, .name = "map[string]*dependency.KeyPair", .element = &kPair, .key = &kText};
@@ -408,7 +414,7 @@ void want(const Value& value, const Type& type) {
         throw Failure{fmt::format("wrong type for value; expected {}; got {}", type.name, value.type().name)};
 }
 
-// "web/port" is web's port.
+// Groups pairs by their first path segment: "web/port" becomes the key "port" in the group "web".
 Value by_key(Call& c) {
     want(c[0], kPairList);
     std::map<std::string, Map> groups;
@@ -425,7 +431,7 @@ Value by_key(Call& c) {
     return {std::move(out), kPairMaps};
 }
 
-// By "version,shard|int": the values of these in the service's metadata, joined.
+// Groups instances by the joined values of metadata keys, given as "version,shard|int".
 Value by_meta(Call& c) {
     want(c[1], kHealthList);
     static const auto kOdd = regex("[^a-zA-Z0-9_-]");
@@ -439,7 +445,7 @@ Value by_meta(Call& c) {
             auto text = found ? found->text() : "";
             if (text.empty()) text = number ? "0" : fmt::format("_no_{}_", key);
             if (number) {
-                const auto value = parse_whole(text, 10);
+                const auto value = parse_int64(text, 10);
                 if (!value)
                     throw Failure{
                         fmt::format("cannot parse {0} as number : strconv.Atoi: parsing {1}: invalid syntax",
@@ -460,13 +466,13 @@ constexpr Function kConsulFunctions[] = {
     {"key", "s", key},
     {"keyExists", "s", key_exists},
     {"keyOrDefault", "ss", key_or_default},
-    {"ls", "s", pairs<Levels::Top, Wait::ForAnswer>},
-    {"safeLs", "s", pairs<Levels::Top, Wait::ForThing>},
-    {"tree", "s", pairs<Levels::All, Wait::ForAnswer>},
-    {"safeTree", "s", pairs<Levels::All, Wait::ForThing>},
-    {"service", "s*", health<Ask::ConsulHealth>},
-    {"connect", "s*", health<Ask::ConsulConnect>},
-    {"services", "s*", catalogue_services},
+    {"ls", "s", pairs<Levels::Top, Wait::UntilFetched>},
+    {"safeLs", "s", pairs<Levels::Top, Wait::UntilExists>},
+    {"tree", "s", pairs<Levels::All, Wait::UntilFetched>},
+    {"safeTree", "s", pairs<Levels::All, Wait::UntilExists>},
+    {"service", "s*", health<DependencyKind::ConsulHealth>},
+    {"connect", "s*", health<DependencyKind::ConsulConnect>},
+    {"services", "s*", catalog_services},
     {"nodes", "s*", nodes},
     {"node", "s*", node},
     {"datacenters", "b*", datacenters},

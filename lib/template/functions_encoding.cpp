@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// consul-template's functions that read and write other forms: numbers, JSON, YAML, TOML, base64, hashes.
+// Template functions that parse and encode: numbers, JSON, YAML, TOML, base64 and hashes.
 #include <fmt/format.h>
 
 #include "base/hex.h"
@@ -34,7 +34,7 @@ Value decode(std::string_view function, const std::string& text) {
                               std::min(plain.find_first_not_of(kDigits), plain.size() / 4 * 4))};
 }
 
-// What a template asked for and does not have yet is an empty text: that is 0, false and an empty map.
+// An empty string parses as the zero value, because data that is not fetched yet renders as "".
 template <class Parse>
 Value number(std::string_view function, std::string_view go_name, const std::string& text, Value none,
              Parse parse) {
@@ -64,7 +64,7 @@ Value read_yaml(Call& c) {
     return parse_yaml(c.text(0));
 }
 
-// With the function's name before what is wrong.
+// Runs an encoder, and prefixes its errors with the function's name.
 template <class Write>
 Value written(std::string_view function, const Value& value, Write write) {
     try {
@@ -94,17 +94,17 @@ constexpr Function kEncodingFunctions[] = {
     {"parseInt", "s",
      [](Call& c) {
          return number("parseInt", "ParseInt", c.text(0), int64_t{0},
-                       [](auto& text) { return parse_whole(text, 10); });
+                       [](auto& text) { return parse_int64(text, 10); });
      }},
     {"parseUint", "s",
      [](Call& c) {
          return number("parseUint", "ParseUint", c.text(0), uint64_t{0},
-                       [](auto& text) { return parse_natural(text, 10); });
+                       [](auto& text) { return parse_uint64(text, 10); });
      }},
     {"parseFloat", "s",
      [](Call& c) {
          return number("parseFloat", "ParseFloat", c.text(0), 0.0,
-                       [](auto& text) { return parse_real(text); });
+                       [](auto& text) { return parse_float64(text); });
      }},
     {"parseBool", "s",
      [](Call& c) {

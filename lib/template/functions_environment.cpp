@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// consul-template's functions of the task's surroundings, and its store of one rendering.
+// Template functions for the task's environment, files and time, and the scratch store.
 #include <fmt/format.h>
 
 #include "base/clock.h"
@@ -24,7 +24,8 @@ Value file(Call& c) {
     if (c.text(0).empty()) return "";
     const auto path = trim_space(c.text(0));
     return c.run
-        .ask({.kind = Dependency::Kind::File, .name = path}, fmt::format("file({})", path), Wait::ForThing)
+        .fetch({.kind = Dependency::Kind::File, .name = path}, fmt::format("file({})", path),
+               Wait::UntilExists)
         .value_or("");
 }
 
@@ -56,7 +57,7 @@ Value refused(Call&) {
 
 // ---- scratch
 
-// The map that is named, made when there is none.
+// Returns the named scratch map, creating it if needed.
 Value inner_map(Call& c, const Value& name) {
     const auto* there = c[0].find(name.text());
     if (!there) put(c[0], name, Map());
@@ -125,8 +126,7 @@ constexpr Function kEnvironmentFunctions[] = {
     {"writeToFile", "sssss*", refused},
     {"spew_sdump", "v*", [](Call& c) -> Value { return spew_dump(c.args); }},
     {"spew_sprintf", "sv*", [](Call& c) -> Value { return printf(c.text(0), c.from(1)); }},
-    {"spew_dump", "v*",
-     [](Call&) -> Value { return ""; }},  // into the agent's output, which is no place for it
+    {"spew_dump", "v*", [](Call&) -> Value { return ""; }},  // no-op: would print to the agent's stdout
     {"spew_printf", "sv*", [](Call&) -> Value { return ""; }},
 };
 

@@ -9,7 +9,7 @@
 namespace drover::templates {
 namespace {
 
-// "a/b/c" into maps within maps.
+// Stores a value at a path such as "a/b/c", creating nested maps.
 void explode_into(std::string_view function, const Value& root, const std::string& path, const Value& value) {
     auto map = root;
     size_t from = 0;
@@ -54,7 +54,7 @@ Value merged(Call& c) {
 constexpr Function kMapFunctions[] = {
     {"explode", "v", explode_pairs},
     {"explodeMap", "M", explode_map},
-    {"mergeMap", "MM", merged<Prefer::There>},
+    {"mergeMap", "MM", merged<Prefer::Existing>},
     {"mergeMapWithOverride", "MM", merged<Prefer::New>},
 };
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the cluster knows: services and variables. And how lists of services are grouped, Consul's too.
+// Template functions for the cluster's services and variables, and for grouping service lists (also
+// Consul's).
 #include <fmt/format.h>
 
 #include "template/functions.h"
@@ -42,14 +43,14 @@ Value service(Call& c) {
         parts_of(name.text(), R"((?:(?P<tag>[\w=:.\-]+)\.)?(?P<name>[\w\-]+)(?:@(?P<region>[\w.\-]+))?)",
                  "nomad.service");
     const auto& tag = parts.find("tag")->second;
-    Dependency question{.kind = Dependency::Kind::Service,
-                        .name = parts.find("name")->second,
-                        .region = parts.find("region")->second};
-    if (c.size() == 3) question.choose = fmt::format("{}|{}", c.whole(0), c.text(1));
-    auto words = fmt::format("{}{}{}", tag, tag.empty() ? "" : ".", question.name);
-    if (!question.region.empty()) words += "@" + question.region;
-    if (!question.choose.empty()) words += ":" + question.choose;
-    const auto json = ask_json(c, question, fmt::format("nomad.service({})", words), Wait::ForAnswer);
+    Dependency dependency{.kind = Dependency::Kind::Service,
+                          .name = parts.find("name")->second,
+                          .region = parts.find("region")->second};
+    if (c.size() == 3) dependency.choose = fmt::format("{}|{}", c.integer(0), c.text(1));
+    auto label = fmt::format("{}{}{}", tag, tag.empty() ? "" : ".", dependency.name);
+    if (!dependency.region.empty()) label += "@" + dependency.region;
+    if (!dependency.choose.empty()) label += ":" + dependency.choose;
+    const auto json = fetch_json(c, dependency, fmt::format("nomad.service({})", label), Wait::UntilFetched);
     if (!json) return Value::nil(kServiceList);
     const auto all = records(*json, {kService, kServiceFields}, kServiceList);
     if (tag.empty()) return all;
@@ -66,12 +67,12 @@ Value services(Call& c) {
     std::string text;
     for (const auto& part : c.args) text += part.text();
     const auto parts = parts_of(text, R"((?:@(?P<region>[\w.\-]+))?)", "nomad.services");
-    const Dependency question{.kind = Dependency::Kind::Services, .region = parts.find("region")->second};
-    const auto words =
-        question.region.empty() ? "nomad.services" : fmt::format("nomad.services(@{})", question.region);
-    const auto json = ask_json(c, question, words, Wait::ForAnswer);
+    const Dependency dependency{.kind = Dependency::Kind::Services, .region = parts.find("region")->second};
+    const auto label =
+        dependency.region.empty() ? "nomad.services" : fmt::format("nomad.services(@{})", dependency.region);
+    const auto json = fetch_json(c, dependency, label, Wait::UntilFetched);
     if (!json) return Value::nil(kSnippetList);
-    // By namespace: [{"Namespace": "default", "Services": [...]}]
+    // The response is grouped by namespace: [{"Namespace": "default", "Services": [...]}]
     List all;
     if (json->kind() == Kind::List)
         for (const auto& one : json->items())
@@ -84,7 +85,7 @@ Value services(Call& c) {
     return {std::move(all), kSnippetList};
 }
 
-// Groups records by a field, or by each entry of it.
+// Groups records by a field's value, or by each element if the field is a list.
 Value grouped(std::string_view function, const Value& all, std::initializer_list<std::string_view> names,
               const Type& type) {
     Map out;
@@ -147,7 +148,7 @@ constexpr std::string_view kItemNames[] = {"Key", "Value"};
 constexpr Function kItemMethods[] = {{"Metadata", "", metadata},
                                      {"Parent", "", parent},
                                      {"String", "", [](Call& c) -> Value { return c[0].items()[1]; }}};
-// Behind its fields an item has the metadata and the texts of all items of its variable.
+// An item has two hidden fields after the named ones: its variable's metadata and all of its values.
 constexpr Type kItem{.kind = Kind::Struct,
                      .name = "dependency.NomadVarItem",
                      .fields = kItemNames,
@@ -189,7 +190,7 @@ Value items_of(const Value& metadata, const Value& texts) {
     return {std::move(out), kItems};
 }
 
-// Any item, of an item or of all.
+// Returns the item itself, or the first item of an item map.
 const Value* item_of(const Value& value) {
     if (value.kind() == Kind::Struct) return value.items().size() == 4 ? &value : nullptr;
     return value.entries().empty() ? nullptr : &value.entries().begin()->second;
@@ -232,7 +233,7 @@ Value tuples(Call& c) {
     return {std::move(out), kList};
 }
 
-Dependency variable_question(Call& c, Dependency::Kind kind, const std::string& text) {
+Dependency variable_dependency(Call& c, Dependency::Kind kind, const std::string& text) {
     const auto parts =
         kind == Dependency::Kind::Variable
             ? parts_of(text, R"(/?(?P<path>[^@]+)(?:@(?P<ns>[\w\-]+))?(?:\.(?P<region>[\w\-]+))?)",
@@ -248,23 +249,23 @@ Dependency variable_question(Call& c, Dependency::Kind kind, const std::string& 
             .region = parts.find("region")->second};
 }
 
-std::string words_of(std::string_view what, const Dependency& question) {
-    return fmt::format("nomad.var.{}({}@{}.{})", what, question.name, question.place,
-                       question.region.empty() ? "global" : question.region);
+std::string variable_label(std::string_view what, const Dependency& dependency) {
+    return fmt::format("nomad.var.{}({}@{}.{})", what, dependency.name, dependency.place,
+                       dependency.region.empty() ? "global" : dependency.region);
 }
 
 Value variable(Call& c) {
     if (c.text(0).empty()) return Value::nil(kItems);
-    const auto question = variable_question(c, Dependency::Kind::Variable, c.text(0));
-    const auto json = ask_json(c, question, words_of("block", question), Wait::ForThing);
+    const auto dependency = variable_dependency(c, Dependency::Kind::Variable, c.text(0));
+    const auto json = fetch_json(c, dependency, variable_label("block", dependency), Wait::UntilExists);
     if (!json) return Value::nil(kItems);
     return items_of(record(*json, {kMetadata, kMetadataFields}), typed(at_path(*json, "Items"), kTextMap));
 }
 
 Value variable_exists(Call& c) {
     if (c.text(0).empty()) return false;
-    const auto question = variable_question(c, Dependency::Kind::Variable, c.text(0));
-    return c.run.ask(question, words_of("get", question), Wait::ForAnswer).has_value();
+    const auto dependency = variable_dependency(c, Dependency::Kind::Variable, c.text(0));
+    return c.run.fetch(dependency, variable_label("get", dependency), Wait::UntilFetched).has_value();
 }
 
 template <Wait kWait>
@@ -274,12 +275,13 @@ Value variables(Call& c) {
             fmt::format("nomadVarList takes either a single \"prefix\" parameter or none for all available "
                         "variables; got: {}",
                         plain_text(Value(c.args, kTextList)))};
-    const auto question = variable_question(c, Dependency::Kind::Variables, c.size() == 0 ? "" : c.text(0));
-    const auto words = words_of("list", question);
-    const auto json = ask_json(c, question, words, Wait::ForAnswer);
+    const auto dependency =
+        variable_dependency(c, Dependency::Kind::Variables, c.size() == 0 ? "" : c.text(0));
+    const auto label = variable_label("list", dependency);
+    const auto json = fetch_json(c, dependency, label, Wait::UntilFetched);
     if (!json) return {List(), kMetadataList};
     auto all = records(*json, {kMetadata, kMetadataFields}, kMetadataList);
-    if (all.items().empty() && kWait == Wait::ForThing) c.run.missing.insert(words);
+    if (all.items().empty() && kWait == Wait::UntilExists) c.run.missing.insert(label);
     return all;
 }
 
@@ -288,8 +290,8 @@ constexpr Function kNomadFunctions[] = {
     {"nomadServices", "s*", services},
     {"nomadVar", "s", variable},
     {"nomadVarExists", "s", variable_exists},
-    {"nomadVarList", "s*", variables<Wait::ForAnswer>},
-    {"nomadVarListSafe", "s*", variables<Wait::ForThing>},
+    {"nomadVarList", "s*", variables<Wait::UntilFetched>},
+    {"nomadVarListSafe", "s*", variables<Wait::UntilExists>},
     {"byTag", "v",
      [](Call& c) {
          return grouped("byTag", c[0], {"Tags", "ServiceTags"}, kByTag);

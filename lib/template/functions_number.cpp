@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// consul-template's arithmetic. The last argument comes first, for pipes: `subtract 2 10` is 8.
+// Arithmetic template functions. For use in pipelines, the last argument is the left operand: `subtract 2 10`
+// is 8.
 #include <cmath>
 
 #include <fmt/format.h>
@@ -17,25 +18,25 @@ namespace {
                               value.exists() ? value.type().name : "<nil>")};
 }
 
-// Whole numbers stay whole; two unsigned ones unsigned.
+// Two integers give an integer, which is unsigned only if both are.
 template <class Whole, class Real>
-Value calculate(std::string_view function, Call& c, Whole of_whole, Real of_real) {
+Value calculate(std::string_view function, Call& c, Whole integer_op, Real float_op) {
     const auto &b = c[0], &a = c[1];
     if (!is_number(a)) unknown_type(function, a);
     if (!is_number(b)) unknown_type(function, b);
-    if (a.kind() == Kind::Float || b.kind() == Kind::Float) return of_real(as_real(a), as_real(b));
-    const auto x = static_cast<uint64_t>(whole(a)), y = static_cast<uint64_t>(whole(b));
-    const bool naturals = a.kind() == Kind::Uint && b.kind() == Kind::Uint;
-    const uint64_t result = of_whole(x, y, naturals);
-    return naturals ? Value(result) : Value(static_cast<int64_t>(result));
+    if (a.kind() == Kind::Float || b.kind() == Kind::Float) return float_op(as_float(a), as_float(b));
+    const auto x = static_cast<uint64_t>(as_int64(a)), y = static_cast<uint64_t>(as_int64(b));
+    const bool is_unsigned = a.kind() == Kind::Uint && b.kind() == Kind::Uint;
+    const uint64_t result = integer_op(x, y, is_unsigned);
+    return is_unsigned ? Value(result) : Value(static_cast<int64_t>(result));
 }
 
-// Of the bits of two numbers that are signed unless they are naturals.
-uint64_t divided(uint64_t a, uint64_t b, bool naturals, bool remainder) {
+// Divides `a` by `b`, treating them as two's complement unless `is_unsigned`.
+uint64_t divided(uint64_t a, uint64_t b, bool is_unsigned, bool remainder) {
     if (b == 0) throw Failure{"runtime error: integer divide by zero"};
-    if (naturals) return remainder ? a % b : a / b;
+    if (is_unsigned) return remainder ? a % b : a / b;
     const auto x = static_cast<int64_t>(a), y = static_cast<int64_t>(b);
-    if (y == -1) return remainder ? 0 : 0 - a;  // the smallest number has no positive twin
+    if (y == -1) return remainder ? 0 : 0 - a;  // INT64_MIN / -1 would trap
     return static_cast<uint64_t>(remainder ? x % y : x / y);
 }
 
@@ -43,19 +44,19 @@ template <bool kMaximum>
 Value extreme(Call& c) {
     return calculate(
         kMaximum ? "maximum" : "minimum", c,
-        [](uint64_t a, uint64_t b, bool naturals) {
-            const bool less = naturals ? a < b : static_cast<int64_t>(a) < static_cast<int64_t>(b);
+        [](uint64_t a, uint64_t b, bool is_unsigned) {
+            const bool less = is_unsigned ? a < b : static_cast<int64_t>(a) < static_cast<int64_t>(b);
             return less != kMaximum ? a : b;
         },
         [](double a, double b) { return kMaximum ? std::fmax(a, b) : std::fmin(a, b); });
 }
 
 int64_t bound(const Value& value) {
-    if (is_whole(value)) return whole(value);
+    if (is_integer(value)) return as_int64(value);
     if (value.kind() != Kind::Text)
         throw Failure{fmt::format("loop: bad argument type: {}", value.type().name)};
     if (value.text().empty()) return 0;
-    const auto number = parse_whole(value.text(), 10);
+    const auto number = parse_int64(value.text(), 10);
     if (!number)
         throw Failure{
             fmt::format("parseInt: strconv.ParseInt: parsing {}: invalid syntax", go_quoted(value.text()))};
@@ -97,15 +98,15 @@ constexpr Function kNumberFunctions[] = {
     {"divide", "vv",
      [](Call& c) {
          return calculate(
-             "divide", c, [](auto a, auto b, bool naturals) { return divided(a, b, naturals, false); },
+             "divide", c, [](auto a, auto b, bool is_unsigned) { return divided(a, b, is_unsigned, false); },
              [](auto a, auto b) { return a / b; });
      }},
     {"modulo", "vv",
      [](Call& c) {
          for (const auto i : {1, 0})
-             if (!is_whole(c[i])) unknown_type("modulo", c[i]);
+             if (!is_integer(c[i])) unknown_type("modulo", c[i]);
          return calculate(
-             "modulo", c, [](auto a, auto b, bool naturals) { return divided(a, b, naturals, true); },
+             "modulo", c, [](auto a, auto b, bool is_unsigned) { return divided(a, b, is_unsigned, true); },
              [](auto, auto) { return 0.0; });
      }},
     {"minimum", "vv", extreme<false>},

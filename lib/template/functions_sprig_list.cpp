@@ -13,12 +13,12 @@
 namespace drover::templates {
 namespace {
 
-// A list of any values from a part of another.
+// Copies items[from, to) into an untyped list.
 Value part_of(const List& items, size_t from, size_t to) {
     return List(items.begin() + static_cast<int64_t>(from), items.begin() + static_cast<int64_t>(to));
 }
 
-// An item of a list of any values is itself, a nil in it is nothing.
+// Returns an element, converting an untyped nil to "no value".
 Value item_or_nil(const List& items, size_t at) {
     return items[at].is(kAny) ? Value() : items[at];
 }
@@ -104,7 +104,7 @@ Value slice_of(Call& c) {
     const auto& items = sprig_items(c[0], "list should be type of slice or array but");
     if (items.empty()) return {};
     const auto size = static_cast<int64_t>(items.size());
-    const auto from = c.size() > 1 ? sprig_whole(c[1]) : 0, to = c.size() > 2 ? sprig_whole(c[2]) : size;
+    const auto from = c.size() > 1 ? sprig_int(c[1]) : 0, to = c.size() > 2 ? sprig_int(c[2]) : size;
     if (from < 0 || from > to || to > size)
         throw Failure{fmt::format("reflect.Value.Slice: slice index out of bounds")};
     return {List(items.begin() + from, items.begin() + to), c[0].type()};
@@ -114,8 +114,8 @@ constexpr Type kLists{.kind = Kind::List, .name = "[][]interface {}", .element =
 
 Value chunk(Call& c) {
     const auto& items = sprig_items(c[1], "chunk");
-    if (c.whole(0) < 1) throw Failure{"runtime error: integer divide by zero"};
-    const auto size = static_cast<size_t>(c.whole(0));
+    if (c.integer(0) < 1) throw Failure{"runtime error: integer divide by zero"};
+    const auto size = static_cast<size_t>(c.integer(0));
     List out;
     for (size_t from = 0; from < items.size(); from += std::min(size, items.size() - from))
         out.push_back(part_of(items, from, std::min(items.size(), from + std::min(size, items.size()))));
@@ -138,7 +138,7 @@ Value joined_texts(Call& c) {
     return out;
 }
 
-// Parts by name: ._0, ._1.
+// Splits a string into a map with the keys _0, _1 and so on.
 Value split_parts(Call& c, const std::string& text, int64_t count) {
     Map out;
     size_t number = 0;
@@ -163,11 +163,11 @@ Value steps(int64_t from, int64_t to, int64_t step) {
     return {std::move(out), kIntList};
 }
 
-// seq [first [step]] last, as the program prints it.
+// Takes `[first [step]] last`, like seq(1).
 Value sequence(Call& c) {
     if (c.size() == 0 || c.size() > 3) return "";
-    const auto from = c.size() == 1 ? 1 : c.whole(0), to = c.whole(c.size() - 1);
-    const auto step = c.size() == 3 ? c.whole(1) : to < from ? -1 : 1;
+    const auto from = c.size() == 1 ? 1 : c.integer(0), to = c.integer(c.size() - 1);
+    const auto step = c.size() == 3 ? c.integer(1) : to < from ? -1 : 1;
     if (c.size() == 3 && step > 0 && to < from) return "";
     const auto numbers = steps(from, to + (step > 0 ? 1 : -1), step);
     auto text = plain_text(numbers);
@@ -194,7 +194,7 @@ Value set_key(Call& c) {
 }
 
 Value unset_key(Call& c) {
-    if (!c[0].is_nil()) c[0].changed().erase(c[1]);
+    if (!c[0].is_nil()) c[0].mutable_entries().erase(c[1]);
     return c[0];
 }
 
@@ -246,7 +246,7 @@ Value merge_all(Call& c) {
     return c[0];
 }
 
-// dig "a" "b" default dict
+// Usage: dig "key1" "key2" default map
 Value dig(Call& c) {
     if (c.size() < 3) throw Failure{"dig needs at least three arguments"};
     auto at = c[c.size() - 1];
@@ -297,10 +297,10 @@ constexpr Function kSprigLists[] = {
     {"sprig_sortAlpha", "v", sorted_texts},
     {"sprig_join", "sv", joined_texts},
     {"sprig_split", "ss", [](Call& c) { return split_parts(c, c.text(1), -1); }},
-    {"sprig_splitn", "sis", [](Call& c) { return split_parts(c, c.text(2), c.whole(1)); }},
+    {"sprig_splitn", "sis", [](Call& c) { return split_parts(c, c.text(2), c.integer(1)); }},
     {"sprig_splitList", "ss", split_into_list},
-    {"sprig_until", "i", [](Call& c) { return steps(0, c.whole(0), c.whole(0) < 0 ? -1 : 1); }},
-    {"sprig_untilStep", "iii", [](Call& c) { return steps(c.whole(0), c.whole(1), c.whole(2)); }},
+    {"sprig_until", "i", [](Call& c) { return steps(0, c.integer(0), c.integer(0) < 0 ? -1 : 1); }},
+    {"sprig_untilStep", "iii", [](Call& c) { return steps(c.integer(0), c.integer(1), c.integer(2)); }},
     {"sprig_seq", "i*", sequence},
     {"sprig_dict", "v*", dict},
     {"sprig_get", "Ms", get_key},
@@ -312,8 +312,8 @@ constexpr Function kSprigLists[] = {
     {"sprig_values", "M", values_of},
     {"sprig_pick", "Ms*", chosen<true>},
     {"sprig_omit", "Ms*", chosen<false>},
-    {"sprig_merge", "MM*", merge_all<Prefer::There>},
-    {"sprig_mustMerge", "MM*", merge_all<Prefer::There>},
+    {"sprig_merge", "MM*", merge_all<Prefer::Existing>},
+    {"sprig_mustMerge", "MM*", merge_all<Prefer::Existing>},
     {"sprig_mergeOverwrite", "MM*", merge_all<Prefer::New>},
     {"sprig_mustMergeOverwrite", "MM*", merge_all<Prefer::New>},
     {"sprig_dig", "v*", dig},

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// sprig's functions over paths and addresses.
+// sprig's path and URL functions.
 #include <fmt/format.h>
 
 #include "base/escape.h"

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// sprig's passwords, keys, certificates and chance. What is random is so in each rendering: a template that
-// has it changes whenever it is rendered.
+// sprig's password, key, certificate and random functions. Random results differ in each rendering, so a
+// template that uses them changes every time.
 #include <crypt.h>
 #include <openssl/evp.h>
 #include <openssl/rand.h>
@@ -20,7 +20,7 @@ namespace {
 std::string random_bytes(size_t count) {
     std::string out(count, '\0');
     if (RAND_bytes(reinterpret_cast<unsigned char*>(out.data()), static_cast<int>(count)) != 1)
-        throw Failure{"OpenSSL has no random numbers"};
+        throw Failure{"OpenSSL cannot generate random bytes"};
     return out;
 }
 
@@ -32,9 +32,10 @@ uint64_t random_below(uint64_t limit) {
 }
 
 Value random_number(Call& c) {
-    if (c.whole(1) <= c.whole(0)) throw Failure{"invalid argument to Intn"};
-    return {c.whole(0) + static_cast<int64_t>(random_below(static_cast<uint64_t>(c.whole(1) - c.whole(0)))),
-            kInt};
+    if (c.integer(1) <= c.integer(0)) throw Failure{"invalid argument to Intn"};
+    return {
+        c.integer(0) + static_cast<int64_t>(random_below(static_cast<uint64_t>(c.integer(1) - c.integer(0)))),
+        kInt};
 }
 
 Value shuffle(Call& c) {
@@ -46,7 +47,8 @@ Value shuffle(Call& c) {
 std::string bcrypt(const std::string& password) {
     constexpr int kCost = 10;
     if (password.size() > 72) throw Failure{"bcrypt: password length exceeds 72 bytes"};
-    if (password.find('\0') != password.npos) throw Failure{"bcrypt: a password has no null character"};
+    if (password.find('\0') != password.npos)
+        throw Failure{"bcrypt: the password must not contain a NUL character"};
     const auto random = random_bytes(16);
     char salt[CRYPT_GENSALT_OUTPUT_SIZE];
     crypt_data work = {};
@@ -61,7 +63,7 @@ Value htpasswd(Call& c) {
     return c.text(0) + ":" + bcrypt(c.text(1));
 }
 
-// ---- Master Password: the same password for a site wherever it is asked for
+// ---- the Master Password algorithm, which derives a site's password deterministically
 
 std::string with_length(const std::string& text) {
     const auto size = static_cast<uint32_t>(text.size());
@@ -100,8 +102,7 @@ std::vector<std::string> layouts_of(const std::string& kind) {
     if (kind == "basic") return {"aaanaaan", "aannaaan", "aaannaaa"};
     if (kind == "pin") return {"nnnn"};
     if (kind != "long") throw Failure{fmt::format("cannot find password template {}", kind)};
-    // Three groups, one or two of which end with a consonant; the digit and the sign stand behind each in
-    // turn.
+    // Each layout has three syllable groups. The digit and symbol ("no") follow each group in turn.
     std::vector<std::string> out;
     for (const auto* groups : {"vvv", "cvv", "vcv", "vvc", "ccv", "vcc", "cvc"})
         for (int behind = 0; behind < 3; ++behind) {
@@ -118,7 +119,7 @@ std::vector<std::string> layouts_of(const std::string& kind) {
 Value derive_password(Call& c) {
     const std::string scope = "com.lyndir.masterpassword";
     const auto &kind = c.text(1), &password = c.text(2), &user = c.text(3), &site = c.text(4);
-    if (c.whole(0) < 0 || c.whole(0) > UINT32_MAX) throw Failure{"the counter is out of range"};
+    if (c.integer(0) < 0 || c.integer(0) > UINT32_MAX) throw Failure{"the counter is out of range"};
     const auto layouts = layouts_of(kind);
     const auto salt = scope + with_length(user);
     std::string key(64, '\0');
@@ -128,7 +129,7 @@ Value derive_password(Call& c) {
                        key.size()) != 1)
         throw Failure{"scrypt is not available"};
     auto message = scope + with_length(site);
-    for (int shift = 24; shift >= 0; shift -= 8) message += static_cast<char>(c.whole(0) >> shift);
+    for (int shift = 24; shift >= 0; shift -= 8) message += static_cast<char>(c.integer(0) >> shift);
     const auto seed = crypto::hmac_sha256(key, message);
     auto byte = [&](size_t i) { return static_cast<size_t>(static_cast<unsigned char>(seed[i])); };
     const auto& layout = layouts[byte(0) % layouts.size()];
@@ -140,7 +141,7 @@ Value derive_password(Call& c) {
     return out;
 }
 
-// ---- AES-256-CBC under the password itself, filled up with zeros
+// ---- AES-256-CBC, with the zero-padded password as the key
 
 std::string aes(const std::string& password, std::string_view iv, std::string_view text, int encrypt) {
     auto key = password;
@@ -170,7 +171,8 @@ Value encrypt_aes(Call& c) {
 
 Value decrypt_aes(Call& c) {
     const auto bytes = base64_decode(c.text(1));
-    if (!bytes || bytes->size() < 32 || bytes->size() % 16 != 0) throw Failure{"not what encryptAES makes"};
+    if (!bytes || bytes->size() < 32 || bytes->size() % 16 != 0)
+        throw Failure{"the input is not valid encryptAES output"};
     const std::string_view all = *bytes;
     return aes(c.text(0), all.substr(0, 16), all.substr(16), 0);
 }
@@ -194,14 +196,14 @@ Certificate certificate_of(const Value& value) {
 
 std::vector<std::string> names_in(const Value& list) {
     for (const auto& item : list.items())
-        if (item.kind() != Kind::Text) throw Failure{"names and addresses of a certificate are texts"};
+        if (item.kind() != Kind::Text) throw Failure{"certificate names and addresses must be strings"};
     return sprig_texts(list);
 }
 
 template <bool kKey>
 Value authority(Call& c) {
     return pair_of(new_certificate({.name = c.text(0),
-                                    .days = c.whole(1),
+                                    .days = c.integer(1),
                                     .now_ns = c.run.sources->now(),
                                     .key = kKey ? c.text(2) : "",
                                     .authority = true},
@@ -214,7 +216,7 @@ Value certificate_for(Call& c) {
     const CertificateRequest request{.name = c.text(0),
                                      .ips = names_in(c[1]),
                                      .dns_names = names_in(c[2]),
-                                     .days = c.whole(3),
+                                     .days = c.integer(3),
                                      .now_ns = c.run.sources->now(),
                                      .key = kKey ? c.text(key) : ""};
     if (!kSigned) return pair_of(new_certificate(request, nullptr));

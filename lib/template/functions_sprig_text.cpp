@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// sprig's functions over text, with the prefix that consul-template gives them.
+// sprig's string functions, with consul-template's `sprig_` prefix.
 #include <fmt/format.h>
 
 #include "base/strings.h"
@@ -18,8 +18,8 @@ namespace {
 Value substring(Call& c) {
     const auto& text = c.text(2);
     const auto size = static_cast<int64_t>(text.size());
-    const auto from = std::max<int64_t>(c.whole(0), 0);
-    const auto to = c.whole(0) >= 0 && (c.whole(1) < 0 || c.whole(1) > size) ? size : c.whole(1);
+    const auto from = std::max<int64_t>(c.integer(0), 0);
+    const auto to = c.integer(0) >= 0 && (c.integer(1) < 0 || c.integer(1) > size) ? size : c.integer(1);
     if (from > to || to > size || to < 0)
         throw Failure{fmt::format("runtime error: slice bounds out of range [{}:{}]", from, to)};
     return text.substr(static_cast<size_t>(from), static_cast<size_t>(to - from));
@@ -27,12 +27,12 @@ Value substring(Call& c) {
 
 Value truncate(Call& c) {
     const auto& text = c.text(1);
-    const auto size = static_cast<int64_t>(text.size()), count = c.whole(0);
+    const auto size = static_cast<int64_t>(text.size()), count = c.integer(0);
     if (count < 0 && size + count > 0) return text.substr(static_cast<size_t>(size + count));
     return count >= 0 && size > count ? text.substr(0, static_cast<size_t>(count)) : text;
 }
 
-// "..." for what is left out behind, and also before when it starts at `offset`.
+// Shortens a string to `width`, starting at `offset`, with "..." for each omitted end.
 std::string abbreviated(const std::string& text, int64_t offset, int64_t width) {
     const auto size = static_cast<int64_t>(text.size());
     if (size <= width) return text;
@@ -44,11 +44,11 @@ std::string abbreviated(const std::string& text, int64_t offset, int64_t width) 
 }
 
 Value abbreviate_both(Call& c) {
-    const auto left = c.whole(0), right = c.whole(1);
+    const auto left = c.integer(0), right = c.integer(1);
     return right < 4 || (left > 0 && right < 7) ? c.text(2) : abbreviated(c.text(2), left, right);
 }
 
-// Lines of `width`, broken at blanks; longer words are cut only when asked to.
+// Wraps at spaces to lines of `wanted` bytes. Splits longer words only if `cut` is set.
 std::string wrapped(std::string_view text, int64_t wanted, std::string_view line_end, bool cut) {
     const auto width = static_cast<size_t>(std::max<int64_t>(wanted, 1));
     std::string out;
@@ -113,8 +113,8 @@ bool joins_words(uint32_t c) {
     return c == '_' || c == '-' || is_white_space(c);
 }
 
-// "HTTPServer 2nd" is http_server_2nd. A new word begins at a capital behind a small letter or a digit, at
-// the last of several capitals, and at digits that a small letter follows.
+// Converts "HTTPServer 2nd" to http_server_2nd. A word starts at an uppercase letter after a lowercase letter
+// or digit, at the last of several uppercase letters, and at digits followed by a lowercase letter.
 std::string separated(std::string_view text, char separator) {
     const auto all = characters_of(text);
     auto small = [&](size_t i) { return i < all.size() && is_letter(all[i]) && !is_upper(all[i]); };
@@ -136,7 +136,7 @@ std::string separated(std::string_view text, char separator) {
     return out;
 }
 
-// "HTTP_server" is HttpServer: of several signs between words one goes.
+// Converts "HTTP_server" to HttpServer. Removes only one of several consecutive separators.
 std::string camel(std::string_view text) {
     const auto all = characters_of(text);
     std::string out;
@@ -176,15 +176,15 @@ Value concatenated(Call& c) {
 }
 
 Value indent_all(Call& c) {
-    return indented(c.text(1), std::max<int64_t>(c.whole(0), 0), EmptyLines::Indented);
+    return indented(c.text(1), std::max<int64_t>(c.integer(0), 0), EmptyLines::Indented);
 }
 
-// ---- patterns: the text stands before the replacement
+// ---- regular expressions: the input argument precedes the replacement
 
 Value find_all(Call& c) {
     const auto pattern = regex(c.text(0));
     std::vector<std::string> out;
-    for (const auto& span : value_of(pattern.find(c.text(1), c.whole(2), kRegexLimits))) {
+    for (const auto& span : value_of(pattern.find(c.text(1), c.integer(2), kRegexLimits))) {
         out.push_back(c.text(1).substr(span.from, span.to - span.from));
     }
     return out;
@@ -197,7 +197,7 @@ Value find_one(Call& c) {
 
 Value split_by(Call& c) {
     const auto &text = c.text(1), &pattern = c.text(0);
-    const auto count = c.whole(2);
+    const auto count = c.integer(2);
     if (count == 0) return Value::nil(kTextList);
     if (!pattern.empty() && text.empty()) return std::vector<std::string>{""};
     std::vector<std::string> out;
@@ -248,7 +248,7 @@ constexpr Function kSprigText[] = {
     {"sprig_lower", "s", [](Call& c) -> Value { return unicode_lower(c.text(0)); }},
     {"sprig_title", "s", title_words},
     {"sprig_untitle", "s", untitle_words},
-    {"sprig_repeat", "is", [](Call& c) -> Value { return repeated(c.text(1), c.whole(0)); }},
+    {"sprig_repeat", "is", [](Call& c) -> Value { return repeated(c.text(1), c.integer(0)); }},
     {"sprig_substr", "iis", substring},
     {"sprig_nospace", "s",
      [](Call& c) -> Value {
@@ -261,12 +261,12 @@ constexpr Function kSprigText[] = {
      }},
     {"sprig_trunc", "is", truncate},
     {"sprig_abbrev", "is",
-     [](Call& c) -> Value { return c.whole(0) < 4 ? c.text(1) : abbreviated(c.text(1), 0, c.whole(0)); }},
+     [](Call& c) -> Value { return c.integer(0) < 4 ? c.text(1) : abbreviated(c.text(1), 0, c.integer(0)); }},
     {"sprig_abbrevboth", "iis", abbreviate_both},
     {"sprig_initials", "s", [](Call& c) -> Value { return initials(c.text(0)); }},
-    {"sprig_wrap", "is", [](Call& c) -> Value { return wrapped(c.text(1), c.whole(0), "\n", false); }},
+    {"sprig_wrap", "is", [](Call& c) -> Value { return wrapped(c.text(1), c.integer(0), "\n", false); }},
     {"sprig_wrapWith", "iss",
-     [](Call& c) -> Value { return wrapped(c.text(2), c.whole(0), c.text(1), true); }},
+     [](Call& c) -> Value { return wrapped(c.text(2), c.integer(0), c.text(1), true); }},
     {"sprig_contains", "ss",
      [](Call& c) -> Value { return find_substring(c.text(1), c.text(0)) != std::string::npos; }},
     {"sprig_hasPrefix", "ss", [](Call& c) -> Value { return starts_with(c.text(1), c.text(0)); }},
@@ -278,7 +278,7 @@ constexpr Function kSprigText[] = {
     {"sprig_nindent", "is", [](Call& c) -> Value { return "\n" + indent_all(c).text(); }},
     {"sprig_replace", "sss",
      [](Call& c) -> Value { return replace_text(c.text(2), c.text(0), c.text(1), -1); }},
-    {"sprig_plural", "ssi", [](Call& c) -> Value { return c.whole(2) == 1 ? c[0] : c[1]; }},
+    {"sprig_plural", "ssi", [](Call& c) -> Value { return c.integer(2) == 1 ? c[0] : c[1]; }},
     {"sprig_snakecase", "s", [](Call& c) -> Value { return separated(c.text(0), '_'); }},
     {"sprig_kebabcase", "s", [](Call& c) -> Value { return separated(c.text(0), '-'); }},
     {"sprig_camelcase", "s", [](Call& c) -> Value { return camel(c.text(0)); }},

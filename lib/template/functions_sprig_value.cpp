@@ -61,20 +61,20 @@ std::string kind_name(const Value& value) {
 
 template <class Operation>
 Value folded(Call& c, int64_t start, Operation operation) {
-    for (const auto& value : c.args) start = operation(start, sprig_whole(value));
+    for (const auto& value : c.args) start = operation(start, sprig_int(value));
     return start;
 }
 
 template <class Operation>
 Value folded_from_first(Call& c, Operation operation) {
-    auto out = sprig_whole(c[0]);
-    for (const auto& value : c.from(1)) out = operation(out, sprig_whole(value));
+    auto out = sprig_int(c[0]);
+    for (const auto& value : c.from(1)) out = operation(out, sprig_int(value));
     return out;
 }
 
-// Decimal, not binary: 0.1 and 0.2 are 0.3. More digits than a double has keep it so.
+// Approximates sprig's decimal arithmetic with extended precision, so that 0.1 + 0.2 is 0.3.
 long double decimal(const Value& value) {
-    return std::strtold(shortest(sprig_real(value), 'g').c_str(), nullptr);
+    return std::strtold(shortest(sprig_float(value), 'g').c_str(), nullptr);
 }
 
 template <class Operation>
@@ -84,7 +84,7 @@ Value folded_decimals(Call& c, Operation operation) {
     return static_cast<double>(out);
 }
 
-// To 16 places, as sprig's decimals are divided.
+// Rounds to 16 decimal places, as sprig's decimal division does.
 long double quotient(long double a, long double b) {
     constexpr long double kPlaces = 1e16L;
     if (b == 0) throw Failure{"decimal division by 0"};
@@ -97,15 +97,16 @@ int64_t wrapping(uint64_t value) {
 
 template <bool kRemainder>
 Value divide(Call& c) {
-    const auto a = sprig_whole(c[0]), b = sprig_whole(c[1]);
+    const auto a = sprig_int(c[0]), b = sprig_int(c[1]);
     if (b == 0) throw Failure{"runtime error: integer divide by zero"};
     if (b == -1) return kRemainder ? int64_t{0} : wrapping(0 - static_cast<uint64_t>(a));
     return kRemainder ? a % b : a / b;
 }
 
 Value round(Call& c) {
-    const double on = c.size() > 2 ? c[2].real() : 0.5, scale = std::pow(10, static_cast<double>(c.whole(1)));
-    const double scaled = scale * sprig_real(c[0]);
+    const double on = c.size() > 2 ? c[2].real() : 0.5,
+                 scale = std::pow(10, static_cast<double>(c.integer(1)));
+    const double scaled = scale * sprig_float(c[0]);
     double whole = 0;
     const double fraction = std::modf(scaled, &whole);
     return (fraction >= on ? std::ceil(scaled) : std::floor(scaled)) / scale;
@@ -128,7 +129,7 @@ std::string base32(std::string_view bytes) {
     return out;
 }
 
-// What cannot be decoded comes back as what is wrong with it.
+// Like sprig, returns the error message as the result for invalid input.
 Value from_base32(Call& c) {
     std::string out;
     uint32_t bits = 0;
@@ -189,25 +190,25 @@ constexpr JsonStyle kSprigPlain{};
 
 Value ago(Call& c) {
     const auto now = c.run.sources->now();
-    const auto then = c[0].is(kTime) ? whole(c[0]) : is_whole(c[0]) ? whole(c[0]) * kSecond : now;
+    const auto then = c[0].is(kTime) ? as_int64(c[0]) : is_integer(c[0]) ? as_int64(c[0]) * kSecond : now;
     const auto gone = now - then;
     return format_duration((gone + (gone < 0 ? -kSecond : kSecond) / 2) / kSecond * kSecond);
 }
 
 Value duration_of_seconds(Call& c) {
-    const auto seconds = c[0].is(kInt64)             ? whole(c[0])
-                         : c[0].kind() == Kind::Text ? parse_whole(c[0].text(), 10).value_or(0)
+    const auto seconds = c[0].is(kInt64)             ? as_int64(c[0])
+                         : c[0].kind() == Kind::Text ? parse_int64(c[0].text(), 10).value_or(0)
                                                      : 0;
     return format_duration(wrapping(static_cast<uint64_t>(seconds) * kSecond));
 }
 
-// The largest unit alone: 2h10m5s is 2h.
+// Truncates to the largest unit: 2h10m5s becomes 2h.
 Value duration_round(Call& c) {
     int64_t left = 0;
     if (c[0].is(kTime))
-        left = c.run.sources->now() - whole(c[0]);
+        left = c.run.sources->now() - as_int64(c[0]);
     else if (c[0].is(kInt64))
-        left = whole(c[0]);
+        left = as_int64(c[0]);
     else if (c[0].kind() == Kind::Text)
         left = parse_duration(c[0].text()).value_or(0);
     const bool negative = left < 0;
@@ -234,7 +235,7 @@ Value to_date(Call& c) {
 }
 
 int64_t time_of(const Value& value) {
-    if (value.is(kTime)) return whole(value);
+    if (value.is(kTime)) return as_int64(value);
     throw Failure{fmt::format("wrong type for value; expected time.Time; got {}", type_name(value))};
 }
 
@@ -262,9 +263,9 @@ constexpr Function kSprigValues[] = {
 
     {"sprig_add", "v*",
      [](Call& c) { return folded(c, 0, [](auto a, auto b) { return wrapping(uint64_t(a) + b); }); }},
-    {"sprig_add1", "v", [](Call& c) -> Value { return wrapping(uint64_t(sprig_whole(c[0])) + 1); }},
+    {"sprig_add1", "v", [](Call& c) -> Value { return wrapping(uint64_t(sprig_int(c[0])) + 1); }},
     {"sprig_sub", "vv",
-     [](Call& c) -> Value { return wrapping(uint64_t(sprig_whole(c[0])) - uint64_t(sprig_whole(c[1]))); }},
+     [](Call& c) -> Value { return wrapping(uint64_t(sprig_int(c[0])) - uint64_t(sprig_int(c[1]))); }},
     {"sprig_mul", "vv*",
      [](Call& c) {
          return folded_from_first(c, [](auto a, auto b) { return wrapping(uint64_t(a) * uint64_t(b)); });
@@ -289,20 +290,20 @@ constexpr Function kSprigValues[] = {
      [](Call& c) { return folded_decimals(c, [](auto a, auto b) { return std::max(a, b); }); }},
     {"sprig_minf", "vv*",
      [](Call& c) { return folded_decimals(c, [](auto a, auto b) { return std::min(a, b); }); }},
-    {"sprig_ceil", "v", [](Call& c) -> Value { return std::ceil(sprig_real(c[0])); }},
-    {"sprig_floor", "v", [](Call& c) -> Value { return std::floor(sprig_real(c[0])); }},
+    {"sprig_ceil", "v", [](Call& c) -> Value { return std::ceil(sprig_float(c[0])); }},
+    {"sprig_floor", "v", [](Call& c) -> Value { return std::floor(sprig_float(c[0])); }},
     {"sprig_round", "vif*", round},
     {"sprig_int", "v",
      [](Call& c) -> Value {
-         return {sprig_whole(c[0]), kInt};
+         return {sprig_int(c[0]), kInt};
      }},
-    {"sprig_int64", "v", [](Call& c) -> Value { return sprig_whole(c[0]); }},
-    {"sprig_float64", "v", [](Call& c) -> Value { return sprig_real(c[0]); }},
+    {"sprig_int64", "v", [](Call& c) -> Value { return sprig_int(c[0]); }},
+    {"sprig_float64", "v", [](Call& c) -> Value { return sprig_float(c[0]); }},
     {"sprig_atoi", "s",
      [](Call& c) -> Value {
-         return {parse_whole(c.text(0), 10).value_or(0), kInt};
+         return {parse_int64(c.text(0), 10).value_or(0), kInt};
      }},
-    {"sprig_toDecimal", "v", [](Call& c) -> Value { return parse_whole(plain_text(c[0]), 8).value_or(0); }},
+    {"sprig_toDecimal", "v", [](Call& c) -> Value { return parse_int64(plain_text(c[0]), 8).value_or(0); }},
 
     {"sprig_fromJson", "s", from_json<false>},
     {"sprig_mustFromJson", "s", from_json<true>},
@@ -331,7 +332,7 @@ constexpr Function kSprigValues[] = {
     {"sprig_must_date_modify", "sv", date_modify},
 
     {"sprig_semver", "s", [](Call& c) { return parse_semver(c.text(0)); }},
-    {"sprig_semverCompare", "ss", [](Call& c) -> Value { return semver_fits(c.text(1), c.text(0)); }},
+    {"sprig_semverCompare", "ss", [](Call& c) -> Value { return semver_matches(c.text(1), c.text(0)); }},
 };
 
 }  // namespace

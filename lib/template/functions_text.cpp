@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// consul-template's functions over text. The text worked on is the last argument, for pipes.
+// String template functions. The input is the last argument, for use in pipelines.
 #include <fmt/format.h>
 
 #include "base/strings.h"
@@ -46,7 +46,7 @@ Value title(Call& c) {
     for (size_t i = 0; i < text.size();) {
         const auto point = next_code_point(text, i);
         append_utf8(out, start ? upper_case(point.value) : point.value);
-        // An apostrophe and an underscore do not end a word, other signs do.
+        // Any punctuation except an apostrophe or underscore ends a word.
         start =
             !(is_letter(point.value) || is_digit(point.value) || point.value == '_' || point.value == '\'');
         i += point.length;
@@ -54,7 +54,7 @@ Value title(Call& c) {
     return out;
 }
 
-// Part of a text, or an entry of a list of the same kind.
+// True if `one` is a substring of the string `all`, or an element of the list `all`.
 bool holds(const Value& all, const Value& one) {
     tick();
     if (all.kind() == Kind::Text)
@@ -101,8 +101,8 @@ constexpr Function kTextFunctions[] = {
     {"toTitle", "s", title},
     {"indent", "is",
      [](Call& c) -> Value {
-         if (c.whole(0) < 0) throw Failure{"indent value must be a positive integer"};
-         return indented(c.text(1), c.whole(0), EmptyLines::Bare);
+         if (c.integer(0) < 0) throw Failure{"indent value must be a positive integer"};
+         return indented(c.text(1), c.integer(0), EmptyLines::Bare);
      }},
     {"contains", "vv", [](Call& c) -> Value { return holds(c[1], c[0]); }},
     {"in", "vv", [](Call& c) -> Value { return holds(c[0], c[1]); }},

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Vault's secrets and certificates.
+// Template functions for Vault secrets and certificates.
 #include <fmt/format.h>
 
 #include "base/strings.h"
@@ -32,21 +32,21 @@ constexpr Type kSecret{
 constexpr Field kSecretFields[] = {{"request_id", &kText}, {"lease_id", &kText}, {"lease_duration", &kInt},
                                    {"renewable", &kBool},  {"data", &kAnyMap},   {"warnings", &kTextList}};
 
-// "path" "key=value"...: with values the path is written to.
-Dependency question_of(const Call& c, Dependency::Kind kind) {
-    Dependency question{.kind = kind, .name = trim_any(trim_space(c.text(0)), "/", Ends::Both)};
+// Parses the arguments `"path" "key=value"...`. Any pair makes the request a write.
+Dependency vault_dependency(const Call& c, Dependency::Kind kind) {
+    Dependency dependency{.kind = kind, .name = trim_any(trim_space(c.text(0)), "/", Ends::Both)};
     for (const auto& pair : c.from(1)) {
         if (pair.text().empty()) continue;
         const auto equals = pair.text().find('=');
         if (equals == std::string::npos)
             throw Failure{fmt::format("not k=v pair {}", go_quoted(pair.text()))};
-        question.parameters.push_back(trim_space(pair.text().substr(0, equals)) + "=" +
-                                      trim_space(pair.text().substr(equals + 1)));
+        dependency.parameters.push_back(trim_space(pair.text().substr(0, equals)) + "=" +
+                                        trim_space(pair.text().substr(equals + 1)));
     }
-    return question;
+    return dependency;
 }
 
-std::string read_words(const std::string& path) {
+std::string read_label(const std::string& path) {
     const auto query = path.find('?');
     std::string version;
     if (query != std::string::npos)
@@ -55,24 +55,24 @@ std::string read_words(const std::string& path) {
     return fmt::format("vault.read({}{})", path.substr(0, query), version);
 }
 
-// What is written may be secret: a few digits tell it from others.
-std::string write_words(const Dependency& question) {
+// The written values may be secret, so the label has only a short hash of them.
+std::string write_label(const Dependency& dependency) {
     std::map<std::string, std::string> data;
-    for (const auto& pair : question.parameters) {
+    for (const auto& pair : dependency.parameters) {
         const auto equals = pair.find('=');
         data[pair.substr(0, equals)] = pair.substr(equals + 1);
     }
     std::string all;
     for (const auto& [key, value] : data) all += key + "=" + go_quoted(value);
-    return fmt::format("vault.write({} -> {})", question.name, hex_digest("sha1", all).substr(0, 8));
+    return fmt::format("vault.write({} -> {})", dependency.name, hex_digest("sha1", all).substr(0, 8));
 }
 
 Value secret(Call& c) {
-    const auto question = question_of(c, Dependency::Kind::VaultSecret);
-    if (question.name.empty())
-        throw Failure{fmt::format("vault.read: invalid format: {}", go_quoted(question.name))};
-    const auto words = question.parameters.empty() ? read_words(question.name) : write_words(question);
-    const auto json = ask_json(c, question, words, Wait::ForThing);
+    const auto dependency = vault_dependency(c, Dependency::Kind::VaultSecret);
+    if (dependency.name.empty())
+        throw Failure{fmt::format("vault.read: invalid format: {}", go_quoted(dependency.name))};
+    const auto label = dependency.parameters.empty() ? read_label(dependency.name) : write_label(dependency);
+    const auto json = fetch_json(c, dependency, label, Wait::UntilExists);
     if (!json) return {};
     auto fields = record(*json, {kSecret, kSecretFields}).items();
     const auto *auth = at_path(*json, "auth"), *wrap = at_path(*json, "wrap_info");
@@ -83,8 +83,9 @@ Value secret(Call& c) {
 
 Value secrets(Call& c) {
     if (c.text(0).empty()) return Value::nil(kTextList);
-    const auto question = question_of(c, Dependency::Kind::VaultSecrets);
-    const auto json = ask_json(c, question, fmt::format("vault.list({})", question.name), Wait::ForAnswer);
+    const auto dependency = vault_dependency(c, Dependency::Kind::VaultSecrets);
+    const auto json =
+        fetch_json(c, dependency, fmt::format("vault.list({})", dependency.name), Wait::UntilFetched);
     const auto* keys = json ? at_path(*json, "data.keys") : nullptr;
     if (!keys) return Value::nil(kTextList);
     auto names = typed(keys, kTextList).items();
@@ -100,14 +101,15 @@ constexpr Field kCertificateFields[] = {{"data.certificate", &kText},
                                         {"data.issuing_ca", &kText},
                                         {"data.ca_chain", &kTextList}};
 
-// Vault leaves out the line end behind the last line.
+// Adds the trailing newline that Vault omits.
 Value with_line_end(const Value& pem) {
     return pem.text().empty() || ends_with(pem.text(), "\n") ? pem : Value(pem.text() + "\n");
 }
 
 Value certificate(Call& c) {
-    const auto question = question_of(c, Dependency::Kind::VaultCertificate);
-    const auto json = ask_json(c, question, fmt::format("vault.pki({})", question.name), Wait::ForThing);
+    const auto dependency = vault_dependency(c, Dependency::Kind::VaultCertificate);
+    const auto json =
+        fetch_json(c, dependency, fmt::format("vault.pki({})", dependency.name), Wait::UntilExists);
     if (!json) return {};
     auto fields = record(*json, {kCertificate, kCertificateFields}).items();
     List chain;
@@ -115,7 +117,7 @@ Value certificate(Call& c) {
     if (chain.empty() && !fields[2].text().empty()) chain.push_back(with_line_end(fields[2]));
     for (size_t i = 0; i < 3; ++i) fields[i] = with_line_end(fields[i]);
     fields[3] = Value(std::move(chain), kTextList);
-    fields.push_back(Value(fields, kCertificate));  // .Data.Cert, as secrets have it
+    fields.push_back(Value(fields, kCertificate));  // allows .Data.Cert, as with `secret`
     return {std::move(fields), kCertificate};
 }
 

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// libFuzzer: any bytes as a template with all functions, rendered over data that has something of every kind.
-// Must end within the limits, never crash, never leak. What comes before the first null character is the
-// template, the rest is JSON and YAML for it. Seeds: tests/fuzz/seeds/template.
+// Fuzzes parsing and rendering with all functions; both must stay within the limits. The input up to the
+// first NUL is the template, and the rest is its data.
 #include <cstdint>
 
 #include "template/fake_sources.h"
@@ -18,7 +17,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     const std::string_view text(reinterpret_cast<const char*>(data), size);
     const auto parsed = Template::parse(std::string(text.substr(0, text.find('\0'))), {}, kFunctions);
     if (!parsed) return 0;
-    GivenSources sources(kGiven);
+    FakeSources sources(kGiven);
     const auto rest = text.substr(std::min(text.find('\0'), text.size()));
     static_cast<void>(parsed->render(&sources, *kGiven.find("data")));
     static_cast<void>(parsed->render(&sources, std::string(rest)));

@@ -24,8 +24,8 @@ enum class Unit {
     Hour24, Hour12, ZeroHour12, Minute, ZeroMinute, Second, ZeroSecond, Year, ShortYear,
     Upper, Lower,  // PM, pm
     Zone, Offset, OffsetColon, OffsetHour, IsoOffset, IsoOffsetColon, IsoOffsetHour,
-    Fraction,       // .000: as many digits
-    ShortFraction,  // .999: without zeros at the end
+    Fraction,       // .000: fixed number of digits
+    ShortFraction,  // .999: without trailing zeros
 };
 // clang-format on
 
@@ -33,7 +33,7 @@ struct LayoutWord {
     std::string_view text;
     Unit unit;
 };
-// Longer ones first, where one begins another.
+// Where one entry is a prefix of another, the longer comes first.
 constexpr LayoutWord kLayoutWords[] = {
     {"January", Unit::LongMonth}, {"Jan", Unit::Month},        {"Monday", Unit::LongDay},
     {"Mon", Unit::Day},           {"MST", Unit::Zone},         {"01", Unit::ZeroMonth},
@@ -48,10 +48,10 @@ constexpr LayoutWord kLayoutWords[] = {
 
 struct LayoutPiece {
     Unit unit = Unit::None;
-    std::string_view text;  // as the layout has it
+    std::string_view text;  // as written in the layout
 };
 
-// The next unit of a layout, or one character that stands for itself.
+// Returns the next layout element, or one literal character.
 LayoutPiece next_piece(std::string_view layout, size_t at) {
     const auto rest = layout.substr(at);
     if ((rest[0] == '.' || rest[0] == ',') && rest.size() > 1 && (rest[1] == '0' || rest[1] == '9')) {
@@ -63,7 +63,7 @@ LayoutPiece next_piece(std::string_view layout, size_t at) {
     for (const auto& word : kLayoutWords) {
         if (!starts_with(rest, word.text)) continue;
         const bool longer = word.unit == Unit::Month && rest.size() > 3 && rest[3] >= 'a' && rest[3] <= 'z';
-        if (longer) continue;  // "Janus" is no month
+        if (longer) continue;  // "Janus" is not a month
         const bool year_after_blank = word.unit == Unit::BlankDate && starts_with(rest, "_2006");
         if (year_after_blank) break;
         return {word.unit, word.text};
@@ -154,7 +154,7 @@ std::string formatted(const LayoutPiece& piece, const Moment& m) {
     return std::string(piece.text);
 }
 
-// ---- text -> time
+// ---- parsing
 
 class TimeReader {
  public:
@@ -257,7 +257,7 @@ class TimeReader {
             case Unit::Second:
             case Unit::ZeroSecond:
                 if (!number(m_.second, piece.unit == Unit::Second ? 1 : 2, 2)) return false;
-                if (at_fraction()) fraction();  // also where the layout does not say so
+                if (at_fraction()) fraction();  // accepted even if the layout has no fraction
                 return true;
             case Unit::Year:
                 return number(m_.year, 4, 4);
@@ -299,21 +299,22 @@ class TimeReader {
 constexpr std::string_view kGoPrints = "2006-01-02 15:04:05.999999999 -0700 MST";
 
 constexpr Function kTimeMethods[] = {
-    {"Unix", "", [](Call& c) -> Value { return c.whole(0) / kSecond - (c.whole(0) % kSecond < 0 ? 1 : 0); }},
-    {"UnixNano", "", [](Call& c) -> Value { return c.whole(0); }},
-    {"UnixMilli", "", [](Call& c) -> Value { return c.whole(0) / kMillisecond; }},
-    {"Format", "s", [](Call& c) -> Value { return format_time(c.whole(0), c.text(1)); }},
-    {"String", "", [](Call& c) -> Value { return format_time(c.whole(0), kGoPrints); }},
+    {"Unix", "",
+     [](Call& c) -> Value { return c.integer(0) / kSecond - (c.integer(0) % kSecond < 0 ? 1 : 0); }},
+    {"UnixNano", "", [](Call& c) -> Value { return c.integer(0); }},
+    {"UnixMilli", "", [](Call& c) -> Value { return c.integer(0) / kMillisecond; }},
+    {"Format", "s", [](Call& c) -> Value { return format_time(c.integer(0), c.text(1)); }},
+    {"String", "", [](Call& c) -> Value { return format_time(c.integer(0), kGoPrints); }},
     {"UTC", "", [](Call& c) -> Value { return c[0]; }},
     {"Local", "", [](Call& c) -> Value { return c[0]; }},
-    {"Year", "", [](Call& c) -> Value { return moment_of(c.whole(0)).year; }},
-    {"Month", "", [](Call& c) -> Value { return kMonths[moment_of(c.whole(0)).month - 1]; }},
-    {"Day", "", [](Call& c) -> Value { return moment_of(c.whole(0)).day; }},
-    {"YearDay", "", [](Call& c) -> Value { return moment_of(c.whole(0)).year_day; }},
-    {"Weekday", "", [](Call& c) -> Value { return kDays[moment_of(c.whole(0)).weekday]; }},
-    {"Hour", "", [](Call& c) -> Value { return moment_of(c.whole(0)).hour; }},
-    {"Minute", "", [](Call& c) -> Value { return moment_of(c.whole(0)).minute; }},
-    {"Second", "", [](Call& c) -> Value { return moment_of(c.whole(0)).second; }},
+    {"Year", "", [](Call& c) -> Value { return moment_of(c.integer(0)).year; }},
+    {"Month", "", [](Call& c) -> Value { return kMonths[moment_of(c.integer(0)).month - 1]; }},
+    {"Day", "", [](Call& c) -> Value { return moment_of(c.integer(0)).day; }},
+    {"YearDay", "", [](Call& c) -> Value { return moment_of(c.integer(0)).year_day; }},
+    {"Weekday", "", [](Call& c) -> Value { return kDays[moment_of(c.integer(0)).weekday]; }},
+    {"Hour", "", [](Call& c) -> Value { return moment_of(c.integer(0)).hour; }},
+    {"Minute", "", [](Call& c) -> Value { return moment_of(c.integer(0)).minute; }},
+    {"Second", "", [](Call& c) -> Value { return moment_of(c.integer(0)).second; }},
 };
 
 }  // namespace

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Times by Go's layouts ("2006-01-02 15:04:05"), in UTC.
+// Formats and parses times with Go layouts ("2006-01-02 15:04:05"), in UTC.
 #pragma once
 #include <cstdint>
 #include <optional>
@@ -11,10 +11,10 @@
 namespace drover::templates {
 
 std::string format_time(int64_t unix_ns, std::string_view layout);
-// nullopt when the text is not of that layout. An offset in the text counts, a zone's name does not.
+// Returns nullopt if the text does not match the layout. Applies a numeric offset, but ignores a zone name.
 std::optional<int64_t> parse_time(std::string_view text, std::string_view layout);
 
-// Go's time.Time, as ns since 1970: prints itself, and has its methods.
+// Go's time.Time and its methods, stored as Unix nanoseconds.
 extern const Type kTime;
 
 }  // namespace drover::templates

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What templates print. A case of tests/golden/template has a template as its input and the text as its
-// output; a line end is put behind it, so a text that ends with one has an empty line. "given" cases say in
-// JSON what there is for the cases after them: `data` for the dot, the rest for GivenSources.
+// Runs the cases in tests/golden/template. The input is a template, and the output its result plus a newline.
+// A "given" case sets up the following cases in JSON: `data` is dot, and the rest configures FakeSources.
 #include <gtest/gtest.h>
 
 #include "base/strings.h"
@@ -30,7 +29,7 @@ class Given {
         const auto parsed =
             Template::parse(golden.input.substr(0, golden.input.size() - 1), options, job_functions());
         if (!parsed) return "error: " + parsed.error().message();
-        GivenSources sources(given_);
+        FakeSources sources(given_);
         const auto* data = data_.find("data");
         const auto out = parsed->render(&sources, data ? *data : Value());
         if (!out) return "error: " + out.error().message();

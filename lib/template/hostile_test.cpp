@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Templates that would run for ever, fill the memory or the stack: each ends with an error that says so.
+// Tests that templates that would exhaust time, memory or the stack fail with a clear error.
 #include <gtest/gtest.h>
 #include <sys/resource.h>
 
@@ -20,13 +20,12 @@ class HostileTemplates : public ::testing::Test {
     }
 };
 
-// Only the test of the time limit has one: on a slow machine it would end a template before the limit under
-// test does.
-std::string outcome(std::string text, int64_t processor_ns = INT64_MAX) {
-    const auto parsed = Template::parse(std::move(text), {.processor_ns = processor_ns}, job_functions());
+// There is no time limit by default: on a slow machine it could trigger before the limit under test.
+std::string outcome(std::string text, int64_t cpu_ns_max = INT64_MAX) {
+    const auto parsed = Template::parse(std::move(text), {.cpu_ns_max = cpu_ns_max}, job_functions());
     if (!parsed) return parsed.error().message();
     const Value given = Map();
-    GivenSources sources(given);
+    FakeSources sources(given);
     const auto out = parsed->render(&sources);
     return out ? "text of " + std::to_string(out->text.size()) : out.error().message();
 }
@@ -67,7 +66,7 @@ TEST_F(HostileTemplates, MemoryIsBounded) {
         "{{ printf \"%1000000d%1000000d\" 1 2 | len }}{{ range 1000 }}{{ printf \"%999999d\" 1 }}{{ end }}",
         "longer than 16 MiB");
     expect_refused("{{ indent 200000000 \"a\" }}", "longer than 16 MiB");
-    // Each list holds the one before twice: it takes no memory until it is printed.
+    // Each list holds the previous one twice, so it is small in memory but exponential when printed.
     expect_refused(
         "{{ scratch.MapSet \"m\" \"x\" 1 }}{{ range 64 }}{{ scratch.Set \"l\" (scratch.MapValues \"m\") }}"
         "{{ scratch.MapSet \"m\" \"x\" (scratch.Get \"l\") }}{{ scratch.MapSet \"m\" \"y\" (scratch.Get "
@@ -152,30 +151,30 @@ TEST_F(HostileTemplates, ALargeProxyConfigurationFits) {
         "Tags": ["a", "b"], "Address": "10.0.0.1", "Port": 80, "CreateIndex": 1, "ModifyIndex": 1})";
     const Value given =
         Map{{"answers", Map{{"service web", "[" + repeat(service + ",", 999) + service + "]"}}}};
-    GivenSources sources(given);
+    FakeSources sources(given);
     // 1,000 instances in a thirtieth of the budget.
     const auto parsed = Template::parse(
         kNearlySpent +
             R"({{ range nomadService "web" }}{{ .Address }}:{{ .Port }} {{ join "," .Tags }};{{ end }})",
-        {.processor_ns = INT64_MAX}, job_functions());
+        {.cpu_ns_max = INT64_MAX}, job_functions());
     const auto out = parsed->render(&sources);
     ASSERT_TRUE(out) << out.error().message();
     EXPECT_TRUE(out->text.ends_with(repeat("10.0.0.1:80 a,b;", 1000)));
 }
 
-TEST_F(HostileTemplates, NothingHoldsItself) {
+TEST_F(HostileTemplates, RejectsCyclicMaps) {
     expect_refused("{{ scratch.Set \"s\" scratch }}", "a map cannot be put into itself");
     expect_refused(
         "{{ scratch.MapSet \"m\" \"a\" 1 }}{{ $m := scratch.Get \"m\" }}{{ scratch.MapSet \"m\" \"b\" $m }}",
         "a map cannot be put into itself");
 }
 
-TEST_F(HostileTemplates, TheStackHolds) {
+TEST_F(HostileTemplates, DeepNestingDoesNotOverflowStack) {
     expect_refused(repeat("{{ if true }}", 100000), "nested too deeply");
     expect_refused("{{ " + repeat("(", 100000) + "1" + repeat(")", 100000) + " }}", "nested too deeply");
     expect_refused("{{ parseJSON `" + repeat("[", 100000) + "` }}", "nested too deeply");
     expect_refused("{{ parseYAML `" + repeat("[", 5000) + "` }}", "nested too deeply");
-    // A chain of lists far longer than any stack: it is refused where it is walked, and ends without a crash.
+    // Nesting deep enough to overflow the stack: traversing it must fail, and freeing it must not crash.
     const std::string chain = "{{ $x := sprig_list 1 }}{{ range 50000 }}{{ $x = sprig_list $x }}{{ end }}";
     EXPECT_EQ(outcome(chain), "text of 0");
     for (const auto* use : {"{{ $x }}", "{{ toYAML $x }}", "{{ sprig_deepCopy $x }}"})
@@ -185,7 +184,7 @@ TEST_F(HostileTemplates, TheStackHolds) {
 TEST_F(HostileTemplates, WrongKindsAndUnsetFieldsAreErrors) {
     expect_refused("{{ explode 1 }}", "error calling explode: wrong type for value");
     const Value given = Map{{"answers", Map{{"certificate p", "{}"}}}};
-    GivenSources sources(given);
+    FakeSources sources(given);
     EXPECT_FALSE(Template::parse(R"({{ (pkiCert "p").Data.Data }})", {}, job_functions())->render(&sources));
 }
 

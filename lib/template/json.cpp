@@ -17,7 +17,7 @@ namespace {
 
 using Json = nlohmann::json;
 
-// Builds values as the parser goes: no tree in between.
+// Builds values from SAX events, without an intermediate tree.
 class JsonBuilder : public nlohmann::json_sax<Json> {
  public:
     JsonBuilder(Numbers numbers, size_t size) : numbers_(numbers), size_(size) {}
@@ -193,7 +193,7 @@ class JsonWriter {
             out_ += shortest(number, 'f');
             return;
         }
-        auto scientific = shortest(number, 'e');  // the exponent without its zero: e-9, not e-09
+        auto scientific = shortest(number, 'e');  // Go writes e-9, not e-09
         const auto exponent = scientific.find("e-0");
         if (exponent != scientific.npos) scientific.erase(exponent + 2, 1);
         out_ += scientific;

@@ -8,17 +8,17 @@
 
 namespace drover::templates {
 
-// Every number is a float64; or, as Vault's answers are read, the digits that stand there.
+// Numbers become float64, or keep their digits as json.Number (used for API responses).
 enum class Numbers { Real, Digits };
 
-// Throws Failure with the place.
+// Throws Failure with the error's position.
 Value parse_json(std::string_view text, Numbers numbers = Numbers::Real);
 
 struct JsonStyle {
-    std::string_view indent;  // of each level; empty: one line
-    bool escape_html = true;  // < > & as \u003c
+    std::string_view indent;  // per level; empty gives compact output
+    bool escape_html = true;  // write <, > and & as \u escapes
 };
-// Keys sorted. Throws Failure for what JSON cannot say.
+// Sorts keys. Throws Failure for values that JSON cannot represent.
 std::string to_json(const Value& value, const JsonStyle& style = {});
 
 }  // namespace drover::templates

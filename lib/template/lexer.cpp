@@ -125,7 +125,7 @@ Token Lexer::action() {
 
 Token Lexer::space() {
     auto count = std::min(rest().find_first_not_of(kSpace), rest().size());
-    // The last blank belongs to a trim marker, if one follows.
+    // If a trim marker follows, the last space is part of it.
     if (peek(count) == '-' && starts_with(rest().substr(count + 1), close_)) --count;
     if (count == 0) return close(closing());
     return take(Tok::Space, count);
@@ -145,7 +145,7 @@ Token Lexer::quoted(char quote) {
                                : "unterminated raw quoted string");
 }
 
-// Whether it is a number the parser finds out.
+// Only finds the token's end. The parser validates the number.
 Token Lexer::number() {
     size_t end = 0;
     auto take_any = [&](std::string_view of) {

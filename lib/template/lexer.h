@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Lexer: the tokens of a template, made one at a time as the parser wants them. Blanks between operands are
-// tokens, since `f .x` and `f.x` differ. Only for the parser.
+// Tokenizes a template on demand, for the parser. Whitespace between operands is a token, because `f .x` and
+// `f.x` differ.
 #pragma once
 #include <string>
 #include <string_view>
@@ -8,7 +8,7 @@
 namespace drover::templates {
 
 enum class Tok {
-    Error,  // its text says what is wrong
+    Error,  // the token's text is the message
     End,
     Text,  // outside of actions
     Open,
@@ -20,7 +20,7 @@ enum class Tok {
     Comma,
     Assign,
     Declare,
-    Sign,  // another character: none of the language's
+    Sign,  // any other printable ASCII character
     Word,  // function or keyword
     Dot,
     Field,
@@ -35,7 +35,7 @@ enum class Tok {
 struct Token {
     Tok kind = Tok::End;
     std::string text;
-    size_t at = 0;  // the byte it starts with
+    size_t at = 0;  // byte offset
     int line = 1;
 };
 
@@ -45,7 +45,7 @@ class Lexer {
     Lexer(std::string_view text, std::string_view open, std::string_view close)
         : text_(text), open_(open), close_(close) {}
 
-    // After an error there is nothing but errors.
+    // After an error, keeps returning that error.
     Token next();
 
  private:
@@ -62,7 +62,8 @@ class Lexer {
     Token quoted(char quote);
     Token number();
     Token name(Tok kind, size_t from);
-    // The bytes of the closing delimiter that stands here, with its trim marker; 0 when none does.
+    // Returns the length of the closing delimiter and its trim marker at this position, or 0 if there is
+    // none.
     size_t closing() const;
     Token close(size_t bytes);
     // Whether an operand may end here.

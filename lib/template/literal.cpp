@@ -19,7 +19,7 @@ std::optional<uint32_t> digits(std::string_view text, size_t at, size_t count, i
     return done.ec == std::errc() && done.ptr == end ? std::optional(value) : std::nullopt;
 }
 
-// The escape behind the backslash at `at`, which moves past it.
+// Decodes the escape sequence at `at`, just after its backslash, and advances `at`.
 bool append_escape(std::string& out, std::string_view text, size_t& at, char quote) {
     constexpr std::string_view kLetters = "abtnvfr";
     const char c = at < text.size() ? text[at++] : '\0';
@@ -87,7 +87,7 @@ std::optional<std::string> unquoted(std::string_view text) {
     return out;
 }
 
-std::optional<uint64_t> parse_natural(std::string_view text, int base) {
+std::optional<uint64_t> parse_uint64(std::string_view text, int base) {
     std::string plain(text);
     if (base == 0) {
         base = 10;
@@ -108,16 +108,16 @@ std::optional<uint64_t> parse_natural(std::string_view text, int base) {
     return value;
 }
 
-std::optional<int64_t> parse_whole(std::string_view text, int base) {
+std::optional<int64_t> parse_int64(std::string_view text, int base) {
     const bool negative = starts_with(text, "-");
     if (negative || starts_with(text, "+")) text.remove_prefix(1);
-    const auto magnitude = parse_natural(text, base);
+    const auto magnitude = parse_uint64(text, base);
     constexpr auto kMax = static_cast<uint64_t>(std::numeric_limits<int64_t>::max());
     if (!magnitude || *magnitude > kMax + (negative ? 1 : 0)) return std::nullopt;
     return static_cast<int64_t>(negative ? 0 - *magnitude : *magnitude);
 }
 
-std::optional<double> parse_real(std::string_view text) {
+std::optional<double> parse_float64(std::string_view text) {
     const bool negative = starts_with(text, "-");
     if (negative || starts_with(text, "+")) text.remove_prefix(1);
     auto plain = to_lower(text);
@@ -135,7 +135,7 @@ std::optional<double> parse_real(std::string_view text) {
     const bool starts = from < end && (std::isxdigit(static_cast<unsigned char>(*from)) || *from == '.');
     if (!starts || done.ptr != end) return std::nullopt;
     if (done.ec == std::errc::result_out_of_range) {
-        // Too small is 0, too large is an error: from_chars does not say which.
+        // Underflow gives 0 and overflow is an error, but from_chars reports both alike.
         const auto exponent = plain.find(hex ? 'p' : 'e');
         if (exponent == plain.npos || plain[exponent + 1] != '-') return std::nullopt;
         return sign * 0.0;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Numbers and quoted text as Go writes them, in templates and in what functions are given.
+// Parses Go's number and string literals.
 #pragma once
 #include <cstdint>
 #include <optional>
@@ -8,14 +8,14 @@
 
 namespace drover::templates {
 
-// `raw`, "text\n" or 'c' with its quotes; nullopt when it is none of them.
+// Unquotes `raw`, "text\n" or 'c'. Returns nullopt for an invalid literal.
 std::optional<std::string> unquoted(std::string_view text);
 
-// strconv.ParseInt and ParseUint: with base 0 the text says its base (0x1F, 0o17, 010, 0b1) and may have
-// underscores.
-std::optional<int64_t> parse_whole(std::string_view text, int base);
-std::optional<uint64_t> parse_natural(std::string_view text, int base);
+// Like strconv.ParseInt and ParseUint. With base 0, a prefix selects the base (0x1F, 0o17, 010, 0b1) and
+// underscores are allowed.
+std::optional<int64_t> parse_int64(std::string_view text, int base);
+std::optional<uint64_t> parse_uint64(std::string_view text, int base);
 // strconv.ParseFloat: also inf, nan, 0x1p-2.
-std::optional<double> parse_real(std::string_view text);
+std::optional<double> parse_float64(std::string_view text);
 
 }  // namespace drover::templates

@@ -9,7 +9,7 @@
 namespace drover::templates {
 namespace {
 
-// Without recursion: maps can be linked into long chains.
+// Iterative, because maps can be nested deeply enough to overflow the stack.
 bool reaches(const Value& from, const void* map) {
     std::set<const void*> seen;
     std::vector<const Value*> left = {&from};
@@ -34,7 +34,7 @@ void put(const Value& map, const Value& key, Value value) {
     if (map.is_nil()) throw Failure{"assignment to entry in nil map"};
     if (reaches(value, map.identity())) throw Failure{"a map cannot be put into itself"};
     if (!map.entries().contains(key)) spend(kStepsPerEntry);
-    map.changed().insert_or_assign(key, std::move(value));
+    map.mutable_entries().insert_or_assign(key, std::move(value));
 }
 
 void merge(const Value& into, const Value& from, Prefer prefer, int depth) {
@@ -48,7 +48,7 @@ void merge(const Value& into, const Value& from, Prefer prefer, int depth) {
         else if (there->second.kind() == Kind::Map && value.kind() == Kind::Map && !there->second.is_nil())
             merge(there->second, value, prefer, depth + 1);
         else if (prefer == Prefer::New ? truth(value) : !truth(there->second))
-            put(into, key, value);  // what is empty wins over nothing
+            put(into, key, value);  // an empty value never replaces a non-empty one
     }
 }
 

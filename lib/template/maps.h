@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// Changes to maps that a template holds.
+// Mutating operations on template maps.
 #pragma once
 #include "template/value.h"
 
 namespace drover::templates {
 
-// Refused where the map would come to hold itself: it could never be printed, nor given back.
+// Throws Failure if the map would contain itself: a cycle could be neither printed nor freed.
 void put(const Value& map, const Value& key, Value value);
 
-enum class Prefer { There, New };
-// Into the first, as deep as both have maps.
+enum class Prefer { Existing, New };
+// Merges `from` into `into`, recursing where both have a map.
 void merge(const Value& into, const Value& from, Prefer prefer, int depth = 0);
 
 Value deep_copy(const Value& value, int depth = 0);

@@ -41,14 +41,14 @@ class Parser {
         : syntax_(syntax), lexer_(syntax.source, open, close), find_(find) {}
 
     void run() {
-        std::vector<Piece> pieces;
+        std::vector<Statement> statements;
         while (peek().kind != Tok::End) {
             std::string ended;
-            auto piece = this->piece(ended, true);
+            auto statement = this->statement(ended, true);
             if (!ended.empty()) fail("unexpected " + ended);
-            if (piece) pieces.push_back(std::move(*piece));
+            if (statement) statements.push_back(std::move(*statement));
         }
-        define("", std::move(pieces));
+        define("", std::move(statements));
     }
 
  private:
@@ -106,38 +106,39 @@ class Parser {
     }
 
     void count() {
-        spend_bytes(sizeof(Piece) + sizeof(Operand));  // `sockaddr` parses during a rendering
-        if (++pieces_ > kPiecesMax) fail(fmt::format("the template has more than {} parts", kPiecesMax));
+        spend_bytes(sizeof(Statement) + sizeof(Operand));  // `sockaddr` parses during a rendering
+        if (++nodes_ > kNodesMax) fail(fmt::format("the template has more than {} parts", kNodesMax));
     }
 
-    struct Deeper {
-        explicit Deeper(Parser& p) : parser(p) {
+    struct DepthGuard {
+        explicit DepthGuard(Parser& p) : parser(p) {
             if (++parser.depth_ > kNestingMax) parser.fail("nested too deeply");
         }
-        ~Deeper() { --parser.depth_; }
-        Deeper(const Deeper&) = delete;
+        ~DepthGuard() { --parser.depth_; }
+        DepthGuard(const DepthGuard&) = delete;
         Parser& parser;
     };
 
     // ---- blocks
 
-    // Up to {{end}} or {{else}}, which is named in `ended`.
-    std::vector<Piece> list(std::string& ended) {
-        const Deeper deeper(*this);
-        std::vector<Piece> pieces;
+    // Parses up to {{end}} or {{else}}, and stores which it was in `ended`.
+    std::vector<Statement> list(std::string& ended) {
+        const DepthGuard guard(*this);
+        std::vector<Statement> statements;
         while (peek_word().kind != Tok::End) {
-            auto piece = this->piece(ended, false);
-            if (!ended.empty()) return pieces;
-            if (piece) pieces.push_back(std::move(*piece));
+            auto statement = this->statement(ended, false);
+            if (!ended.empty()) return statements;
+            if (statement) statements.push_back(std::move(*statement));
         }
         fail("unexpected EOF");
     }
 
-    // Nothing for a `define` and at an end. On the top level only may parts be defined.
-    std::optional<Piece> piece(std::string& ended, bool top) {
+    // Returns nullopt for `define`, `else` and `end`. `define` is only allowed at the top level.
+    std::optional<Statement> statement(std::string& ended, bool top) {
         count();
         auto token = next_word();
-        if (token.kind == Tok::Text) return Piece{Piece::Text, token.at, std::move(token.text), {}, {}, {}};
+        if (token.kind == Tok::Text)
+            return Statement{Statement::Text, token.at, std::move(token.text), {}, {}, {}};
         if (token.kind != Tok::Open) unexpected(token, "input");
         action_line_ = token.line;
         if (top && peek_word().kind == Tok::Word && peek().text == "define") {
@@ -146,29 +147,29 @@ class Parser {
             definition();
             return std::nullopt;
         }
-        auto piece = action(ended);
+        auto statement = action(ended);
         action_line_ = 0;
-        return piece;
+        return statement;
     }
 
-    std::optional<Piece> action(std::string& ended) {
+    std::optional<Statement> action(std::string& ended) {
         const auto at = peek_word().at;
         const auto word = is_keyword(peek()) ? peek().text : "";
         if (word.empty() || word == "nil" || word == "define")
-            return Piece{Piece::Print, at, "", pipeline("command", Tok::Close), {}, {}};
+            return Statement{Statement::Print, at, "", pipeline("command", Tok::Close), {}, {}};
         next();
-        if (word == "if") return branch(Piece::If, at, word);
-        if (word == "with") return branch(Piece::With, at, word);
-        if (word == "range") return branch(Piece::Range, at, word);
-        if (word == "template" || word == "block") return part(word);
+        if (word == "if") return branch(Statement::If, at, word);
+        if (word == "with") return branch(Statement::With, at, word);
+        if (word == "range") return branch(Statement::Range, at, word);
+        if (word == "template" || word == "block") return invocation(word);
         if (word == "break" || word == "continue") {
             if (const auto token = next_word(); token.kind != Tok::Close)
                 unexpected(token, "{{" + word + "}}");
             if (ranges_ == 0) fail("{{" + word + "}} outside {{range}}");
-            return Piece{word == "break" ? Piece::Break : Piece::Continue, at, "", {}, {}, {}};
+            return Statement{word == "break" ? Statement::Break : Statement::Continue, at, "", {}, {}, {}};
         }
         ended = "{{" + word + "}}";
-        // "else if" and "else with" stay for branch().
+        // branch() handles "else if" and "else with".
         const bool chained =
             word == "else" && peek_word().kind == Tok::Word && (peek().text == "if" || peek().text == "with");
         if (chained) return std::nullopt;
@@ -176,30 +177,30 @@ class Parser {
         return std::nullopt;
     }
 
-    Piece branch(Piece::Kind kind, size_t at, const std::string& word) {
+    Statement branch(Statement::Kind kind, size_t at, const std::string& word) {
         const auto variables = variables_.size();
-        Piece piece{kind, at, "", pipeline(word, Tok::Close), {}, {}};
-        ranges_ += kind == Piece::Range ? 1 : 0;
+        Statement statement{kind, at, "", pipeline(word, Tok::Close), {}, {}};
+        ranges_ += kind == Statement::Range ? 1 : 0;
         std::string ended;
-        piece.body = list(ended);
-        ranges_ -= kind == Piece::Range ? 1 : 0;
+        statement.body = list(ended);
+        ranges_ -= kind == Statement::Range ? 1 : 0;
         if (ended == "{{else}}") {
-            const bool chained = kind != Piece::Range && peek().kind == Tok::Word && peek().text == word;
+            const bool chained = kind != Statement::Range && peek().kind == Tok::Word && peek().text == word;
             if (chained) {
-                const Deeper deeper(*this);
+                const DepthGuard guard(*this);
                 const auto inner = next();
-                piece.otherwise.push_back(branch(kind, inner.at, word));  // it takes the {{end}}
+                statement.otherwise.push_back(branch(kind, inner.at, word));  // consumes the {{end}}
             } else {
                 ended.clear();
-                piece.otherwise = list(ended);
+                statement.otherwise = list(ended);
                 if (ended != "{{end}}") fail("expected end; found " + ended);
             }
         }
         variables_.truncate(variables);
-        return piece;
+        return statement;
     }
 
-    std::string part_name(std::string_view context) {
+    std::string template_name(std::string_view context) {
         auto token = next_word();
         if (token.kind != Tok::Quoted && token.kind != Tok::Raw) unexpected(token, context);
         return unquote(token);
@@ -212,54 +213,54 @@ class Parser {
     }
 
     // {{template "name" pipeline}} and {{block "name" pipeline}}...{{end}}.
-    Piece part(const std::string& word) {
+    Statement invocation(const std::string& word) {
         const auto context = word + " clause";
-        Piece piece{Piece::Part, peek_word().at, part_name(context), {}, {}, {}};
+        Statement statement{Statement::Invoke, peek_word().at, template_name(context), {}, {}, {}};
         if (word == "template" && peek_word().kind == Tok::Close)
             next();
         else
-            piece.pipeline = pipeline(context, Tok::Close);
-        if (word == "block") body_of(piece.text, context);
-        return piece;
+            statement.pipeline = pipeline(context, Tok::Close);
+        if (word == "block") body_of(statement.text, context);
+        return statement;
     }
 
     void definition() {
         const std::string context = "define clause";
-        const auto name = part_name(context);
+        const auto name = template_name(context);
         if (const auto token = next_word(); token.kind != Tok::Close) unexpected(token, context);
         body_of(name, context);
     }
 
-    // A part knows no variables of what is around it.
+    // A named template cannot see the variables of the enclosing scope.
     void body_of(const std::string& name, const std::string& context) {
         auto variables = std::exchange(variables_, {});
         const auto ranges = std::exchange(ranges_, 0);
         std::string ended;
-        auto pieces = list(ended);
+        auto statements = list(ended);
         if (ended != "{{end}}") fail(fmt::format("unexpected {} in {}", ended, context));
         variables_ = std::move(variables);
         ranges_ = ranges;
-        define(name, std::move(pieces));
+        define(name, std::move(statements));
     }
 
-    static bool is_empty(const std::vector<Piece>& pieces) {
-        return std::all_of(pieces.begin(), pieces.end(), [](const Piece& piece) {
-            return piece.kind == Piece::Text && trim(piece.text).empty();
+    static bool is_empty(const std::vector<Statement>& statements) {
+        return std::all_of(statements.begin(), statements.end(), [](const Statement& statement) {
+            return statement.kind == Statement::Text && trim(statement.text).empty();
         });
     }
 
-    void define(const std::string& name, std::vector<Piece> pieces) {
-        auto& known = syntax_.parts[name];
+    void define(const std::string& name, std::vector<Statement> statements) {
+        auto& known = syntax_.definitions[name];
         if (is_empty(known))
-            known = std::move(pieces);
-        else if (!is_empty(pieces))
+            known = std::move(statements);
+        else if (!is_empty(statements))
             fail(fmt::format("template: multiple definition of template {}", go_quoted(name)));
     }
 
     // ---- pipelines
 
     Pipeline pipeline(const std::string& context, Tok end) {
-        const Deeper deeper(*this);
+        const DepthGuard guard(*this);
         Pipeline out;
         out.at = peek_word().at;
         declarations(out, context);
@@ -273,7 +274,7 @@ class Parser {
         }
         if (out.commands.empty()) fail("missing value for " + context);
         for (size_t i = 1; i < out.commands.size(); ++i) {
-            const auto& first = out.commands[i].words[0];
+            const auto& first = out.commands[i].operands[0];
             if (first.names.empty() && first.kind >= Operand::Dot)
                 fail(fmt::format("non executable command in pipeline stage {}", i + 1));
         }
@@ -283,7 +284,7 @@ class Parser {
     void declarations(Pipeline& out, const std::string& context) {
         while (peek_word().kind == Tok::Variable) {
             auto variable = next();
-            // "$x foo" needs the blank back.
+            // "$x foo" is not a declaration, so the space may have to be pushed back.
             const bool blank = peek().kind == Tok::Space;
             const auto after = blank ? next() : Token();
             const auto kind = peek().kind;
@@ -311,7 +312,7 @@ class Parser {
         out.at = peek_word().at;
         for (;;) {
             peek_word();
-            if (auto operand = this->operand()) out.words.push_back(std::move(*operand));
+            if (auto operand = this->operand()) out.operands.push_back(std::move(*operand));
             auto token = next();
             if (token.kind == Tok::Space) continue;
             if (token.kind == Tok::Close || token.kind == Tok::CloseParen)
@@ -320,11 +321,11 @@ class Parser {
                 unexpected(token, "operand");
             break;
         }
-        if (out.words.empty()) fail("empty command");
+        if (out.operands.empty()) fail("empty command");
         return out;
     }
 
-    // A term and the fields behind it.
+    // Parses a term and its chain of field accesses.
     std::optional<Operand> operand() {
         auto term = this->term();
         if (!term || peek().kind != Tok::Field) return term;
@@ -397,33 +398,36 @@ class Parser {
             const auto point = text ? decode_utf8(*text, 0) : CodePoint();
             if (!text || point.length != text->size() || text->empty())
                 fail("malformed character constant: " + token.text);
-            out.whole = point.value;
-            out.natural = point.value;
+            out.integer = point.value;
+            out.unsigned_integer = point.value;
             out.real = point.value;
             out.value = Value(int64_t{point.value}, kInt);
             return;
         }
-        out.natural = parse_natural(token.text, 0);
-        out.whole = parse_whole(token.text, 0);
-        if (out.whole)
-            out.real = static_cast<double>(*out.whole);
-        else if (out.natural)
-            out.real = static_cast<double>(*out.natural);
+        out.unsigned_integer = parse_uint64(token.text, 0);
+        out.integer = parse_int64(token.text, 0);
+        if (out.integer)
+            out.real = static_cast<double>(*out.integer);
+        else if (out.unsigned_integer)
+            out.real = static_cast<double>(*out.unsigned_integer);
         else
-            out.real = parse_real(token.text);
+            out.real = parse_float64(token.text);
         if (!out.real) fail("illegal number syntax: " + go_quoted(token.text));
         const bool fraction =
             token.text.find_first_of(".eEpP") != std::string::npos && !starts_with(token.text, "0x");
-        if (!out.whole && !out.natural && !fraction) fail("integer overflow: " + go_quoted(token.text));
-        constexpr double kWholeMax = 9223372036854775808.0;  // 1e3 is a whole number where one is wanted
-        if (!out.whole && *out.real >= -kWholeMax && *out.real < kWholeMax &&
+        if (!out.integer && !out.unsigned_integer && !fraction)
+            fail("integer overflow: " + go_quoted(token.text));
+        // 2^63; a literal such as 1e3 is also valid as an integer
+        constexpr double kIntegerMax = 9223372036854775808.0;
+        if (!out.integer && *out.real >= -kIntegerMax && *out.real < kIntegerMax &&
             *out.real == std::trunc(*out.real))
-            out.whole = static_cast<int64_t>(*out.real);
-        if (!out.natural && out.whole && *out.whole >= 0) out.natural = static_cast<uint64_t>(*out.whole);
+            out.integer = static_cast<int64_t>(*out.real);
+        if (!out.unsigned_integer && out.integer && *out.integer >= 0)
+            out.unsigned_integer = static_cast<uint64_t>(*out.integer);
         if (fraction)
             out.value = *out.real;
-        else if (out.whole)
-            out.value = Value(*out.whole, kInt);
+        else if (out.integer)
+            out.value = Value(*out.integer, kInt);
     }
 
     Syntax& syntax_;
@@ -435,7 +439,7 @@ class Parser {
     int action_line_ = 0;
     int ranges_ = 0;
     int depth_ = 0;
-    size_t pieces_ = 0;
+    size_t nodes_ = 0;
 };
 
 }  // namespace
@@ -444,7 +448,7 @@ std::shared_ptr<const Syntax> parse(std::string text, std::string_view open, std
                                     const FindFunction& find) {
     if (text.size() > kSourceBytesMax)
         throw Failure{
-            fmt::format("the template has {} bytes: {} at most are read", text.size(), kSourceBytesMax)};
+            fmt::format("the template has {} bytes, the limit is {}", text.size(), kSourceBytesMax)};
     auto syntax = std::make_shared<Syntax>();
     syntax->source = std::move(text);
     Parser(*syntax, open, close, find).run();
@@ -460,7 +464,7 @@ std::string source_of(const Operand& operand) {
 
 std::string source_of(const Command& command) {
     std::string text;
-    for (const auto& word : command.words) {
+    for (const auto& word : command.operands) {
         if (!text.empty()) text += ' ';
         const bool parentheses = word.kind == Operand::Pipe && word.names.empty();
         text += parentheses ? "(" + source_of(word) + ")" : source_of(word);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Text -> Syntax. Pure; errors are Go's, with the line: `template: :2: function "nosuch" not defined`.
+// Parses a template into a Syntax tree. Errors match Go's: `template: :2: function "nosuch" not defined`.
 #pragma once
 #include <functional>
 #include <memory>

@@ -11,7 +11,7 @@
 namespace drover::templates {
 namespace {
 
-// One value under one verb.
+// Formats one value with one printf verb.
 class Printer {
  public:
     Printer(const Flags& flags, char32_t verb) : flags_(flags), verb_(verb) {}
@@ -32,19 +32,19 @@ class Printer {
             case Kind::Any:
                 return nil(depth);
             case Kind::Bool:
-                if (verb_ != 't' && verb_ != 'v') return wrong(value);
+                if (verb_ != 't' && verb_ != 'v') return bad_verb(value);
                 out_ += flags_.padded(value.boolean() ? "true" : "false");
                 return;
             case Kind::Int:
             case Kind::Uint:
-                if (type.either &&
+                if (type.untyped_number &&
                     std::string_view("eEfFgG").find(static_cast<char>(verb_)) != std::string_view::npos)
-                    return real(static_cast<double>(whole_number(value)));
-                return whole(value);
+                    return real(static_cast<double>(as_int64(value)));
+                return integer(value);
             case Kind::Float:
                 return real(value);
             case Kind::Text:
-                if (!text_verb()) return wrong(value);
+                if (!text_verb()) return bad_verb(value);
                 return text(value.text());
             case Kind::List:
                 return list(value, depth);
@@ -65,14 +65,14 @@ class Printer {
         else if (verb_ == 'v')
             out_ += flags_.padded("<nil>");
         else
-            wrong(Value());
+            bad_verb(Value());
     }
 
-    // A verb that the value has no use for is printed with it.
-    void wrong(const Value& value) {
+    // Writes Go's marker for a verb that does not fit the type, such as %!d(string=a).
+    void bad_verb(const Value& value) {
         out_ += "%!";
         append_utf8(out_, verb_);
-        // Under the same flags: a width fills up the value.
+        // The flags still apply, so a width pads the value.
         out_ += value.exists() ? fmt::format("({}={})", value.type().name, Printer(flags_, 'v')(value))
                                : "(<nil>)";
     }
@@ -111,12 +111,12 @@ class Printer {
         out_ += flags_.padded(std::move(out));
     }
 
-    void whole(const Value& value) {
+    void integer(const Value& value) {
         const bool negative = value.kind() == Kind::Int && value.integer() < 0;
-        const auto bits = static_cast<uint64_t>(whole_number(value));
+        const auto bits = static_cast<uint64_t>(as_int64(value));
         const auto magnitude = negative ? 0 - bits : bits;
         auto digits = [&](int base) {
-            out_ += flags_.whole(magnitude, negative, base, static_cast<char>(verb_));
+            out_ += flags_.integer(magnitude, negative, base, static_cast<char>(verb_));
         };
         switch (verb_) {
             case 'v':
@@ -145,21 +145,19 @@ class Printer {
                 out_ += flags_.code_point(bits);
                 return;
             default:
-                wrong(value);
+                bad_verb(value);
         }
     }
-
-    static int64_t whole_number(const Value& value) { return templates::whole(value); }
 
     void real(const Value& value) {
         const bool six = verb_ == 'e' || verb_ == 'E' || verb_ == 'f' || verb_ == 'F';
         const bool known = six || verb_ == 'v' || verb_ == 'b' || verb_ == 'g' || verb_ == 'G' ||
                            verb_ == 'x' || verb_ == 'X';
-        if (!known) return wrong(value);
+        if (!known) return bad_verb(value);
         out_ += flags_.real(value.real(), verb_ == 'v' ? 'g' : static_cast<char>(verb_), six ? 6 : -1);
     }
 
-    // The entries between brackets, or as Go's source has them.
+    // Writes a collection's elements between brackets, or in Go syntax for %#v.
     template <class Range, class One>
     void between(const Value& value, std::string_view open, std::string_view close, const Range& all,
                  One one) {
@@ -211,7 +209,7 @@ class Printer {
     std::string out_;
 };
 
-// printf: the format walked once, with the arguments at hand.
+// Implements printf in one pass over the format.
 class Format {
  public:
     Format(std::string_view format, std::span<const Value> values) : format_(format), values_(values) {}
@@ -280,7 +278,7 @@ class Format {
     }
 
     void verb_with(Flags& flags, uint32_t verb) {
-        auto complain = [&](std::string_view what) {
+        auto write_error = [&](std::string_view what) {
             out_ += "%!";
             append_utf8(out_, verb);
             out_ += what;
@@ -288,9 +286,9 @@ class Format {
         if (verb == '%') {
             out_ += '%';
         } else if (!good_index_) {
-            complain("(BADINDEX)");
+            write_error("(BADINDEX)");
         } else if (next_ >= values_.size()) {
-            complain("(MISSING)");
+            write_error("(MISSING)");
         } else if (verb == 'T') {
             const auto& value = values_[next_++];
             const bool nil = !value.exists() || value.is(kAny);
@@ -304,7 +302,7 @@ class Format {
         }
     }
 
-    // "[2]": the argument to go on with.
+    // Parses an explicit argument index such as "[2]".
     void index() {
         if (peek() != '[') return;
         reordered_ = true;
@@ -323,16 +321,16 @@ class Format {
         after_index_ = good;
     }
 
-    // Digits, or '*' for an argument that says it.
-    std::optional<int> number(std::string_view complaint) {
+    // Parses a width or precision: digits, or '*' to take it from an argument.
+    std::optional<int> number(std::string_view error_marker) {
         if (peek() == '*') {
             ++at_;
             after_index_ = false;
             const bool there = next_ < values_.size();
             const auto* value = there ? &values_[next_++] : nullptr;
-            if (value && is_whole(*value) && std::abs(whole(*value)) <= kWidthMax)
-                return static_cast<int>(whole(*value));
-            out_ += complaint;
+            if (value && is_integer(*value) && std::abs(as_int64(*value)) <= kWidthMax)
+                return static_cast<int>(as_int64(*value));
+            out_ += error_marker;
             return std::nullopt;
         }
         int value = 0;
@@ -380,7 +378,7 @@ std::string printed(const Value& value) {
 std::string print(std::span<const Value> values) {
     std::string out;
     for (size_t i = 0; i < values.size(); ++i) {
-        // Two neighbours of which none is a text stand apart.
+        // As in Go, add a space between two operands if neither is a string.
         if (i > 0 && values[i].kind() != Kind::Text && values[i - 1].kind() != Kind::Text) out += ' ';
         append_text(out, plain_text(values[i]));
     }

@@ -9,16 +9,16 @@
 
 namespace drover::templates {
 
-// What an action prints: %v, and <no value> for nothing.
+// Formats an action's result: %v, or "<no value>" for a missing value.
 std::string printed(const Value& value);
-// %v: what print, toString and the like make of a value; <nil> for nothing.
+// Formats with %v, as `print` does. A missing value gives "<nil>".
 std::string plain_text(const Value& value);
 
 std::string print(std::span<const Value> values);
 std::string println(std::span<const Value> values);
 std::string printf(std::string_view format, std::span<const Value> values);
 
-// "text" as Go's %q has it: for messages too.
+// Quotes a string like Go's %q.
 std::string go_quoted(std::string_view text);
 // As strconv.FormatFloat(number, verb, -1, 64) with 'e', 'f' or 'g': the shortest digits that read back the
 // same.

@@ -30,14 +30,14 @@ std::string digits(double number, std::chars_format format, int precision) {
 
 std::string general(double number, int precision) {
     if (precision >= 0) return digits(number, std::chars_format::general, precision);
-    // However many digits there are: 123456789 is 1.23456789e+08.
+    // Only the exponent selects the notation: 123456789 prints as 1.23456789e+08.
     const auto scientific = digits(number, std::chars_format::scientific, -1);
     const auto exponent = std::atoi(scientific.c_str() + scientific.find('e') + 1);
     return exponent < -4 || exponent >= 6 ? scientific : digits(number, std::chars_format::fixed, -1);
 }
 
 std::string escaped(uint32_t point, char quote, bool ascii) {
-    constexpr std::string_view kLetters = "abtnvfr";  // from 7 on
+    constexpr std::string_view kLetters = "abtnvfr";  // escapes for the codes 7 to 13
     if (point == static_cast<uint32_t>(quote) || point == '\\') return {'\\', static_cast<char>(point)};
     if (point >= 7 && point < 14) return {'\\', kLetters[point - 7]};
     if (ascii ? point >= 0x20 && point < 0x7F : is_printable(point)) {
@@ -78,7 +78,7 @@ std::string Flags::padded(std::string text) const {
     return std::string(want - have, zero ? '0' : ' ') + text;
 }
 
-std::string Flags::whole(uint64_t magnitude, bool negative, int base, char verb) const {
+std::string Flags::integer(uint64_t magnitude, bool negative, int base, char verb) const {
     char buffer[64];
     const auto end = std::to_chars(buffer, buffer + sizeof buffer, magnitude, base).ptr;
     std::string text(buffer, end);
@@ -90,7 +90,7 @@ std::string Flags::whole(uint64_t magnitude, bool negative, int base, char verb)
         digits_min = static_cast<size_t>(*precision);
     } else if (zero && !minus && width) {
         digits_min = static_cast<size_t>(*width);
-        if (digits_min > 0 && (negative || plus || space)) --digits_min;  // the sign's place
+        if (digits_min > 0 && (negative || plus || space)) --digits_min;  // leave space for the sign
     }
     if (text.size() < digits_min) text.insert(0, digits_min - text.size(), '0');
     if (verb == 'X')
@@ -116,7 +116,7 @@ std::string Flags::real(double number, char verb, int default_precision) const {
         text = digits(magnitude, std::chars_format::scientific, digits_wanted);
     } else if (verb == 'f' || verb == 'F') {
         text = digits(magnitude, std::chars_format::fixed, digits_wanted);
-    } else if (verb == 'b') {  // all bits of the mantissa, and the power of two that they are multiplied with
+    } else if (verb == 'b') {  // integer mantissa and binary exponent
         int exponent = 0;
         const double mantissa = std::frexp(magnitude, &exponent);
         text = magnitude == 0

@@ -15,9 +15,9 @@ Value typed(const Value* json, const Type& type) {
     if (!json || json->is_nil()) return zero(type);
     switch (type.kind) {
         case Kind::Int:
-            return {json->kind() == Kind::Text ? parse_whole(json->text(), 10).value_or(0) : 0, type};
+            return {json->kind() == Kind::Text ? parse_int64(json->text(), 10).value_or(0) : 0, type};
         case Kind::Uint:
-            return {json->kind() == Kind::Text ? parse_natural(json->text(), 10).value_or(0) : 0, type};
+            return {json->kind() == Kind::Text ? parse_uint64(json->text(), 10).value_or(0) : 0, type};
         case Kind::Bool:
             return json->kind() == Kind::Bool && json->boolean();
         case Kind::Text:
@@ -61,8 +61,9 @@ Value records(const Value& json, const Record& record, const Type& list) {
     return {std::move(out), list};
 }
 
-std::optional<Value> ask_json(Call& call, const Dependency& question, const std::string& words, Wait wait) {
-    const auto text = call.run.ask(question, words, wait);
+std::optional<Value> fetch_json(Call& call, const Dependency& dependency, const std::string& label,
+                                Wait wait) {
+    const auto text = call.run.fetch(dependency, label, wait);
     if (!text) return std::nullopt;
     return text->empty() ? Value::nil() : parse_json(*text, Numbers::Digits);
 }

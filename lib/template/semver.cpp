@@ -17,7 +17,7 @@ namespace {
 
 struct Version {
     uint64_t numbers[3] = {};
-    int given = 0;  // how many of them were written: 1.2 leaves the last open
+    int given = 0;  // how many numbers were specified: 2 for "1.2"
     std::string prerelease, metadata;
 };
 
@@ -29,20 +29,20 @@ std::optional<Version> read(const std::string& text) {
     if (!re2::RE2::FullMatch(text, kForm, &parts[0], &parts[1], &parts[2], &out.prerelease, &out.metadata))
         return std::nullopt;
     for (const auto& part : parts) {
-        const auto number = parse_natural(part, 10);
-        if (!number) break;  // a wildcard, or nothing
+        const auto number = parse_uint64(part, 10);
+        if (!number) break;  // a wildcard, or omitted
         out.numbers[out.given++] = *number;
     }
     return out;
 }
 
-// Parts that are numbers before others, and by size; none at all is the finished version.
+// Numeric identifiers sort by value and before other identifiers. A release sorts after its prereleases.
 int compare_prerelease(const std::string& a, const std::string& b) {
     if (a.empty() || b.empty()) return a.empty() == b.empty() ? 0 : a.empty() ? 1 : -1;
     const auto x = split_text(a, "."), y = split_text(b, ".");
     for (size_t i = 0; i < x.size() && i < y.size(); ++i) {
         if (x[i] == y[i]) continue;
-        const auto m = parse_natural(x[i], 10), n = parse_natural(y[i], 10);
+        const auto m = parse_uint64(x[i], 10), n = parse_uint64(y[i], 10);
         if (m && n) return *m < *n ? -1 : 1;
         if (m || n) return m ? -1 : 1;
         return x[i] < y[i] ? -1 : 1;
@@ -62,7 +62,7 @@ bool same(const Version& a, const Version& b, int count) {
 }
 
 bool fits_one(const Version& v, const std::string& sign, const Version& limit) {
-    // An unfinished version fits only what speaks of unfinished ones.
+    // A prerelease only matches a constraint that names a prerelease.
     if (!v.prerelease.empty() && limit.prerelease.empty() && sign != "!=") return false;
     const int order = compare(v, limit);
     const bool within = same(v, limit, limit.given);  // 1.2 means all of 1.2.x
@@ -73,7 +73,7 @@ bool fits_one(const Version& v, const std::string& sign, const Version& limit) {
     if (sign == ">=" || sign == "=>") return order >= 0;
     if (sign == "<=" || sign == "=<") return order <= 0 || (limit.given < 3 && within);
     if (sign == "~" || sign == "~>") return order >= 0 && same(v, limit, std::min(limit.given, 2));
-    // ^: up to the next change of the first number that is not 0.
+    // ^ allows updates that keep the leftmost non-zero number.
     int fixed = 1;
     while (fixed < limit.given && limit.numbers[fixed - 1] == 0) ++fixed;
     return order >= 0 && same(v, limit, std::min(fixed, limit.given));
@@ -102,7 +102,8 @@ bool fits_all(const Version& version, std::string text, const std::string& whole
 
 std::string printed_version(const Value& value) {
     const auto& f = value.items();
-    auto text = fmt::format("{}.{}.{}", f[0].natural(), f[1].natural(), f[2].natural());
+    auto text =
+        fmt::format("{}.{}.{}", f[0].unsigned_integer(), f[1].unsigned_integer(), f[2].unsigned_integer());
     if (!f[3].text().empty()) text += "-" + f[3].text();
     if (!f[4].text().empty()) text += "+" + f[4].text();
     return text;
@@ -139,7 +140,7 @@ Value parse_semver(const std::string& text) {
             kVersion};
 }
 
-bool semver_fits(const std::string& text, const std::string& constraint) {
+bool semver_matches(const std::string& text, const std::string& constraint) {
     const auto version = read(text);
     if (!version || version->given == 0) throw Failure{"Invalid Semantic Version"};
     bool fits = false;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Semantic versions and constraints on them, as Masterminds' library for Go has them.
+// Semantic versions and constraints, compatible with Go's Masterminds/semver.
 #pragma once
 #include <string>
 
@@ -7,9 +7,9 @@
 
 namespace drover::templates {
 
-// A value with .Major, .Minor, .Patch, .Prerelease, .Metadata and .Original; prints itself. Throws Failure.
+// Returns a struct with .Major, .Minor, .Patch, .Prerelease, .Metadata and .Original. Throws Failure.
 Value parse_semver(const std::string& text);
 // Constraints such as ">=1.2, <2 || ~3.1", "^1.2", "1.x", "1.2 - 1.4". Throws Failure.
-bool semver_fits(const std::string& version, const std::string& constraint);
+bool semver_matches(const std::string& version, const std::string& constraint);
 
 }  // namespace drover::templates

@@ -59,7 +59,7 @@ bool within_any(const Ip& ip, std::initializer_list<const char*> networks) {
                        [&](const char* network) { return within(ip, network); });
 }
 
-// RFC 6890's: private, shared, for documentation, for the host itself.
+// True for RFC 6890's special-purpose ranges, such as private, shared, documentation and loopback.
 bool is_private(const Ip& ip) {
     return within_any(
         ip, {"0.0.0.0/8",     "10.0.0.0/8",      "100.64.0.0/10",  "127.0.0.0/8",    "169.254.0.0/16",
@@ -75,7 +75,7 @@ bool is_forwardable(const Ip& ip) {
              "203.0.113.0/24", "224.0.0.0/3", "::/127", "2001:db8::/32", "fe80::/10", "ff00::/8"});
 }
 
-// ---- the values that pipelines hand on
+// ---- address values passed through pipelines
 
 constexpr std::string_view kAddressNames[] = {"Name", "Address", "Prefix", "Flags", "Default"};
 constexpr Type kAddress{
@@ -177,7 +177,7 @@ Value filtered(Call& c) {
             return bits && static_cast<int>(*bits) == prefix_of(address);
         };
     else if (field == "flag" || field == "flags")
-        fits = [&](const Value& address) {  // all of them
+        fits = [&](const Value& address) {  // all flags must match
             return std::all_of(choices.begin(), choices.end(),
                                [&](const auto& flag) { return flag_fits(address, flag); });
         };
@@ -188,7 +188,7 @@ Value filtered(Call& c) {
     return only(addresses_in(c[2]), [&](const Value& address) { return fits(address) == kInclude; });
 }
 
-// ---- order
+// ---- sorting
 
 int compare_by(const std::string& field, const Value& a, const Value& b) {
     auto order = [](const auto& x, const auto& y) { return x < y ? -1 : y < x ? 1 : 0; };
@@ -218,14 +218,14 @@ List sorted(List all, const std::string& by) {
     return all;
 }
 
-// ---- what an address says of itself
+// ---- address attributes
 
 std::string attribute(const std::string& name, const Value& address) {
     const auto ip = ip_of(address);
     const auto prefix = prefix_of(address);
     const Ip network{ip.value & ip.mask(prefix), ip.size},
         last{network.value | (ip.all() & ~ip.mask(prefix)), ip.size};
-    const bool single = prefix >= ip.size - 1;  // such small networks have no address of their own
+    const bool single = prefix >= ip.size - 1;  // /31 and /32 reserve no network or broadcast address
     const auto field = to_lower(name);
     if (field == "name") return name_of(address);
     if (field == "flags") return address.items()[3].text();
@@ -261,7 +261,7 @@ Value attr(Call& c) {
 Value math(Call& c) {
     const auto& by = c.text(1);
     const auto operation = to_lower(c.text(0));
-    const auto number = parse_whole(by, 10);
+    const auto number = parse_int64(by, 10);
     const bool sign = starts_with(by, "+") || starts_with(by, "-");
     if (!number)
         throw Failure{
@@ -278,7 +278,7 @@ Value math(Call& c) {
         if (operation == "address") {
             ip.value = (ip.value + step) & ip.all();
         } else if (operation == "network") {
-            // From the network's start, or back from its end.
+            // A positive offset counts from the network's start, a negative one from its end.
             ip.value = (ip.value & ip.mask(prefix)) | ((*number < 0 ? hosts + 1 + step : step) & hosts);
         } else if (operation == "mask" && *number >= 0 && *number <= ip.size) {
             ip.value &= ip.mask(static_cast<int>(*number));
@@ -297,14 +297,14 @@ Value math(Call& c) {
 Value offset(Call& c) {
     const auto& all = addresses_in(c[1]);
     const auto size = static_cast<int64_t>(all.size());
-    const auto from = c.whole(0) < 0 ? size + c.whole(0) : c.whole(0);
+    const auto from = c.integer(0) < 0 ? size + c.integer(0) : c.integer(0);
     if (from < 0 || from > size) throw Failure{"unable to seek past the end of the interface array"};
     return {List(all.begin() + from, all.end()), kAddresses};
 }
 
 Value limit(Call& c) {
     const auto& all = addresses_in(c[1]);
-    const auto count = std::clamp<int64_t>(c.whole(0), 0, static_cast<int64_t>(all.size()));
+    const auto count = std::clamp<int64_t>(c.integer(0), 0, static_cast<int64_t>(all.size()));
     return {List(all.begin(), all.begin() + count), kAddresses};
 }
 
@@ -316,7 +316,7 @@ Value unique_by(Call& c) {
     });
 }
 
-// ---- where they come from: the template's dot
+// ---- address sources; dot holds all of the machine's addresses
 
 const List& all_of(Call& c) {
     return addresses_in(c.run.data);

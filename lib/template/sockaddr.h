@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// go-sockaddr's templates: which of a machine's addresses. `GetPrivateIP`, `GetInterfaceIP "eth0"`,
-// `GetAllInterfaces | include "network" "10.0.0.0/8" | attr "address"`. For job files' sockaddr and for
-// addresses in an agent's configuration.
+// go-sockaddr templates, which select one of the machine's addresses: `GetPrivateIP`, `GetInterfaceIP
+// "eth0"`, `GetAllInterfaces | include "network" "10.0.0.0/8" | attr "address"`. Used by the `sockaddr`
+// function and the agent configuration.
 #pragma once
 #include <string>
 #include <vector>
@@ -11,7 +11,7 @@
 
 namespace drover::templates {
 
-// A text with such templates between {{ and }}. Empty where no address fits.
+// Expands the {{ }} actions in `text`. An action that matches no address gives "".
 Result<std::string> expand_sockaddr(const std::string& text, const std::vector<InterfaceAddress>& addresses);
 
 }  // namespace drover::templates

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What templates ask of the world. Whoever renders one implements Sources, and follows exactly what was
-// asked.
+// The interface through which templates read external data. The caller implements Sources, and watches the
+// dependencies that a rendering used.
 #pragma once
 #include <compare>
 #include <cstdint>
@@ -14,18 +14,18 @@
 
 namespace drover::templates {
 
-// Something that can change while a task runs. Equal questions have equal answers.
+// Identifies data that can change while a task runs. Equal dependencies have the same data.
 struct Dependency {
     enum class Kind {
         File,       // name: the path
-        Variable,   // of the cluster: path, namespace, region
-        Variables,  // metadata of all whose path starts with name
-        Service,    // registered in the cluster: name, region; choose: "2|key"
+        Variable,   // a cluster variable; name: its path
+        Variables,  // metadata of all variables whose path starts with name
+        Service,    // a service in the built-in registry; choose: "count|key"
         Services,
-        ConsulKey,  // name, and datacenter in `place`, as in all of Consul's
+        ConsulKey,  // all Consul kinds have the datacenter in `place`
         ConsulKeys,
-        ConsulHealth,   // a service's instances; filters: which states count
-        ConsulConnect,  // the same by their proxies
+        ConsulHealth,   // a service's instances and their checks
+        ConsulConnect,  // a service's Connect-capable instances
         ConsulServices,
         ConsulNodes,
         ConsulNode,
@@ -36,27 +36,27 @@ struct Dependency {
         ConsulImportedServices,
         ConsulCaRoots,
         ConsulCaLeaf,
-        VaultSecret,  // name, and what is written there in `parameters`
+        VaultSecret,  // name: the path; a write if there are parameters
         VaultSecrets,
         VaultCertificate,
     };
     Kind kind;
     std::string name;
     std::string place;                    // namespace or datacenter
-    std::string region;                   // or Consul's node to sort by: near
-    std::vector<std::string> parameters;  // "key=value" of Consul's queries and Vault's writes
+    std::string region;                   // for Consul, the `near` node to sort by
+    std::vector<std::string> parameters;  // "key=value" for Consul queries and Vault writes
     std::string choose;
     auto operator<=>(const Dependency&) const = default;
 };
 
 struct DependencyData {
     enum class State {
-        Unknown,  // not known yet: rendering goes on with nothing, and again once it is known
-        Absent,   // there is no such thing
+        Unknown,  // not fetched yet: renders as empty, so render again once it arrives
+        Absent,   // does not exist
         Present,
     };
     State state = State::Unknown;
-    // A file's or a key's content; else the JSON that the HTTP API of Nomad, Consul or Vault answers.
+    // The content of a file or key, or else the JSON response from the cluster, Consul or Vault.
     std::string text = {};
 };
 
@@ -64,12 +64,12 @@ class Sources {
  public:
     virtual ~Sources() = default;
     // An error ends the rendering.
-    virtual Result<DependencyData> answer(const Dependency& question) = 0;
-    // Of the task; and node.*, attr.* and meta.* of the node.
+    virtual Result<DependencyData> lookup(const Dependency& dependency) = 0;
+    // Looks up a task environment variable, or a node.*, attr.* or meta.* value.
     virtual std::optional<std::string> environment(std::string_view name) = 0;
     virtual int64_t now() = 0;                                      // ns since 1970
-    virtual Result<std::vector<InterfaceAddress>> addresses() = 0;  // of the node
-    // Where variables are looked for that name no namespace.
+    virtual Result<std::vector<InterfaceAddress>> addresses() = 0;  // the node's addresses
+    // Returns the default namespace for variables.
     virtual std::string job_namespace() = 0;
 };
 

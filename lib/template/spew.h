@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Values with their types, for people who look for what a template has: spew_sdump.
+// Dumps values with their types, for debugging templates with spew_sdump.
 #pragma once
 #include <span>
 #include <string>

@@ -16,27 +16,27 @@ std::string sprig_text(const Value& value) {
     return value.kind() == Kind::Text && !value.is_nil() ? value.text() : plain_text(value);
 }
 
-int64_t sprig_whole(const Value& value) {
+int64_t sprig_int(const Value& value) {
     if (value.is_nil()) return 0;
-    if (is_whole(value)) return whole(value);
+    if (is_integer(value)) return as_int64(value);
     if (value.kind() == Kind::Bool) return value.boolean() ? 1 : 0;
     if (value.kind() == Kind::Float) {
         constexpr double kMax = 9.2e18;
         return std::fabs(value.real()) < kMax ? static_cast<int64_t>(value.real()) : INT64_MIN;
     }
     if (value.kind() != Kind::Text) return 0;
-    // "5.00" is 5, "5.5" is no whole number.
+    // "5.00" is 5, but "5.5" is invalid.
     auto text = value.text();
     const auto point = text.find('.');
     if (point != text.npos && text.find_first_not_of('0', point + 1) == text.npos) text.resize(point);
-    return parse_whole(text, 0).value_or(0);
+    return parse_int64(text, 0).value_or(0);
 }
 
-double sprig_real(const Value& value) {
+double sprig_float(const Value& value) {
     if (value.is_nil()) return 0;
-    if (is_number(value)) return as_real(value);
+    if (is_number(value)) return as_float(value);
     if (value.kind() == Kind::Bool) return value.boolean() ? 1 : 0;
-    return value.kind() == Kind::Text ? parse_real(value.text()).value_or(0) : 0;
+    return value.kind() == Kind::Text ? parse_float64(value.text()).value_or(0) : 0;
 }
 
 bool sprig_empty(const Value& value) {

@@ -8,15 +8,15 @@
 
 namespace drover::templates {
 
-// A text is itself, all else as it prints.
+// Returns a string unchanged, and formats any other value with %v.
 std::string sprig_text(const Value& value);
-// "3", 3.9 and true are 3, 3 and 1; what is no number is 0.
-int64_t sprig_whole(const Value& value);
-double sprig_real(const Value& value);
+// Converts "3", 3.9 and true to 3, 3 and 1. A non-numeric value gives 0.
+int64_t sprig_int(const Value& value);
+double sprig_float(const Value& value);
 bool sprig_empty(const Value& value);
-// The items of a list; `what` is the function's name for the error about anything else.
+// Returns a list's elements. Throws Failure for other values, naming the operation `what`.
 const List& sprig_items(const Value& value, std::string_view what);
-// A list's texts, without what is nothing; of another value its own.
+// Converts a list's non-nil elements to strings. Any other value gives a single string.
 std::vector<std::string> sprig_texts(const Value& value);
 
 }  // namespace drover::templates

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A parsed template. The parser makes it, the evaluator walks it, nothing changes it.
+// The immutable syntax tree of a template.
 #pragma once
 #include <map>
 #include <memory>
@@ -17,43 +17,43 @@ struct Operand {
     enum Kind { Call, Pipe, Variable, Field, Dot, Nil, Bool, Number, Text } kind = Nil;
     size_t at = 0;
     std::string source;              // as written: "$x.a", `"text"`, "1e3"
-    std::vector<std::string> names;  // variable and fields; what follows a call or parentheses
+    std::vector<std::string> names;  // chain of field or method names after the term
     const Function* function = nullptr;
     std::shared_ptr<const Pipeline> pipe;
-    // A literal, also as the whole number or the fraction that a function may want.
+    // A literal's value. A number is also stored in each type that can represent it.
     Value value;
-    std::optional<int64_t> whole;
-    std::optional<uint64_t> natural;
+    std::optional<int64_t> integer;
+    std::optional<uint64_t> unsigned_integer;
     std::optional<double> real;
 };
 
 struct Command {
     size_t at = 0;
-    std::vector<Operand> words;
+    std::vector<Operand> operands;
 };
 
 struct Pipeline {
     size_t at = 0;
     std::vector<std::string> variables;  // `$i, $x :=`
-    bool declares = false;               // := and not =
+    bool declares = false;               // true for :=, false for =
     std::vector<Command> commands;
 };
 
-struct Piece {
-    enum Kind { Text, Print, If, With, Range, Part, Break, Continue } kind = Text;
+struct Statement {
+    enum Kind { Text, Print, If, With, Range, Invoke, Break, Continue } kind = Text;
     size_t at = 0;
-    std::string text;  // or the name of the part that is used
+    std::string text;  // literal text, or the name of the invoked template
     Pipeline pipeline;
-    std::vector<Piece> body;
-    std::vector<Piece> otherwise;
+    std::vector<Statement> body;
+    std::vector<Statement> otherwise;
 };
 
 struct Syntax {
     std::string source;
-    std::map<std::string, std::vector<Piece>> parts;  // by `define`; the template itself is ""
+    std::map<std::string, std::vector<Statement>> definitions;  // by name; the main template is ""
 };
 
-// As errors show them.
+// Reconstruct the source text for error messages.
 std::string source_of(const Operand& operand);
 std::string source_of(const Command& command);
 std::string source_of(const Pipeline& pipeline);

@@ -40,7 +40,7 @@ Result<Template> Template::parse(std::string text, const Options& options,
         Template out;
         out.syntax_ = templates::parse(std::move(text), options.open, options.close, find);
         out.missing_key_ = options.missing_key;
-        out.processor_ns_ = options.processor_ns;
+        out.cpu_ns_max_ = options.cpu_ns_max;
         return out;
     } catch (const Failure& failure) {
         return Error(Code::InvalidArgument, failure.message);
@@ -48,13 +48,14 @@ Result<Template> Template::parse(std::string text, const Options& options,
 }
 
 Result<Rendering> Template::render(Sources* sources, const Value& data) const {
-    const BudgetScope budget(processor_ns_);
-    Run run{.sources = sources, .asked = {}, .missing = {}, .data = data, .scratch = {}, .execute = {}};
+    const BudgetScope budget(cpu_ns_max_);
+    Run run{
+        .sources = sources, .dependencies = {}, .missing = {}, .data = data, .scratch = {}, .execute = {}};
     try {
         Rendering out;
         out.text = evaluate(*syntax_, data, missing_key_, run);
         out.missing.assign(run.missing.begin(), run.missing.end());
-        out.asked = std::move(run.asked);
+        out.dependencies = std::move(run.dependencies);
         return out;
     } catch (const Failure& failure) {
         return Error(Code::InvalidArgument, failure.message);

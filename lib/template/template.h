@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Template: a text with actions, read once and rendered as often as its data changes. What Go's text/template
-// and consul-template make of it this makes too, byte for byte.
+// A template that is parsed once and rendered whenever its data changes. The output matches that of Go's
+// text/template and consul-template.
 #pragma once
 #include <memory>
 #include <set>
@@ -20,18 +20,17 @@ struct Options {
     std::string open = "{{";
     std::string close = "}}";
     MissingKey missing_key = MissingKey::Empty;
-    // Functions that may not be called, with * for any letters.
+    // Glob patterns of functions that may not be called.
     std::vector<std::string> denied = {};
-    // How long one rendering may keep a processor busy.
-    int64_t processor_ns = kProcessorNsMax;
+    // CPU time limit of one rendering.
+    int64_t cpu_ns_max = kCpuNsMax;
 };
 
-// What a rendering came to. While something is missing the text is not to be used: it was written as if that
-// were empty.
+// The result of rendering. Do not use `text` unless `missing` is empty: missing data was rendered as empty.
 struct Rendering {
     std::string text;
-    std::vector<std::string> missing;  // in words: "nomad.var.block(late/one@default.global)"
-    std::set<Dependency> asked;        // what a change of would change the text
+    std::vector<std::string> missing;   // labels: "nomad.var.block(late/one@default.global)"
+    std::set<Dependency> dependencies;  // render again when one of these changes
 };
 
 class Template {
@@ -40,15 +39,15 @@ class Template {
     static Result<Template> parse(std::string text, const Options& options,
                                   const std::vector<FunctionTable>& functions);
 
-    // An error names line and column: `template: :2:7: executing "" at <parseInt "x">: error calling
-    // parseInt: ...`. It is final, also when something is missing: templates ask `with` and `if` whether a
-    // thing is there. `sources` may be null where no function asks any.
+    // Errors give the line and column: `template: :2:7: executing "" at <parseInt "x">: error calling
+    // parseInt: ...`. An error is final even if data is missing; templates must guard against that with
+    // `with` or `if`. `sources` may be null if no function uses it.
     Result<Rendering> render(Sources* sources, const Value& data = {}) const;
 
  private:
     std::shared_ptr<const Syntax> syntax_;
     MissingKey missing_key_ = MissingKey::Empty;
-    int64_t processor_ns_ = kProcessorNsMax;
+    int64_t cpu_ns_max_ = kCpuNsMax;
 };
 
 }  // namespace drover::templates

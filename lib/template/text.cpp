@@ -40,7 +40,7 @@ std::string trimmed(std::string_view text, Ends ends, Drop drop) {
 
 }  // namespace
 
-const Regex::Limits kRegexLimits{kOutputBytesMax, kProcessorNsMax / 2};
+const Regex::Limits kRegexLimits{kOutputBytesMax, kCpuNsMax / 2};
 
 std::string trim_space(std::string_view text) {
     return trimmed(text, Ends::Both, is_white_space);

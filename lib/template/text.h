@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Go's strings package, as far as functions of several families want it.
+// String helpers with the semantics of Go's strings package, shared by the template functions.
 #pragma once
 #include <string>
 #include <string_view>
@@ -14,11 +14,12 @@ enum class Ends { Both, Left, Right };
 enum class EmptyLines { Bare, Indented };
 
 std::string trim_space(std::string_view text);
-// Every character that is in `characters`.
+// Trims all characters that occur in `characters`.
 std::string trim_any(std::string_view text, std::string_view characters, Ends ends);
-// The first `count`, or all when it is negative; an empty `from` is between all characters.
+// Replaces the first `count` occurrences, or all if it is negative. An empty `from` matches between
+// characters.
 std::string replace_text(std::string_view text, std::string_view from, std::string_view to, int64_t count);
-// At most `count` parts, all when it is negative; an empty separator cuts between all characters.
+// Splits into at most `count` parts, or all if it is negative. An empty separator splits into characters.
 std::vector<std::string> split_text(std::string_view text, std::string_view separator, int64_t count = -1);
 std::string indented(std::string_view text, int64_t spaces, EmptyLines empty);
 std::string repeated(std::string_view text, int64_t count);
@@ -26,10 +27,10 @@ std::string repeated(std::string_view text, int64_t count);
 std::string hex_digest(const char* algorithm, std::string_view text);
 
 extern const Regex::Limits kRegexLimits;
-// Throws Failure with Go's text.
+// Compiles a pattern. Throws Failure with a Go-style message.
 Regex regex(const std::string& pattern);
 
-// The value, or its error as a Failure.
+// Returns the value, or throws its error as a Failure.
 template <class T>
 T value_of(Result<T> result) {
     if (!result) throw Failure{result.error().message()};

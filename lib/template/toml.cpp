@@ -71,7 +71,7 @@ class TomlWriter {
         for (size_t i = 1; i < path.size(); ++i) out_ += "  ";
     }
 
-    // What stands in the table itself first, then the tables in it.
+    // Writes a table's plain keys first, then its subtables.
     void table(const std::vector<std::string_view>& path, const Value& value) {
         if (path.size() > kValueDepthMax) throw Failure{"toml: nested too deeply"};
         check_output_size(out_.size(), "toml: too long");

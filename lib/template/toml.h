@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// TOML as toTOML writes it.
+// The TOML encoder for toTOML.
 #pragma once
 #include <string>
 
@@ -7,7 +7,7 @@
 
 namespace drover::templates {
 
-// Throws Failure for what TOML cannot say.
+// Throws Failure for values that TOML cannot represent.
 std::string to_toml(const Value& value);
 
 }  // namespace drover::templates

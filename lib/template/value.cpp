@@ -14,7 +14,7 @@ int order(const T& a, const T& b) {
     return a < b ? -1 : b < a ? 1 : 0;
 }
 
-// Keys of several kinds in one map stand in the order that they have in Nomad's programs.
+// Orders keys of different kinds as Nomad prints them.
 int key_rank(Kind kind) {
     constexpr Kind kOrder[] = {Kind::Any, Kind::Text, Kind::Uint, Kind::Int, Kind::Float, Kind::Bool};
     return static_cast<int>(std::find(std::begin(kOrder), std::end(kOrder), kind) - std::begin(kOrder));
@@ -29,7 +29,7 @@ int compare_keys(const Value& a, const Value& b) {
         case Kind::Int:
             return order(a.integer(), b.integer());
         case Kind::Uint:
-            return order(a.natural(), b.natural());
+            return order(a.unsigned_integer(), b.unsigned_integer());
         case Kind::Float:
             return order(a.real(), b.real());
         case Kind::Text:
@@ -44,33 +44,32 @@ int compare_to_name(const Value& key, std::string_view name) {
     return key.is_nil() ? -1 : key.text().compare(name);
 }
 
-// Lists and maps that nobody holds any more. A template can link a million of them into one chain: each that
-// ends would end the next from within, and the stack would run over. So those wait here that end while
-// another does.
-struct Ended {
+// Lists and maps waiting to be freed. A template can nest a million of them, so recursive destruction would
+// overflow the stack. Those released during another's destruction are queued here instead.
+struct ReleaseQueue {
     std::vector<const List*> lists;
     std::vector<const Map*> maps;
     bool busy = false;
 };
 
 template <class T>
-void end(const T* container) {
-    thread_local Ended ended;
+void release(const T* container) {
+    thread_local ReleaseQueue queue;
     if constexpr (std::is_same_v<T, List>)
-        ended.lists.push_back(container);
+        queue.lists.push_back(container);
     else
-        ended.maps.push_back(container);
-    if (std::exchange(ended.busy, true)) return;
-    while (!ended.lists.empty() || !ended.maps.empty()) {
-        for (const auto* list : std::exchange(ended.lists, {})) delete list;
-        for (const auto* map : std::exchange(ended.maps, {})) delete map;
+        queue.maps.push_back(container);
+    if (std::exchange(queue.busy, true)) return;
+    while (!queue.lists.empty() || !queue.maps.empty()) {
+        for (const auto* list : std::exchange(queue.lists, {})) delete list;
+        for (const auto* map : std::exchange(queue.maps, {})) delete map;
     }
-    ended.busy = false;
+    queue.busy = false;
 }
 
 std::shared_ptr<const List> shared(List items) {
     spend(items.size() * kStepsPerItem);
-    return {new List(std::move(items)), end<List>};
+    return {new List(std::move(items)), release<List>};
 }
 
 }  // namespace
@@ -97,7 +96,7 @@ Value::Value(List items, const Type& type) : type_(&type), data_(shared(std::mov
 
 Value::Value(Map entries, const Type& type) : type_(&type) {
     spend(entries.size() * kStepsPerEntry);
-    data_ = std::shared_ptr<Map>(new Map(std::move(entries)), end<Map>);
+    data_ = std::shared_ptr<Map>(new Map(std::move(entries)), release<Map>);
 }
 
 Value::Value(const std::vector<std::string>& texts) : type_(&kTextList) {
@@ -158,7 +157,7 @@ bool truth(const Value& value) {
         case Kind::Int:
             return value.integer() != 0;
         case Kind::Uint:
-            return value.natural() != 0;
+            return value.unsigned_integer() != 0;
         case Kind::Float:
             return value.real() != 0;
         case Kind::Text:
@@ -172,22 +171,22 @@ bool truth(const Value& value) {
     }
 }
 
-int64_t whole(const Value& value) {
-    return value.kind() == Kind::Uint ? static_cast<int64_t>(value.natural()) : value.integer();
+int64_t as_int64(const Value& value) {
+    return value.kind() == Kind::Uint ? static_cast<int64_t>(value.unsigned_integer()) : value.integer();
 }
 
-bool is_whole(const Value& value) {
+bool is_integer(const Value& value) {
     return value.kind() == Kind::Int || value.kind() == Kind::Uint;
 }
 
 bool is_number(const Value& value) {
-    return is_whole(value) || value.kind() == Kind::Float;
+    return is_integer(value) || value.kind() == Kind::Float;
 }
 
-double as_real(const Value& value) {
+double as_float(const Value& value) {
     if (value.kind() == Kind::Float) return value.real();
     return value.kind() == Kind::Int ? static_cast<double>(value.integer())
-                                     : static_cast<double>(value.natural());
+                                     : static_cast<double>(value.unsigned_integer());
 }
 
 bool deep_equal(const Value& a, const Value& b, int depth) {
@@ -222,7 +221,7 @@ Value zero(const Type& type) {
         case Kind::Text:
             return {std::string(), type};
         case Kind::Struct:
-            // Not a pointer to one: it is there, with empty fields.
+            // A struct value, unlike a pointer, cannot be nil.
             if (!type.pointer) return {List(type.fields.size(), Value("")), type};
             [[fallthrough]];
         default:

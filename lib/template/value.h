@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// What templates work with: values that know their Go type, since what a template prints, compares and may
-// pass to a function depends on it. Cheap to copy. Maps are shared and can be changed (`scratch`,
-// `sprig_set`); all else is fixed. Constructors charge the current rendering (budget.h).
+// Template values. Each carries its Go type, which determines how it prints, compares and converts. Cheap to
+// copy. Maps are shared and mutable (`scratch`, `sprig_set`); everything else is immutable. Constructors
+// charge the current rendering's budget (budget.h).
 #pragma once
 #include <concepts>
 #include <cstdint>
@@ -23,17 +23,16 @@ enum class Kind : uint8_t { Any, Bool, Int, Uint, Float, Text, List, Map, Struct
 struct Type {
     Kind kind;
     std::string_view name;          // as %T prints it
-    const Type* element = nullptr;  // of lists and maps
-    const Type* key = nullptr;      // of maps
+    const Type* element = nullptr;  // for lists and maps
+    const Type* key = nullptr;      // for maps
     std::span<const std::string_view> fields = {};
-    std::span<const Function> methods = {};       // each takes the value itself first
-    std::string (*text)(const Value&) = nullptr;  // Go's String(): how the value prints itself
-    // A name of its own for this other type: a []string called ServiceTags may go where a []string is wanted.
+    std::span<const Function> methods = {};       // each takes the receiver first
+    std::string (*text)(const Value&) = nullptr;  // Go's String() method, if any
+    // The underlying type of a named type. For example, ServiceTags is assignable to []string.
     const Type* plain = nullptr;
     bool pointer = false;
-    bool complete = false;  // a map to ask for an entry that it lacks is a mistake
-    bool either =
-        false;  // a number that was read where nobody said whether it is whole: it may be used as both
+    bool strict_keys = false;     // reading a missing map key is an error
+    bool untyped_number = false;  // usable as both an integer and a float
 };
 
 inline constexpr Type kAny{Kind::Any, "interface {}"};
@@ -65,7 +64,7 @@ using Map = std::map<Value, Value, KeyOrder>;
 
 class Value {
  public:
-    Value() = default;  // nothing at all: prints <no value>
+    Value() = default;  // a missing value, which prints as <no value>
     Value(std::same_as<bool> auto yes) : type_(&kBool), data_(yes) {}
     Value(int number) : type_(&kInt), data_(int64_t{number}) {}
     Value(int64_t number, const Type& type = kInt64) : type_(&type), data_(number) {}
@@ -78,35 +77,35 @@ class Value {
     Value(Map entries, const Type& type = kAnyMap);
     Value(const std::vector<std::string>& texts);
 
-    // A nil of the type.
+    // Returns a typed nil.
     static Value nil(const Type& type = kAny);
 
     bool exists() const { return type_ != nullptr; }
-    // Nothing, or a nil of any type.
+    // True for a missing value or a nil of any type.
     bool is_nil() const { return data_.index() == 0; }
     const Type& type() const { return type_ ? *type_ : kAny; }
     Kind kind() const { return type().kind; }
     bool is(const Type& type) const { return type_ == &type; }
 
-    // Each for its kind only.
+    // Each accessor requires the matching kind.
     bool boolean() const { return std::get<bool>(data_); }
     int64_t integer() const { return std::get<int64_t>(data_); }
-    uint64_t natural() const { return std::get<uint64_t>(data_); }
+    uint64_t unsigned_integer() const { return std::get<uint64_t>(data_); }
     double real() const { return std::get<double>(data_); }
     const std::string& text() const { return *std::get<std::shared_ptr<const std::string>>(data_); }
-    // Of a list, or the fields of a struct in their order; empty when it is nil.
+    // Returns a list's elements or a struct's fields in order. Empty for nil.
     const List& items() const;
-    // Those of a struct that have names: what stands behind them is for its methods.
+    // Returns a struct's named fields. Any further items are private to its methods.
     std::span<const Value> fields() const;
     const Map& entries() const;
-    // The one that all copies share.
-    Map& changed() const { return *std::get<std::shared_ptr<Map>>(data_); }
+    // Returns the map that all copies of this value share.
+    Map& mutable_entries() const { return *std::get<std::shared_ptr<Map>>(data_); }
 
-    // An entry of a map with texts as keys, or a field: nullptr when there is none.
+    // Looks up a string key or struct field. Returns null if it is absent.
     const Value* find(std::string_view name) const;
-    // As text, list or map, under another type of the same kind.
+    // Returns the same data with another type of the same kind.
     Value as(const Type& type) const;
-    // Where it is kept: two maps that are one have the same.
+    // Returns the address of a list's or map's shared storage, or null for other values.
     const void* identity() const;
 
  private:
@@ -116,19 +115,19 @@ class Value {
         data_;
 };
 
-// As `if` sees it: false, 0, "", nil and what is empty are no.
+// Truthiness as in `if`: false, 0, nil and empty strings and collections are false.
 bool truth(const Value& value);
-// What an absent entry of a map with such entries is: "", 0, a nil.
+// Returns a type's zero value, such as "", 0 or nil.
 Value zero(const Type& type);
-// A whole number of either sign as an int64; too large ones wrap, as in Go.
-int64_t whole(const Value& value);
-bool is_whole(const Value& value);
+// Converts a signed or unsigned integer to int64. Large values wrap, as in Go.
+int64_t as_int64(const Value& value);
+bool is_integer(const Value& value);
 bool is_number(const Value& value);
-double as_real(const Value& value);
+double as_float(const Value& value);
 // Go's reflect.DeepEqual.
 bool deep_equal(const Value& a, const Value& b, int depth = 0);
 
-// What a template or a function finds wrong; Go's text. Thrown within the room only.
+// A parse or evaluation error. Template converts it to a Result.
 struct Failure {
     std::string message;
 };

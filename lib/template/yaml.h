@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// YAML 1.1 as Go's yaml.v2 reads and writes it, which is libyaml with rules of its own for words, numbers and
-// quotes.
+// YAML 1.1 on libyaml, with the scalar typing and quoting rules of Go's yaml.v2.
 #pragma once
 #include <string>
 #include <string_view>
@@ -9,7 +8,7 @@
 
 namespace drover::templates {
 
-// The first document. Throws Failure with the line.
+// Parses the first document. Throws Failure with the line number.
 Value parse_yaml(std::string_view text);
 std::string to_yaml(const Value& value);
 

@@ -16,7 +16,7 @@
 namespace drover::templates {
 namespace {
 
-// Keys as people count: a2 before a10; signs and digits before letters.
+// Natural sort order: a2 before a10, and punctuation and digits before letters.
 bool key_before(std::string_view a, std::string_view b) {
     auto number = [](std::string_view text, size_t& at) {
         uint64_t value = 0;
@@ -33,7 +33,7 @@ bool key_before(std::string_view a, std::string_view b) {
         const bool x_letter = is_letter(x.value), y_letter = is_letter(y.value);
         if (x_letter && y_letter) return x.value < y.value;
         if (x_letter || y_letter) return y_letter;
-        // A zero within a longer number counts.
+        // A zero inside a number is significant, so compare from the number's first digit.
         size_t digits = i;
         if (x.value == '0' || y.value == '0')
             while (digits > 0 && a[digits - 1] >= '0' && a[digits - 1] <= '9') --digits;
@@ -143,7 +143,7 @@ class Emitter {
             std::stable_sort(entries.begin(), entries.end(), [](const auto& a, const auto& b) {
                 const auto &x = a.first, &y = b.first;
                 if (key_group(x) != key_group(y)) return key_group(x) < key_group(y);
-                if (is_number(x)) return as_real(x) < as_real(y);
+                if (is_number(x)) return as_float(x) < as_float(y);
                 return x.kind() == Kind::Text && key_before(x.text(), y.text());
             });
         } else {

@@ -30,7 +30,7 @@ class YamlParser {
     YamlParser& operator=(const YamlParser&) = delete;
 
     Value document() {
-        next();  // the stream
+        next();  // skip the stream start event
         next();
         if (event_.type == YAML_STREAM_END_EVENT) return {};
         next();
@@ -55,7 +55,7 @@ class YamlParser {
         return text ? reinterpret_cast<const char*>(text) : "";
     }
 
-    // The node that the event begins.
+    // Parses the node that starts at the current event.
     Value node(int depth) {
         if (depth > kValueDepthMax) fail("nested too deeply");
         require_items(++nodes_);
@@ -104,8 +104,8 @@ class YamlParser {
         if (plain) return plain_scalar(text);
         if (tag != "int" && tag != "float" && tag != "bool" && tag != "null") return text;
         auto value = plain_scalar(text);
-        if (tag == "float" && is_whole(value)) value = static_cast<double>(whole(value));
-        const bool fits = tag == "int"     ? is_whole(value)
+        if (tag == "float" && is_integer(value)) value = static_cast<double>(as_int64(value));
+        const bool fits = tag == "int"     ? is_integer(value)
                           : tag == "float" ? value.kind() == Kind::Float
                           : tag == "bool"  ? value.is(kBool)
                                            : value.is_nil();
@@ -121,7 +121,7 @@ class YamlParser {
                                text_of(event_.data.scalar.value) == "<<";
             auto key = node(depth + 1);
             if (key.kind() == Kind::List || key.kind() == Kind::Map)
-                fail("invalid map key: only texts, numbers and truth values can be keys");
+                fail("invalid map key: only strings, numbers and booleans can be keys");
             next();
             auto value = node(depth + 1);
             if (merge && value.kind() == Kind::List) spend(value.items().size() * kStepsPerItem);
@@ -132,11 +132,11 @@ class YamlParser {
             else
                 merged.push_back(std::move(value));
         }
-        // What stands here wins over what is merged, an earlier merged map over a later one.
+        // Explicit keys override merged ones, and an earlier merged map overrides a later one.
         for (const auto& map : merged) {
             if (map.kind() != Kind::Map) fail("map merge requires map or sequence of maps as the value");
             merged_ += map.entries().size();
-            if (merged_ > kPiecesMax) fail("the document is too large once its aliases are followed");
+            if (merged_ > kNodesMax) fail("the document is too large once its aliases are followed");
             entries.insert(map.entries().begin(), map.entries().end());
         }
         return {std::move(entries), kKeyedMap};

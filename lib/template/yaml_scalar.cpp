@@ -12,7 +12,7 @@
 namespace drover::templates {
 namespace {
 
-// In small letters, with a capital, or in capitals only.
+// Matches `word` in lowercase, capitalized or uppercase.
 bool is_word(std::string_view text, std::string_view word) {
     if (to_lower(text) != word) return false;
     const auto rest = text.substr(1);
@@ -21,11 +21,11 @@ bool is_word(std::string_view text, std::string_view word) {
 
 std::optional<Value> number(const std::string& text) {
     const auto plain = replace_all(text, "_", "");
-    if (const auto whole = parse_whole(plain, 0)) return Value(*whole, kInt);
-    if (const auto natural = parse_natural(plain, 0)) return Value(*natural);
+    if (const auto integer = parse_int64(plain, 0)) return Value(*integer, kInt);
+    if (const auto unsigned_integer = parse_uint64(plain, 0)) return Value(*unsigned_integer);
     static const re2::RE2 kFraction(R"([-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?)");
     if (!re2::RE2::FullMatch(plain, kFraction)) return std::nullopt;
-    if (const auto real = parse_real(plain)) return Value(*real);
+    if (const auto real = parse_float64(plain)) return Value(*real);
     return std::nullopt;
 }
 
@@ -48,7 +48,7 @@ Value plain_scalar(const std::string& text) {
 }
 
 bool reads_as_text(const std::string& text) {
-    // Dates would be read as text, but not by everybody; base 60 was a way to write numbers.
+    // Also quote dates and base-60 numbers, which other YAML parsers do not read as strings.
     static const re2::RE2 kDate(
         R"([0-9]{4}-[0-9]{1,2}-[0-9]{1,2}([Tt\s]\s*[0-9]{1,2}:[0-9]{1,2}:[0-9]{1,2}(\.[0-9]+)?\s*(Z|[-+][0-9:]+)?)?)");
     static const re2::RE2 kBase60(R"([-+]?[0-9][0-9_]*(:[0-5]?[0-9])+(\.[0-9_]*)?)");

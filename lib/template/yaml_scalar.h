@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What plain words and numbers mean in YAML 1.1. Only for yaml_*.cpp.
+// Resolves the types of unquoted YAML 1.1 scalars. Internal to yaml_*.cpp.
 #pragma once
 #include <string>
 
@@ -7,9 +7,9 @@
 
 namespace drover::templates {
 
-// `yes` is true, `0x1f` is 31, `~` is nothing; what is none of these is text.
+// `yes` is true, `0x1f` is 31 and `~` is nil. Anything unrecognized is a string.
 Value plain_scalar(const std::string& text);
-// Whether text must be quoted to be read as text again.
+// True if the string parses as a string even without quotes.
 bool reads_as_text(const std::string& text);
 
 }  // namespace drover::templates

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# OpenSSL comes with gRPC's libraries, as in lib/http.
+# OpenSSL is linked through drover_grpc, as in lib/http.
 drover_room(NAME tls DEPS base LIBS drover_grpc
   SRCS
     authority.cpp

@@ -12,7 +12,7 @@
 namespace drover::tls {
 namespace {
 
-constexpr int kSerialBits = 127;  // positive, and no second one like it
+constexpr int kSerialBits = 127;  // random; 127 bits keep it positive and unique
 constexpr long kHourS = 3600;
 constexpr long kDayS = 24 * kHourS;
 
@@ -77,12 +77,12 @@ bool is_address(const std::string& host) {
     return address != nullptr;
 }
 
-// As OpenSSL's configuration has lists of names.
+// Formats host names as a list in OpenSSL's configuration syntax.
 Result<std::string> list_of(std::string_view prefix, const std::vector<std::string>& hosts) {
     std::vector<std::string> out;
     for (const auto& host : hosts) {
         if (host.empty() || host.find_first_of(", ;\n") != host.npos)
-            return make_error(Code::InvalidArgument, "\"{}\" is no name of a host", host);
+            return make_error(Code::InvalidArgument, "\"{}\" is not a valid host name", host);
         out.push_back(fmt::format("{}{}:{}", prefix, is_address(host) ? "IP" : "DNS", host));
     }
     return join(out, ",");
@@ -109,14 +109,14 @@ Result<Authority> Authority::create(const AuthorityOptions& options) {
 }
 
 Result<Authority> Authority::read(std::string_view pem, std::string_view key_pem) {
-    DROVER_TRY(auto certificates, read_certificates(pem).context("certificate of the authority"));
-    DROVER_TRY(auto key, read_key(key_pem).context("key of the authority"));
+    DROVER_TRY(auto certificates, read_certificates(pem).context("CA certificate"));
+    DROVER_TRY(auto key, read_key(key_pem).context("CA key"));
     if (X509_check_private_key(certificates.front().get(), key.get()) != 1) {
         ERR_clear_error();
-        return Error(Code::InvalidArgument, "the key is not that of the authority's certificate");
+        return Error(Code::InvalidArgument, "the key does not match the CA certificate");
     }
     if (X509_check_ca(certificates.front().get()) == 0)
-        return make_error(Code::InvalidArgument, "{} is no authority: its certificate may not sign others",
+        return make_error(Code::InvalidArgument, "{} is not a CA: its certificate may not sign others",
                           certificate_info(certificates.front().get()).subject);
     return Authority(std::move(certificates.front()), std::move(key));
 }
@@ -129,7 +129,7 @@ Result<Certificate> Authority::issue(const std::string& common_name, const std::
                                      int days) const {
     const KeyPtr key(EVP_EC_gen("P-256"));
     if (!key) return failed("make a key");
-    // With `days` below 0 it has ended, as tests need it.
+    // Negative `days` give an expired certificate, for tests.
     auto made = begin(key.get(), std::min(days, 0) * kDayS - kHourS, days * kDayS);
     DROVER_CHECK(name(made.get(), "CN", common_name));
     X509_set_issuer_name(made.get(), X509_get_subject_name(certificate_.get()));
@@ -141,13 +141,13 @@ Result<Certificate> Authority::issue(const std::string& common_name, const std::
     DROVER_TRY(const auto names, list_of("", hosts));
     DROVER_CHECK(extend(made.get(), certificate_.get(), NID_subject_alt_name, names));
     if (X509_sign(made.get(), key_.get(), EVP_sha256()) == 0) return failed("sign a certificate");
-    X509_check_purpose(made.get(), -1, 0);  // has OpenSSL read the names, which the next check looks at
+    X509_check_purpose(made.get(), -1, 0);  // makes OpenSSL cache the extensions for the check below
     NAME_CONSTRAINTS* allowed = static_cast<NAME_CONSTRAINTS*>(
         X509_get_ext_d2i(certificate_.get(), NID_name_constraints, nullptr, nullptr));
     const int refused = allowed ? NAME_CONSTRAINTS_check(made.get(), allowed) : X509_V_OK;
     NAME_CONSTRAINTS_free(allowed);
     if (refused != X509_V_OK)
-        return make_error(Code::InvalidArgument, "the authority certifies only {}, not {}",
+        return make_error(Code::InvalidArgument, "the CA's name constraints permit only {}, not {}",
                           join(certificate_info(certificate_.get()).domains, ", "), join(hosts, ", "));
     return pems_of(made.get(), key.get());
 }

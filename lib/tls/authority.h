@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Authority: makes certificates, and itself. For `drover tls ca create` and `drover tls cert create`, and for
-// tests.
+// A certificate authority, for `drover tls ca create`, `drover tls cert create` and tests.
 #pragma once
 #include <string>
 #include <utility>
@@ -17,11 +16,10 @@ struct Certificate {
 };
 
 struct AuthorityOptions {
-    // OpenSSL's names of fields, and values: {"CN", "Nomad Agent CA"}. Empty values are left out.
+    // Subject fields by their OpenSSL names: {"CN", "Nomad Agent CA"}. Empty values are omitted.
     std::vector<std::pair<std::string, std::string>> subject;
     int days = 1825;
-    std::vector<std::string>
-        domains;  // certificates for others are worth nothing; none: all may be certified
+    std::vector<std::string> domains;  // name constraints; empty permits all domains
 };
 
 class Authority {
@@ -31,8 +29,8 @@ class Authority {
 
     Certificate pems() const;
 
-    // Valid from an hour ago on, for machines whose clocks are late, until `days` from now. A certificate
-    // that itself would refuse, because of its domains, is an error.
+    // Issues a certificate that is valid for `days`, backdated by an hour for clock skew. Fails if a host
+    // violates the CA's name constraints.
     Result<Certificate> issue(const std::string& common_name, const std::vector<std::string>& hosts,
                               int days) const;
 

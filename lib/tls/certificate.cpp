@@ -14,7 +14,7 @@
 namespace drover::tls {
 namespace {
 
-constexpr size_t kNamesShown = 5;  // of those that a certificate has
+constexpr size_t kNamesShown = 5;  // in error messages
 
 std::string text_of(const X509_NAME* name) {
     BIO* out = BIO_new(BIO_s_mem());
@@ -76,9 +76,9 @@ std::vector<std::string> permitted(X509* certificate) {
 }
 
 std::string hosts_of(X509* certificate) {
-    const auto facts = certificate_info(certificate);
-    std::vector<std::string> out = facts.names;
-    out.insert(out.end(), facts.addresses.begin(), facts.addresses.end());
+    const auto info = certificate_info(certificate);
+    std::vector<std::string> out = info.names;
+    out.insert(out.end(), info.addresses.begin(), info.addresses.end());
     if (out.empty()) return "no host";
     if (out.size() > kNamesShown) {
         out.resize(kNamesShown);

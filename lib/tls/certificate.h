@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Certificates in words, for whoever has to find out why one was refused. Used by the other files here, by
-// lib/http, and by `drover tls cert info`.
+// Parses certificates and keys, and describes certificates and verification errors for users.
 #pragma once
 #include <cstdint>
 #include <memory>
@@ -22,10 +21,10 @@ struct Free {
 using X509Ptr = std::unique_ptr<x509_st, Free>;
 using KeyPtr = std::unique_ptr<evp_pkey_st, Free>;
 
-// The first of OpenSSL's errors of this thread, which is the cause of the others; none is left.
+// Returns this thread's first OpenSSL error, which is the root cause, and clears the error queue.
 std::string take_error();
 
-// All that the text has, in its order; an error when there is none.
+// Parses all certificates in order. Fails if there is none.
 Result<std::vector<X509Ptr>> read_certificates(std::string_view pem);
 Result<KeyPtr> read_key(std::string_view pem);  // never asks for a password
 
@@ -34,11 +33,11 @@ struct CertificateInfo {
     std::string subject, issuer, common_name, issuer_common_name;
     int64_t expires = 0;  // unix ns
     std::vector<std::string> names, addresses;
-    std::vector<std::string> domains;  // of an authority that may certify no others
+    std::vector<std::string> domains;  // a CA's name constraints
 };
 CertificateInfo certificate_info(x509_st* certificate);
 
-// What verification has found (X509_V_ERR_...) with a certificate, or with one of its issuers (`depth`).
+// Describes a verification error (X509_V_ERR_...). A `depth` above 0 means that it concerns an issuer.
 std::string describe(int error, x509_st* certificate, int depth);
 
 }  // namespace drover::tls

@@ -11,7 +11,7 @@
 namespace drover::tls {
 namespace {
 
-constexpr uint64_t kFileBytesMax = 4u << 20;  // an authority's file may have many
+constexpr uint64_t kFileBytesMax = 4u << 20;  // a CA bundle can be large
 
 Result<std::string> read_pem(std::string_view what, const std::string& path) {
     if (path.empty()) return make_error(Code::InvalidArgument, "{} is not set", what);
@@ -20,28 +20,28 @@ Result<std::string> read_pem(std::string_view what, const std::string& path) {
 
 }  // namespace
 
-struct Identity::Read {
+struct Identity::Loaded {
     Pems pems;
     X509_STORE* trusted = X509_STORE_new();
-    std::string authority;  // as errors name it
+    std::string authority;  // the CA's subject, for error messages
 
-    Read() = default;
-    Read(const Read&) = delete;
-    Read& operator=(const Read&) = delete;
-    ~Read() { X509_STORE_free(trusted); }
+    Loaded() = default;
+    Loaded(const Loaded&) = delete;
+    Loaded& operator=(const Loaded&) = delete;
+    ~Loaded() { X509_STORE_free(trusted); }
 
-    static Result<std::shared_ptr<const Read>> from(const Files& files);
+    static Result<std::shared_ptr<const Loaded>> from(const Files& files);
     Result<std::vector<std::string>> check(std::string_view chain) const;
 };
 
-Result<std::shared_ptr<const Identity::Read>> Identity::Read::from(const Files& files) {
-    auto read = std::make_shared<Read>();
+Result<std::shared_ptr<const Identity::Loaded>> Identity::Loaded::from(const Files& files) {
+    auto read = std::make_shared<Loaded>();
     DROVER_TRY(read->pems.ca, read_pem("ca_file", files.ca));
     DROVER_TRY(read->pems.certificate, read_pem("cert_file", files.certificate));
     DROVER_TRY(read->pems.key, read_pem("key_file", files.key));
     DROVER_TRY(const auto authorities, read_certificates(read->pems.ca).context("ca_file " + files.ca));
     for (const auto& authority : authorities) X509_STORE_add_cert(read->trusted, authority.get());
-    // Whoever is named as trusted is, also when somebody else has signed that certificate.
+    // Accept a configured intermediate CA as a trust anchor, without its root.
     X509_STORE_set_flags(read->trusted, X509_V_FLAG_PARTIAL_CHAIN);
     read->authority = visible(certificate_info(authorities.front().get()).subject);
     const auto place = "cert_file " + files.certificate;
@@ -53,12 +53,12 @@ Result<std::shared_ptr<const Identity::Read>> Identity::Read::from(const Files& 
                           files.key, files.certificate);
     }
     DROVER_CHECK(read->check(read->pems.certificate).context(place));
-    return std::shared_ptr<const Read>(std::move(read));
+    return std::shared_ptr<const Loaded>(std::move(read));
 }
 
-Result<std::vector<std::string>> Identity::Read::check(std::string_view chain) const {
+Result<std::vector<std::string>> Identity::Loaded::check(std::string_view chain) const {
     DROVER_TRY(const auto shown, read_certificates(chain));
-    const auto facts = certificate_info(shown.front().get());
+    const auto info = certificate_info(shown.front().get());
     STACK_OF(X509)* others = sk_X509_new_null();
     for (size_t i = 1; i < shown.size(); ++i) sk_X509_push(others, shown[i].get());
     X509_STORE_CTX* context = X509_STORE_CTX_new();
@@ -71,29 +71,30 @@ Result<std::vector<std::string>> Identity::Read::check(std::string_view chain) c
     sk_X509_free(others);
     ERR_clear_error();
     if (!wrong.empty())
-        return make_error(Code::Unauthenticated, "{} (serial number {}); expected a valid one of {}",
-                          visible(facts.common_name.empty() ? wrong : facts.common_name + ": " + wrong),
-                          facts.serial, authority);
-    auto names = facts.names;
-    names.push_back(facts.common_name);
+        return make_error(Code::Unauthenticated,
+                          "{} (serial number {}); expected a valid certificate issued by {}",
+                          visible(info.common_name.empty() ? wrong : info.common_name + ": " + wrong),
+                          info.serial, authority);
+    auto names = info.names;
+    names.push_back(info.common_name);
     return names;
 }
 
 Result<std::shared_ptr<Identity>> Identity::read(const Files& files) {
-    DROVER_TRY(auto read, Read::from(files));
+    DROVER_TRY(auto read, Loaded::from(files));
     return std::shared_ptr<Identity>(new Identity(std::move(read)));
 }
 
 Status Identity::reload(const Files& files) {
-    DROVER_TRY(auto read, Read::from(files));
+    DROVER_TRY(auto read, Loaded::from(files));
     const std::lock_guard lock(mutex_);
-    read_.swap(read);
+    loaded_.swap(read);
     return {};
 }
 
-std::shared_ptr<const Identity::Read> Identity::current() const {
+std::shared_ptr<const Identity::Loaded> Identity::current() const {
     const std::lock_guard lock(mutex_);
-    return read_;
+    return loaded_;
 }
 
 std::shared_ptr<const Identity::Pems> Identity::pems() const {

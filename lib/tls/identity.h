@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Identity: who an agent is and whom it trusts, from the files that its configuration names. They are read
-// again while it runs, and only what is in order takes the place of what there was. For whoever answers or
-// makes connections: the cluster's RPC, and HTTP.
+// An agent's certificate, private key and trusted CAs, for cluster RPC and HTTP. The files can be reloaded at
+// run time, and replace the old ones only if they are valid.
 #pragma once
 #include <memory>
 #include <mutex>
@@ -20,26 +19,26 @@ struct Files {
 // Thread-safe.
 class Identity {
  public:
-    // Errors name the file, and what is wrong with it: also a certificate that others would refuse.
+    // Also fails if the certificate does not verify against the CA. Errors name the file.
     static Result<std::shared_ptr<Identity>> read(const Files& files);
-    Status reload(const Files& files);  // after an error everything is as it was
+    Status reload(const Files& files);  // changes nothing on error
 
     struct Pems {
         std::string ca, certificate, key;
     };
-    std::shared_ptr<const Pems> pems() const;  // another one after each reload
+    std::shared_ptr<const Pems> pems() const;  // a new object after each reload
 
-    // `chain` (PEM) is what the other side has shown, its own certificate first; that it has the key, the
-    // handshake has proved. Its names; or what is wrong, with the certificate's name.
+    // Verifies a peer's PEM chain, leaf first, and returns the leaf's names. The TLS handshake has already
+    // proved that the peer holds the key.
     Result<std::vector<std::string>> check(std::string_view chain) const;
 
  private:
-    struct Read;
-    explicit Identity(std::shared_ptr<const Read> read) : read_(std::move(read)) {}
-    std::shared_ptr<const Read> current() const;
+    struct Loaded;
+    explicit Identity(std::shared_ptr<const Loaded> read) : loaded_(std::move(read)) {}
+    std::shared_ptr<const Loaded> current() const;
 
     mutable std::mutex mutex_;
-    std::shared_ptr<const Read> read_;
+    std::shared_ptr<const Loaded> loaded_;
 };
 
 }  // namespace drover::tls

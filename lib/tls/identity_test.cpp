@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whom an agent takes for one of its cluster, and what it says of the others.
+// Tests which peer certificates an agent accepts, and the errors for the others.
 #include "tls/identity.h"
 
 #include <gtest/gtest.h>
@@ -39,7 +39,7 @@ class IdentityTest : public ::testing::Test {
     const Authority ca_ = authority("Our CA");
 };
 
-TEST_F(IdentityTest, OthersOfTheAuthorityAreKnownByTheirNames) {
+TEST_F(IdentityTest, ReturnsNamesOfTrustedCertificate) {
     const auto identity = *Identity::read(files());
     const auto names = identity->check(ca_.issue("client.eu.nomad", {"localhost", "10.0.0.1"}, 1)->pem);
     ASSERT_TRUE(names) << names.error().message();
@@ -51,18 +51,19 @@ TEST_F(IdentityTest, ARefusalNamesTheCertificateAndWhatWasExpected) {
     const auto refusal = [&](const std::string& pem) { return identity->check(pem).error().message(); };
     const auto expired = refusal(ca_.issue("server.global.nomad", {"a"}, -1)->pem);
     EXPECT_EQ(expired.find("server.global.nomad: the certificate expired on 20"), 0u) << expired;
-    EXPECT_NE(expired.find("; expected a valid one of CN = Our CA"), std::string::npos) << expired;
+    EXPECT_NE(expired.find("; expected a valid certificate issued by CN = Our CA"), std::string::npos)
+        << expired;
     const auto foreign = refusal(authority("Their CA").issue("server.global.nomad", {"a"}, 1)->pem);
     EXPECT_EQ(foreign.find("server.global.nomad: the certificate was signed by an unknown authority (CN = "
                            "Their CA) (serial number "),
               0u)
         << foreign;
     EXPECT_EQ(refusal("garbage"), "no certificate (expected PEM: -----BEGIN CERTIFICATE-----)");
-    // Another authority of the same name.
+    // A different CA with the same name.
     EXPECT_FALSE(identity->check(authority("Our CA").issue("server.global.nomad", {"a"}, 1)->pem));
 }
 
-TEST_F(IdentityTest, FilesThatNobodyWouldAcceptAreRefused) {
+TEST_F(IdentityTest, RejectsInvalidFiles) {
     write("key", ca_.issue("other", {"a"}, 1)->key_pem);
     EXPECT_EQ(error(),
               "key_file " + dir_ + "/key: it is not the key of the certificate in " + dir_ + "/cert");
@@ -78,7 +79,7 @@ TEST_F(IdentityTest, FilesThatNobodyWouldAcceptAreRefused) {
         << missing.error().message();
 }
 
-TEST_F(IdentityTest, OnlyWhatIsInOrderReplacesACertificate) {
+TEST_F(IdentityTest, FailedReloadKeepsOldCertificate) {
     const auto identity = *Identity::read(files());
     const auto before = identity->pems();
     write(*ca_.issue("server.global.nomad", {"a"}, -1));
@@ -89,15 +90,16 @@ TEST_F(IdentityTest, OnlyWhatIsInOrderReplacesACertificate) {
     EXPECT_NE(identity->pems()->certificate, before->certificate);
 }
 
-TEST_F(IdentityTest, AnAuthorityKeepsToItsDomains) {
+TEST_F(IdentityTest, CaEnforcesNameConstraints) {
     const auto narrow = authority("Narrow CA", {"nomad", "localhost"});
     EXPECT_TRUE(narrow.issue("server.global.nomad", {"server.global.nomad", "localhost"}, 1));
     const auto refused = narrow.issue("web.example", {"web.example"}, 1);
     ASSERT_FALSE(refused);
-    EXPECT_EQ(refused.error().message(), "the authority certifies only nomad, localhost, not web.example");
+    EXPECT_EQ(refused.error().message(),
+              "the CA's name constraints permit only nomad, localhost, not web.example");
 }
 
-TEST_F(IdentityTest, AnAuthorityIsReadAgain) {
+TEST_F(IdentityTest, CaRoundTripsThroughPem) {
     const auto pems = ca_.pems();
     const auto again = Authority::read(pems.pem, pems.key_pem);
     ASSERT_TRUE(again) << again.error().message();
@@ -105,7 +107,7 @@ TEST_F(IdentityTest, AnAuthorityIsReadAgain) {
     EXPECT_FALSE(Authority::read(pems.pem, authority("x").pems().key_pem));
     const auto leaf = *ca_.issue("x", {"x"}, 1);
     EXPECT_EQ(Authority::read(leaf.pem, leaf.key_pem).error().message(),
-              "CN = x is no authority: its certificate may not sign others");
+              "CN = x is not a CA: its certificate may not sign others");
 }
 
 }  // namespace

@@ -12,7 +12,7 @@ namespace drover::tls {
 namespace {
 
 struct Suite {
-    std::string_view name;  // Nomad's
+    std::string_view name;  // as in the configuration
     std::string_view openssl;
 };
 constexpr std::array kSuites{
@@ -33,9 +33,10 @@ Result<Protocol> protocol_of(std::string_view min_version, std::string_view ciph
     else if (min_version == "tls13")
         out.min_version = TLS1_3_VERSION;
     else
-        return make_error(Code::InvalidArgument,
-                          "tls_min_version is \"{}\" (expected tls12 or tls13: older ones are never spoken)",
-                          min_version);
+        return make_error(
+            Code::InvalidArgument,
+            "tls_min_version is \"{}\" (expected tls12 or tls13: older versions are not supported)",
+            min_version);
     if (trim(cipher_suites).empty()) return out;
     for (const auto& part : split(cipher_suites, ',')) {
         const auto name = trim(part);

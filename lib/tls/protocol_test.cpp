@@ -7,7 +7,7 @@
 namespace drover::tls {
 namespace {
 
-TEST(TlsProtocol, SaysToOpenSslWhatTheConfigurationSays) {
+TEST(TlsProtocol, TranslatesSettingsForOpenSsl) {
     EXPECT_EQ(protocol_of("tls12", "")->min_version, TLS1_2_VERSION);
     EXPECT_EQ(protocol_of("tls13", "")->min_version, TLS1_3_VERSION);
     const std::string all =
@@ -16,7 +16,7 @@ TEST(TlsProtocol, SaysToOpenSslWhatTheConfigurationSays) {
         "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305,TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305";
     const auto ciphers = protocol_of("tls12", all)->ciphers;
     SSL_CTX* context = SSL_CTX_new(TLS_method());
-    ASSERT_EQ(SSL_CTX_set_ciphersuites(context, ""), 1);  // else those of TLS 1.3 are counted too
+    ASSERT_EQ(SSL_CTX_set_ciphersuites(context, ""), 1);  // exclude TLS 1.3 suites from the count
     ASSERT_EQ(SSL_CTX_set_cipher_list(context, ciphers.c_str()), 1);
     const auto* chosen = SSL_CTX_get_ciphers(context);
     ASSERT_EQ(sk_SSL_CIPHER_num(chosen), 6) << ciphers;
@@ -25,9 +25,9 @@ TEST(TlsProtocol, SaysToOpenSslWhatTheConfigurationSays) {
     SSL_CTX_free(context);
 }
 
-TEST(TlsProtocol, RefusesWhatCannotBeKept) {
+TEST(TlsProtocol, RejectsUnsupportedSettings) {
     EXPECT_EQ(protocol_of("tls11", "").error().message(),
-              "tls_min_version is \"tls11\" (expected tls12 or tls13: older ones are never spoken)");
+              "tls_min_version is \"tls11\" (expected tls12 or tls13: older versions are not supported)");
     const auto weak = protocol_of("tls12", "TLS_RSA_WITH_AES_128_CBC_SHA").error().message();
     EXPECT_EQ(
         weak.find("tls_cipher_suites has \"TLS_RSA_WITH_AES_128_CBC_SHA\" (expected some of TLS_ECDHE_"), 0u)

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whether systemd's journal reads what is written to a descriptor: it has a time of its own for each line,
-// and takes
-// "<3>" at the beginning for the priority.
+// Detects whether a descriptor is connected to the systemd journal, which adds its own timestamps and reads a
+// prefix such as "<3>" as the priority.
 #pragma once
 #include <sys/stat.h>
 
@@ -10,7 +9,8 @@
 
 namespace drover::sys {
 
-// $JOURNAL_STREAM is the journal's, inherited by all that a unit starts, whatever became of their output.
+// Compares device and inode, because child processes inherit $JOURNAL_STREAM even if their output is
+// redirected.
 inline bool is_journal(int fd) {
     const char* stream = ::getenv("JOURNAL_STREAM");
     unsigned long device = 0, inode = 0;

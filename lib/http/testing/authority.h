@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Certificates for tests, made when they are needed.
+// A certificate authority for tests.
 #pragma once
 #include <string>
 #include <vector>

@@ -70,7 +70,7 @@ Peer::Peer(UniqueFd fd, ssl_ctx_st* tls) : fd_(std::move(fd)) {
 }
 
 Peer::~Peer() {
-    if (ssl_) SSL_shutdown(ssl_);  // says that this is the end, unless interrupt() came before
+    if (ssl_) SSL_shutdown(ssl_);  // sends close_notify, unless interrupt() was called
     SSL_free(ssl_);
 }
 
@@ -133,8 +133,9 @@ void Peer::interrupt() {
     ::shutdown(fd_.get(), SHUT_RDWR);
 }
 
-Server::Server(Talk talk, Options options) : talk_(std::move(talk)), options_(std::move(options)) {
-    std::signal(SIGPIPE, SIG_IGN);  // SSL_write
+Server::Server(Handler handler, Options options)
+    : handler_(std::move(handler)), options_(std::move(options)) {
+    std::signal(SIGPIPE, SIG_IGN);  // SSL_write can raise it
     if (options_.tls) tls_ = make_tls(*options_.tls, options_.client_ca);
     if (options_.unix_socket.empty()) {
         listener_ = listen_on_loopback(1024, port_);
@@ -157,7 +158,7 @@ Server::~Server() {
         for (auto& peer : peers_)
             if (peer) peer->interrupt();
     }
-    for (auto& talk : talks_) talk.join();
+    for (auto& handler : handler_threads_) handler.join();
     SSL_CTX_free(tls_);
 }
 
@@ -170,8 +171,8 @@ void Server::accept() {
         ++connections_;
         std::lock_guard lock(mutex_);
         auto& peer = peers_.emplace_back(std::make_unique<Peer>(UniqueFd(fd), tls_));
-        talks_.emplace_back([this, &peer] {
-            talk_(*peer);
+        handler_threads_.emplace_back([this, &peer] {
+            handler_(*peer);
             std::lock_guard ended(mutex_);
             peer.reset();
         });
@@ -179,7 +180,7 @@ void Server::accept() {
 }
 
 UnresponsiveServer::UnresponsiveServer() : listener_(listen_on_loopback(0, port_)) {
-    // The queue holds one more than it was asked for.
+    // Fill the accept queue, which holds one more connection than the backlog.
     for (int i = 0; i < 3; ++i) waiting_.push_back(connect_to(port_, SOCK_NONBLOCK));
 }
 

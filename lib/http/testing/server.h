@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A server for tests that does what it is told, also what no real one does. Each connection has a thread.
+// A scriptable HTTP server for tests, which can also misbehave. Each connection runs on its own thread.
 #pragma once
 #include <atomic>
 #include <functional>
@@ -25,13 +25,13 @@ class Peer {
     Peer(UniqueFd fd, ssl_ctx_st* tls);
     ~Peer();
 
-    // Bytes as they come; empty at the end.
+    // Returns the next bytes received, or "" at EOF.
     std::string read();
-    // The next request, head and body; empty when there is none any more.
+    // Returns the next request with headers and body, or "" at EOF.
     std::string read_request();
     void write(std::string_view bytes);
     void answer(std::string_view body, std::string_view status = "200 OK", std::string_view headers = "");
-    // Passes everything both ways between this and a server on this machine, until one of them ends.
+    // Relays bytes in both directions to a local port, until either side closes.
     void relay(uint16_t port);
     void interrupt();
 
@@ -43,26 +43,26 @@ class Peer {
 };
 
 struct ServerOptions {
-    std::string unix_socket;  // else a port of 127.0.0.1
+    std::string unix_socket;  // if empty, listens on a free port of 127.0.0.1
     std::optional<Certificate> tls;
-    std::string client_ca;  // PEM: who has no certificate by it is refused
+    std::string client_ca;  // PEM; if set, clients need a certificate from this CA
 };
 
 class Server {
  public:
     using Options = ServerOptions;
-    using Talk = std::function<void(Peer&)>;
-    explicit Server(Talk talk, Options options = {});
-    ~Server();  // ends all connections
+    using Handler = std::function<void(Peer&)>;
+    explicit Server(Handler handler, Options options = {});
+    ~Server();  // closes all connections
 
     uint16_t port() const { return port_; }
     std::string url(std::string_view path = "/", std::string_view host = "127.0.0.1") const;
-    int connections() const { return connections_; }  // so far
+    int connections() const { return connections_; }  // total accepted
 
  private:
     void accept();
 
-    const Talk talk_;
+    const Handler handler_;
     const Options options_;
     ssl_ctx_st* tls_ = nullptr;
     uint16_t port_ = 0;
@@ -70,11 +70,11 @@ class Server {
     std::atomic<int> connections_ = 0;
     std::mutex mutex_;
     std::list<std::unique_ptr<Peer>> peers_;
-    std::list<std::thread> talks_;
+    std::list<std::thread> handler_threads_;
     std::thread thread_;
 };
 
-// Listens, but never accepts, and has no room for another connection: who connects waits.
+// Listens with a full backlog and never accepts, so connection attempts hang.
 class UnresponsiveServer {
  public:
     UnresponsiveServer();
