@@ -75,8 +75,8 @@ TEST_F(AsyncTest, CancelledFromAnotherThread) {
     UnresponsiveServer unresponsive;
     Canceller canceller;
     std::thread other([&] {
-        std::this_thread::sleep_for(
-            std::chrono::milliseconds(20));  // usually cancels during connect; any timing must work
+        // usually cancels during connect; any timing must work
+        std::this_thread::sleep_for(std::chrono::milliseconds(20));
         canceller.cancel();
     });
     EXPECT_EQ(call({.request = {.url = fmt::format("http://127.0.0.1:{}/", unresponsive.port()),

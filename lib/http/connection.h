@@ -22,15 +22,13 @@ class Connection {
 
     // Switches to TLS as the client; call handshake() next. See TlsSession for `host` and `peer`.
     void start_tls(std::shared_ptr<TlsContext> context, const std::string& host, std::string peer);
-    void accept_tls(std::shared_ptr<TlsContext> context,
-                    std::string peer);  // server side of start_tls()
+    void accept_tls(std::shared_ptr<TlsContext> context, std::string peer);  // server side of start_tls()
     Result<IoResult> handshake() { return tls_->handshake(); }
 
     Result<IoResult> read(char* to, size_t size);
     Result<IoResult> peek(char& next);  // does not consume the byte
-    bool holds_input() const {
-        return tls_ && tls_->holds_input();
-    }  // true if TLS has buffered data, which polling the socket would miss
+    // true if TLS has buffered data, which polling the socket would miss
+    bool holds_input() const { return tls_ && tls_->holds_input(); }
     Result<IoResult> write(std::string_view bytes);
     Result<IoResult> write(std::string_view head, std::string_view body);  // gathered write
     // Sends at most `size` bytes of a file, starting at `offset`, and advances `offset`.

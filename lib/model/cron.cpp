@@ -157,8 +157,8 @@ bool Cron::is_day(absl::CivilDay day) const {
 }
 
 bool Cron::is_weekday(absl::CivilDay day) const {
-    const auto weekday =
-        (static_cast<size_t>(absl::GetWeekday(day)) + 1) % 7;  // absl's weeks begin on Monday
+    // absl's weeks begin on Monday
+    const auto weekday = (static_cast<size_t>(absl::GetWeekday(day)) + 1) % 7;
     return values_[Weekday][weekday] || (last_weekday_[weekday] && day.day() + 7 > days_of_month(day)) ||
            nth_weekday_[static_cast<size_t>(day.day() - 1) / 7][weekday];
 }

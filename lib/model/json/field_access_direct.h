@@ -12,8 +12,8 @@ namespace google::protobuf::expr {
 class CelMapReflectionFriend {
  public:
     static MapIterator begin(const Message& message, const FieldDescriptor* field) {
-        return message.GetReflection()->MapBegin(const_cast<Message*>(&message),
-                                                 field);  // does not modify the message
+        // does not modify the message
+        return message.GetReflection()->MapBegin(const_cast<Message*>(&message), field);
     }
     static MapIterator end(const Message& message, const FieldDescriptor* field) {
         return message.GetReflection()->MapEnd(const_cast<Message*>(&message), field);

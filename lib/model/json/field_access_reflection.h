@@ -71,8 +71,8 @@ class MapWriter {
  private:
     google::protobuf::Message& message_;
     const FieldPlan& plan_;
-    std::unordered_map<std::string, google::protobuf::Message*>
-        entries_;  // the list would allow duplicate keys
+    // the list would allow duplicate keys
+    std::unordered_map<std::string, google::protobuf::Message*> entries_;
 };
 
 inline void locate_field(FieldPlan&) {}
