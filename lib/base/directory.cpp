@@ -140,7 +140,7 @@ class PathResolver {
     const Links links_;
     const Permissions* const create_;
     std::string_view requested_;
-    std::vector<std::string> pending_;  // the next name is last
+    std::vector<std::string> pending_;  // a stack: the next component is at the back
     std::vector<DirEntry> visited_;
     int followed_ = 0;
 };

@@ -32,7 +32,7 @@ struct Permissions {
 enum class Links {
     Refuse,     // a symbolic link gives PermissionDenied
     Inside,     // follow links that stay beneath the directory; others give PermissionDenied
-    SameMount,  // like Inside, and no mount is entered, with or without a link
+    SameMount,  // like Inside, but never crosses a mount point
 };
 
 // Paths are relative to the directory: a leading '/' is ignored, and "" is the directory itself. Methods
@@ -100,8 +100,8 @@ class Directory {
     Status rename(std::string_view path, const Directory& to, std::string_view new_path) const;
 
     // Removing a missing path succeeds.
-    Status remove(std::string_view path) const;        // anything but a directory
-    Status remove_empty(std::string_view path) const;  // also an empty directory
+    Status remove(std::string_view path) const;        // removes anything but a directory
+    Status remove_empty(std::string_view path) const;  // removes a file or an empty directory
     Status remove_all(std::string_view path) const;    // recursive; fails at a mount instead of entering it
 
     // Flushes the whole file system to disk.

@@ -66,7 +66,7 @@ uint64_t parsing_cost(std::string_view pattern) {
     return pattern.size() + classes * kClassCost + repeats * repeats / kPairsPerInstruction;
 }
 
-// Each state of a search carries the positions of all groups.
+// Weights the program size by its capture groups, whose positions each search state carries.
 uint64_t weighted_size(const re2::RE2& pattern) {
     constexpr uint64_t kGroupsPerInstruction = 16;
     return static_cast<uint64_t>(pattern.ProgramSize()) *

@@ -154,20 +154,11 @@ Result<Url> resolve_url(const Url& base, std::string_view location) {
 }
 
 std::string escape_segment(std::string_view text) {
-    std::string out;
-    for (char c : text) {
-        if (is_letter_or_digit(c) || c == '-' || c == '_' || c == '.' || c == '~')
-            out += c;
-        else
-            out += fmt::format("%{:02X}", static_cast<unsigned char>(c));
-    }
-    return out;
+    return percent_encode(text, "-_.~");
 }
 
 std::string escape_path(std::string_view text) {
-    auto parts = split(text, '/');
-    for (auto& part : parts) part = escape_segment(part);
-    return join(parts, "/");
+    return percent_encode(text, "-_.~/");
 }
 
 }  // namespace drover::http

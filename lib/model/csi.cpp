@@ -104,7 +104,8 @@ bool csi_claims_conflict(const CSIClaim& one, const CSIClaim& other) {
     const auto &mine = one.mode().access_mode(), &theirs = other.mode().access_mode();
     if (is_single_node_mode(mine) || is_single_node_mode(theirs)) return true;
     if (one.mode().attachment_mode() != other.mode().attachment_mode()) return true;
-    if (one.node_id() == other.node_id() && mine != theirs) return true;  // a node attaches it in one mode
+    // a node can attach a volume in only one mode
+    if (one.node_id() == other.node_id() && mine != theirs) return true;
     return one.writes() && other.writes() && (is_single_writer_mode(mine) || is_single_writer_mode(theirs));
 }
 

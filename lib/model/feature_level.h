@@ -17,7 +17,7 @@ inline constexpr uint32_t kFeatureLevel = 2;      // this version
 struct RequiredLevel {
     uint32_t server = kBaseFeatureLevel;
     uint32_t client = kBaseFeatureLevel;
-    std::string feature;  // names what needs the server level, for error messages
+    std::string feature;  // the field that needs the server level, for errors
 };
 
 // Returns the highest levels that the fields set in `message` need, at any depth.

@@ -36,7 +36,7 @@ Result<std::optional<TaskSockets::Accepted>> TaskSockets::accept() {
     const std::lock_guard lock(mutex_);
     epoll_event event{};
     if (::epoll_wait(epoll_.get(), &event, 1, 0) != 1) return std::optional<Accepted>();
-    const uint64_t number = event.data.u64;  // a copy: the event is packed
+    const uint64_t number = event.data.u64;  // copied, because epoll_event is packed
     const auto& [fd, task] = sockets_.at(number);
     UniqueFd connection(::accept4(fd.get(), nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
     if (connection) return std::optional(Accepted{std::move(connection), task});

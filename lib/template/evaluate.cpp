@@ -100,7 +100,7 @@ class Evaluator {
     }
 
     [[noreturn]] void fail(const std::string& what) const {
-        // Dropped whole: a secret that was cut in half could not be redacted.
+        // Replace the message instead of truncating it: a partial secret could not be redacted.
         if (what.size() > kErrorBytesMax)
             fail(fmt::format("the error message is longer than {} KiB", kErrorBytesMax >> 10));
         if (!describe_) throw Failure{"template: " + what};

@@ -218,13 +218,6 @@ Value replace_by(Call& c) {
     return value_of((regex(c.text(0)).*kReplace)(c.text(1), c.text(2), kRegexLimits));
 }
 
-Value title_words(Call& c) {
-    return each_character(c.text(0), [](uint32_t ch, uint32_t before) {
-        const bool inside = is_letter(before) || is_digit(before) || before == '_' || before == '\'';
-        return inside ? ch : upper_case(ch);
-    });
-}
-
 Value untitle_words(Call& c) {
     return each_character(
         c.text(0), [](uint32_t ch, uint32_t before) { return is_white_space(before) ? lower_case(ch) : ch; });
@@ -235,18 +228,8 @@ constexpr Function kSprigText[] = {
     {"sprig_trim", "s", [](Call& c) -> Value { return trim_space(c.text(0)); }},
     {"sprig_trimAll", "ss", [](Call& c) -> Value { return trim_any(c.text(1), c.text(0), Ends::Both); }},
     {"sprig_trimall", "ss", [](Call& c) -> Value { return trim_any(c.text(1), c.text(0), Ends::Both); }},
-    {"sprig_trimPrefix", "ss",
-     [](Call& c) -> Value {
-         return c.text(1).substr(starts_with(c.text(1), c.text(0)) ? c.text(0).size() : 0);
-     }},
-    {"sprig_trimSuffix", "ss",
-     [](Call& c) -> Value {
-         return c.text(1).substr(0,
-                                 c.text(1).size() - (ends_with(c.text(1), c.text(0)) ? c.text(0).size() : 0));
-     }},
     {"sprig_upper", "s", [](Call& c) -> Value { return unicode_upper(c.text(0)); }},
     {"sprig_lower", "s", [](Call& c) -> Value { return unicode_lower(c.text(0)); }},
-    {"sprig_title", "s", title_words},
     {"sprig_untitle", "s", untitle_words},
     {"sprig_repeat", "is", [](Call& c) -> Value { return repeated(c.text(1), c.integer(0)); }},
     {"sprig_substr", "iis", substring},

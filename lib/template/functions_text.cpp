@@ -39,6 +39,14 @@ Value join_list(Call& c) {
     return out;
 }
 
+Value without_prefix(Call& c) {
+    return c.text(1).substr(starts_with(c.text(1), c.text(0)) ? c.text(0).size() : 0);
+}
+
+Value without_suffix(Call& c) {
+    return c.text(1).substr(0, c.text(1).size() - (ends_with(c.text(1), c.text(0)) ? c.text(0).size() : 0));
+}
+
 Value title(Call& c) {
     std::string out;
     const std::string_view text = c.text(0);
@@ -87,18 +95,14 @@ constexpr Function kTextFunctions[] = {
     {"regexMatch", "ss", [](Call& c) -> Value { return value_of(regex(c.text(0)).matches(c.text(1))); }},
     {"trim", "ss", [](Call& c) -> Value { return trim_any(c.text(1), c.text(0), Ends::Both); }},
     {"trimSpace", "s", [](Call& c) -> Value { return trim_space(c.text(0)); }},
-    {"trimPrefix", "ss",
-     [](Call& c) -> Value {
-         return c.text(1).substr(starts_with(c.text(1), c.text(0)) ? c.text(0).size() : 0);
-     }},
-    {"trimSuffix", "ss",
-     [](Call& c) -> Value {
-         return c.text(1).substr(0,
-                                 c.text(1).size() - (ends_with(c.text(1), c.text(0)) ? c.text(0).size() : 0));
-     }},
+    {"trimPrefix", "ss", without_prefix},
+    {"sprig_trimPrefix", "ss", without_prefix},
+    {"trimSuffix", "ss", without_suffix},
+    {"sprig_trimSuffix", "ss", without_suffix},
     {"toLower", "s", [](Call& c) -> Value { return unicode_lower(c.text(0)); }},
     {"toUpper", "s", [](Call& c) -> Value { return unicode_upper(c.text(0)); }},
     {"toTitle", "s", title},
+    {"sprig_title", "s", title},
     {"indent", "is",
      [](Call& c) -> Value {
          if (c.integer(0) < 0) throw Failure{"indent value must be a positive integer"};

@@ -10,7 +10,7 @@
 namespace drover::templates {
 namespace {
 
-// A function that is charged only after it has allocated fails with std::bad_alloc.
+// Limits the address space, so that a function that allocates before checking the budget fails the test.
 class HostileTemplates : public ::testing::Test {
     void SetUp() override {
 #ifndef DROVER_SANITIZED  // sanitizers map terabytes
@@ -152,7 +152,7 @@ TEST_F(HostileTemplates, ALargeProxyConfigurationFits) {
     const Value given =
         Map{{"answers", Map{{"service web", "[" + repeat(service + ",", 999) + service + "]"}}}};
     FakeSources sources(given);
-    // 1,000 instances in a thirtieth of the budget.
+    // Rendering 1,000 instances must fit into the remaining thirtieth of the budget.
     const auto parsed = Template::parse(
         kNearlySpent +
             R"({{ range nomadService "web" }}{{ .Address }}:{{ .Port }} {{ join "," .Tags }};{{ end }})",

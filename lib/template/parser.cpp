@@ -93,7 +93,7 @@ class Parser {
     [[noreturn]] void unexpected(const Token& token, std::string_view context) const {
         if (token.kind == Tok::Error) {
             if (action_line_ == 0 || action_line_ == token.line) fail(token.text);
-            const bool action = ends_with(token.text, " action");  // not "unclosed action in action"
+            const bool action = ends_with(token.text, " action");  // avoids "unclosed action in action"
             fail(fmt::format("{}{} started at :{}", token.text, action ? "" : " in action", action_line_));
         }
         std::string text = "EOF";

@@ -257,7 +257,7 @@ class Format {
         if (flags.minus) flags.zero = false;
         if (peek() == '.') {
             ++at_;
-            if (after_index_) good_index_ = false;  // "%[3].2d"
+            if (after_index_) good_index_ = false;  // as in Go, "%[3].2d" is invalid
             index();
             flags.precision = number("%!(BADPREC)");
             if (flags.precision && *flags.precision < 0) {
@@ -340,7 +340,7 @@ class Format {
             if (value > kWidthMax) return std::nullopt;
         }
         if (at_ == from) return std::nullopt;
-        if (after_index_) good_index_ = false;  // "%[3]2d"
+        if (after_index_) good_index_ = false;  // as in Go, "%[3]2d" is invalid
         return value;
     }
 
