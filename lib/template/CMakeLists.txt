@@ -1,10 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-drover_room(NAME template DEPS base SUBS base_regex LIBS nlohmann_json::nlohmann_json re2 PkgConfig::OPENSSL
+drover_room(NAME template DEPS base crypto SUBS base_regex LIBS nlohmann_json::nlohmann_json re2 PkgConfig::OPENSSL
   PkgConfig::YAML crypt
   SRCS
     budget.cpp
     certificate.cpp
-    digest.cpp
     evaluate.cpp
     functions_builtin.cpp
     functions_consul.cpp
@@ -45,6 +44,7 @@ drover_test(NAME template_golden LABEL golden DEPS template base
   SRCS
     ${CMAKE_SOURCE_DIR}/tests/support/golden.cpp
     golden_test.cpp
+    reference_test.cpp
 )
 drover_test(NAME template SRCS hostile_test.cpp DEPS template base)
 drover_fuzz(NAME template SRCS fuzz.cpp DEPS template base SEEDS ${CMAKE_SOURCE_DIR}/tests/fuzz/seeds/template)

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// consul-template's functions that read and write other forms: numbers, JSON, YAML, TOML, base64, hashes.
+// Template functions that parse and encode: numbers, JSON, YAML, TOML, base64 and hashes.
 #include <fmt/format.h>
 
 #include "base/hex.h"
 #include "base/strings.h"
-#include "template/digest.h"
+#include "crypto/digest.h"
 #include "template/functions.h"
 #include "template/json.h"
 #include "template/literal.h"
@@ -34,7 +34,7 @@ Value decode(std::string_view function, const std::string& text) {
                               std::min(plain.find_first_not_of(kDigits), plain.size() / 4 * 4))};
 }
 
-// What a template asked for and does not have yet is an empty text: that is 0, false and an empty map.
+// An empty string parses as the zero value, because data that is not fetched yet renders as "".
 template <class Parse>
 Value number(std::string_view function, std::string_view go_name, const std::string& text, Value none,
              Parse parse) {
@@ -64,7 +64,7 @@ Value read_yaml(Call& c) {
     return parse_yaml(c.text(0));
 }
 
-// With the function's name before what is wrong.
+// Runs an encoder, and prefixes its errors with the function's name.
 template <class Write>
 Value written(std::string_view function, const Value& value, Write write) {
     try {
@@ -88,23 +88,23 @@ constexpr Function kEncodingFunctions[] = {
     {"base64URLEncode", "s", [](Call& c) -> Value { return url_alphabet(base64_encode(c.text(0)), true); }},
     {"base64URLDecode", "s",
      [](Call& c) -> Value { return decode("base64URLDecode", url_alphabet(c.text(0), false)); }},
-    {"sha256Hex", "s", [](Call& c) -> Value { return digest("sha256", c.text(0)); }},
-    {"md5sum", "s", [](Call& c) -> Value { return digest("md5", c.text(0)); }},
-    {"hmacSHA256Hex", "ss", [](Call& c) -> Value { return hex(hmac_sha256(c.text(1), c.text(0))); }},
+    {"sha256Hex", "s", [](Call& c) -> Value { return hex_digest("sha256", c.text(0)); }},
+    {"md5sum", "s", [](Call& c) -> Value { return hex_digest("md5", c.text(0)); }},
+    {"hmacSHA256Hex", "ss", [](Call& c) -> Value { return hex(crypto::hmac_sha256(c.text(1), c.text(0))); }},
     {"parseInt", "s",
      [](Call& c) {
          return number("parseInt", "ParseInt", c.text(0), int64_t{0},
-                       [](auto& text) { return parse_whole(text, 10); });
+                       [](auto& text) { return parse_int64(text, 10); });
      }},
     {"parseUint", "s",
      [](Call& c) {
          return number("parseUint", "ParseUint", c.text(0), uint64_t{0},
-                       [](auto& text) { return parse_natural(text, 10); });
+                       [](auto& text) { return parse_uint64(text, 10); });
      }},
     {"parseFloat", "s",
      [](Call& c) {
          return number("parseFloat", "ParseFloat", c.text(0), 0.0,
-                       [](auto& text) { return parse_real(text); });
+                       [](auto& text) { return parse_float64(text); });
      }},
     {"parseBool", "s",
      [](Call& c) {

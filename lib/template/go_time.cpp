@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "template/go_time.h"
 
-#include <chrono>
-
 #include <fmt/format.h>
 
 #include "base/clock.h"
@@ -26,8 +24,8 @@ enum class Unit {
     Hour24, Hour12, ZeroHour12, Minute, ZeroMinute, Second, ZeroSecond, Year, ShortYear,
     Upper, Lower,  // PM, pm
     Zone, Offset, OffsetColon, OffsetHour, IsoOffset, IsoOffsetColon, IsoOffsetHour,
-    Fraction,       // .000: as many digits
-    ShortFraction,  // .999: without zeros at the end
+    Fraction,       // .000: fixed number of digits
+    ShortFraction,  // .999: without trailing zeros
 };
 // clang-format on
 
@@ -35,7 +33,7 @@ struct LayoutWord {
     std::string_view text;
     Unit unit;
 };
-// Longer ones first, where one begins another.
+// Where one entry is a prefix of another, the longer comes first.
 constexpr LayoutWord kLayoutWords[] = {
     {"January", Unit::LongMonth}, {"Jan", Unit::Month},        {"Monday", Unit::LongDay},
     {"Mon", Unit::Day},           {"MST", Unit::Zone},         {"01", Unit::ZeroMonth},
@@ -50,10 +48,10 @@ constexpr LayoutWord kLayoutWords[] = {
 
 struct LayoutPiece {
     Unit unit = Unit::None;
-    std::string_view text;  // as the layout has it
+    std::string_view text;  // as written in the layout
 };
 
-// The next unit of a layout, or one character that stands for itself.
+// Returns the next layout element, or one literal character.
 LayoutPiece next_piece(std::string_view layout, size_t at) {
     const auto rest = layout.substr(at);
     if ((rest[0] == '.' || rest[0] == ',') && rest.size() > 1 && (rest[1] == '0' || rest[1] == '9')) {
@@ -65,7 +63,7 @@ LayoutPiece next_piece(std::string_view layout, size_t at) {
     for (const auto& word : kLayoutWords) {
         if (!starts_with(rest, word.text)) continue;
         const bool longer = word.unit == Unit::Month && rest.size() > 3 && rest[3] >= 'a' && rest[3] <= 'z';
-        if (longer) continue;  // "Janus" is no month
+        if (longer) continue;  // "Janus" is not a month
         const bool year_after_blank = word.unit == Unit::BlankDate && starts_with(rest, "_2006");
         if (year_after_blank) break;
         return {word.unit, word.text};
@@ -73,28 +71,13 @@ LayoutPiece next_piece(std::string_view layout, size_t at) {
     return {Unit::None, rest.substr(0, 1)};
 }
 
-struct Moment {
-    int year = 0, month = 1, date = 1, weekday = 0, hour = 0, minute = 0, second = 0, year_day = 1;
+struct Moment : CivilTime {
     int64_t ns = 0;
 };
 
 Moment moment_of(int64_t unix_ns) {
-    using namespace std::chrono;
-    const sys_time<nanoseconds> time{nanoseconds(unix_ns)};
-    const auto day = floor<days>(time);
-    const year_month_day date(day);
-    const auto seconds = duration_cast<std::chrono::seconds>(time - day).count();
-    Moment out;
-    out.year = static_cast<int>(date.year());
-    out.month = static_cast<int>(static_cast<unsigned>(date.month()));
-    out.date = static_cast<int>(static_cast<unsigned>(date.day()));
-    out.weekday = static_cast<int>(weekday(day).c_encoding());
-    out.hour = static_cast<int>(seconds / 3600);
-    out.minute = static_cast<int>(seconds / 60 % 60);
-    out.second = static_cast<int>(seconds % 60);
-    out.ns = (time - day).count() % kSecond;
-    out.year_day = static_cast<int>((day - sys_days(date.year() / January / 1)).count()) + 1;
-    return out;
+    const int64_t borrow = unix_ns % kSecond < 0 ? 1 : 0;
+    return {to_civil(unix_ns / kSecond - borrow), unix_ns % kSecond + borrow * kSecond};
 }
 
 std::string fraction(int64_t ns, const LayoutPiece& piece) {
@@ -119,11 +102,11 @@ std::string formatted(const LayoutPiece& piece, const Moment& m) {
         case Unit::Day:
             return std::string(kDays[m.weekday].substr(0, 3));
         case Unit::NumberDate:
-            return std::to_string(m.date);
+            return std::to_string(m.day);
         case Unit::BlankDate:
-            return fmt::format("{:2}", m.date);
+            return fmt::format("{:2}", m.day);
         case Unit::ZeroDate:
-            return fmt::format("{:02}", m.date);
+            return fmt::format("{:02}", m.day);
         case Unit::BlankYearDay:
             return fmt::format("{:3}", m.year_day);
         case Unit::ZeroYearDay:
@@ -171,7 +154,7 @@ std::string formatted(const LayoutPiece& piece, const Moment& m) {
     return std::string(piece.text);
 }
 
-// ---- text -> time
+// ---- parsing
 
 class TimeReader {
  public:
@@ -183,17 +166,12 @@ class TimeReader {
             if (!unit(piece)) return std::nullopt;
             at += piece.text.size();
         }
-        using namespace std::chrono;
-        const year_month_day date{year(m_.year), month(static_cast<unsigned>(m_.month)),
-                                  day(static_cast<unsigned>(m_.date))};
-        if (!text_.empty() || !date.ok() || m_.hour > 23 || m_.minute > 59 || m_.second > 59)
-            return std::nullopt;
         if (afternoon_ && m_.hour < 12) m_.hour += 12;
         if (morning_ && m_.hour == 12) m_.hour = 0;
-        const int64_t days = sys_days(date).time_since_epoch().count();
-        constexpr int64_t kDaysMax = 106'000;  // what 64 bits of nanoseconds hold
-        if (days > kDaysMax || days < -kDaysMax) return std::nullopt;
-        return (days * 86400 + m_.hour * 3600 + m_.minute * 60 + m_.second - offset_) * kSecond + m_.ns;
+        const auto seconds = to_unix_seconds(m_);
+        constexpr int64_t kSecondsMax = int64_t{106'001} * 86400;  // fits int64 nanoseconds with any offset
+        if (!text_.empty() || !seconds || std::abs(*seconds) >= kSecondsMax) return std::nullopt;
+        return (*seconds - offset_) * kSecond + m_.ns;
     }
 
  private:
@@ -265,7 +243,7 @@ class TimeReader {
                 [[fallthrough]];
             case Unit::NumberDate:
             case Unit::ZeroDate:
-                return number(m_.date, piece.unit == Unit::ZeroDate ? 2 : 1, 2);
+                return number(m_.day, piece.unit == Unit::ZeroDate ? 2 : 1, 2);
             case Unit::BlankYearDay:
             case Unit::ZeroYearDay:
                 return number(ignored, 3, 3);
@@ -279,7 +257,7 @@ class TimeReader {
             case Unit::Second:
             case Unit::ZeroSecond:
                 if (!number(m_.second, piece.unit == Unit::Second ? 1 : 2, 2)) return false;
-                if (at_fraction()) fraction();  // also where the layout does not say so
+                if (at_fraction()) fraction();  // accepted even if the layout has no fraction
                 return true;
             case Unit::Year:
                 return number(m_.year, 4, 4);
@@ -313,7 +291,7 @@ class TimeReader {
     }
 
     std::string_view text_;
-    Moment m_;
+    Moment m_{{.year = 0}};
     bool afternoon_ = false, morning_ = false;
     int offset_ = 0;
 };
@@ -321,21 +299,22 @@ class TimeReader {
 constexpr std::string_view kGoPrints = "2006-01-02 15:04:05.999999999 -0700 MST";
 
 constexpr Function kTimeMethods[] = {
-    {"Unix", "", [](Call& c) -> Value { return c.whole(0) / kSecond - (c.whole(0) % kSecond < 0 ? 1 : 0); }},
-    {"UnixNano", "", [](Call& c) -> Value { return c.whole(0); }},
-    {"UnixMilli", "", [](Call& c) -> Value { return c.whole(0) / kMillisecond; }},
-    {"Format", "s", [](Call& c) -> Value { return format_time(c.whole(0), c.text(1)); }},
-    {"String", "", [](Call& c) -> Value { return format_time(c.whole(0), kGoPrints); }},
+    {"Unix", "",
+     [](Call& c) -> Value { return c.integer(0) / kSecond - (c.integer(0) % kSecond < 0 ? 1 : 0); }},
+    {"UnixNano", "", [](Call& c) -> Value { return c.integer(0); }},
+    {"UnixMilli", "", [](Call& c) -> Value { return c.integer(0) / kMillisecond; }},
+    {"Format", "s", [](Call& c) -> Value { return format_time(c.integer(0), c.text(1)); }},
+    {"String", "", [](Call& c) -> Value { return format_time(c.integer(0), kGoPrints); }},
     {"UTC", "", [](Call& c) -> Value { return c[0]; }},
     {"Local", "", [](Call& c) -> Value { return c[0]; }},
-    {"Year", "", [](Call& c) -> Value { return moment_of(c.whole(0)).year; }},
-    {"Month", "", [](Call& c) -> Value { return kMonths[moment_of(c.whole(0)).month - 1]; }},
-    {"Day", "", [](Call& c) -> Value { return moment_of(c.whole(0)).date; }},
-    {"YearDay", "", [](Call& c) -> Value { return moment_of(c.whole(0)).year_day; }},
-    {"Weekday", "", [](Call& c) -> Value { return kDays[moment_of(c.whole(0)).weekday]; }},
-    {"Hour", "", [](Call& c) -> Value { return moment_of(c.whole(0)).hour; }},
-    {"Minute", "", [](Call& c) -> Value { return moment_of(c.whole(0)).minute; }},
-    {"Second", "", [](Call& c) -> Value { return moment_of(c.whole(0)).second; }},
+    {"Year", "", [](Call& c) -> Value { return moment_of(c.integer(0)).year; }},
+    {"Month", "", [](Call& c) -> Value { return kMonths[moment_of(c.integer(0)).month - 1]; }},
+    {"Day", "", [](Call& c) -> Value { return moment_of(c.integer(0)).day; }},
+    {"YearDay", "", [](Call& c) -> Value { return moment_of(c.integer(0)).year_day; }},
+    {"Weekday", "", [](Call& c) -> Value { return kDays[moment_of(c.integer(0)).weekday]; }},
+    {"Hour", "", [](Call& c) -> Value { return moment_of(c.integer(0)).hour; }},
+    {"Minute", "", [](Call& c) -> Value { return moment_of(c.integer(0)).minute; }},
+    {"Second", "", [](Call& c) -> Value { return moment_of(c.integer(0)).second; }},
 };
 
 }  // namespace
