@@ -71,18 +71,6 @@ drover_room(NAME cli PCH FULL
     var/var_response.cpp
     var/var_spec.cpp
     verbs.cpp
-    verbs_acl.cpp
-    verbs_alloc.cpp
-    verbs_catalogue.cpp
-    verbs_comfort.cpp
-    verbs_deployment.cpp
-    verbs_job.cpp
-    verbs_login.cpp
-    verbs_namespace.cpp
-    verbs_operator.cpp
-    verbs_server.cpp
-    verbs_var.cpp
-    verbs_volume.cpp
     volume/csi_commands.cpp
     volume/volume_commands.cpp
   DEPS base proto template model hcl jobspec ports api fingerprint server-lite tls

@@ -30,7 +30,7 @@ const Command kProbe{.name = "probe",
                                {"wait", FlagKind::Duration, "How long.", "1h"},
                                {"diff", FlagKind::Bool, "On unless told.", "true"},
                                {"var", FlagKind::List, "Several."}},
-                     .args_max = -1};
+                     .args = {0, kUnlimitedArgs}};
 
 struct Parsed {
     Console console;

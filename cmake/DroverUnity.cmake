@@ -6,8 +6,8 @@
 set(DROVER_UNITY_GROUPS
   "hooks=agent/task/hooks/"
   "routes=api/routes/"
-  "workloads=cli/(alloc|job)/"
-  "commands=cli/(verbs|[a-z]+/[a-z_]+_(commands|verbs))"
+  "workloads=cli/(alloc|job|node)/"
+  "commands=cli/(acl|namespace|operator|service|var|volume)/"
   "endpoints=server-lite/rpc/[a-z_]+_endpoint"
   "leader=server-lite/(broker|leader)/"
   "log=server-lite/(etcd|gossip_io|raft|raft_io)/"

@@ -6,6 +6,8 @@
 
 #include "base/clock.h"
 #include "base/strings.h"
+#include "cli/framework/verb_flags.h"
+#include "daemon/agent_main.h"
 #include "proto/agent/config.pb.h"
 
 namespace drover::cli {
@@ -13,12 +15,10 @@ namespace {
 
 using agentconfig::AgentConfig;
 
-constexpr std::string_view kIdle = "Accepted for compatibility; does nothing yet.";
-
 // One flag: `value` is empty for switches given bare.
 struct AgentFlag {
     std::string_view name;
-    bool is_switch;
+    FlagKind kind;
     std::string_view help;
     std::function<Status(AgentFlags&, AgentConfig&, const std::string& value)> set;
 };
@@ -35,13 +35,13 @@ std::optional<bool> parse_bool(const std::string& value) {
 
 using Text = std::string* (*)(AgentConfig&);
 AgentFlag text(std::string_view name, std::string_view help, Text where) {
-    return {name, false, help, [where](AgentFlags&, AgentConfig& c, const std::string& v) -> Status {
+    return {name, kText, help, [where](AgentFlags&, AgentConfig& c, const std::string& v) -> Status {
                 *where(c) = v;
                 return {};
             }};
 }
 AgentFlag toggle(std::string_view name, std::string_view help, std::function<void(AgentConfig&, bool)> set) {
-    return {name, true, help, [name, set](AgentFlags&, AgentConfig& c, const std::string& v) -> Status {
+    return {name, kBool, help, [name, set](AgentFlags&, AgentConfig& c, const std::string& v) -> Status {
                 auto value = parse_bool(v);
                 if (!value) return bad(name, "true or false", v);
                 set(c, *value);
@@ -50,7 +50,7 @@ AgentFlag toggle(std::string_view name, std::string_view help, std::function<voi
 }
 AgentFlag number(std::string_view name, std::string_view help,
                  std::function<void(AgentConfig&, int64_t)> set) {
-    return {name, false, help, [name, set](AgentFlags&, AgentConfig& c, const std::string& v) -> Status {
+    return {name, kInt, help, [name, set](AgentFlags&, AgentConfig& c, const std::string& v) -> Status {
                 auto value = parse_int(v);
                 if (!value) return bad(name, "a number", v);
                 set(c, *value);
@@ -60,7 +60,7 @@ AgentFlag number(std::string_view name, std::string_view help,
 
 AgentFlag duration(std::string_view name, std::string_view help,
                    std::function<void(AgentConfig&, int64_t)> set) {
-    return {name, false, help, [name, set](AgentFlags&, AgentConfig& c, const std::string& v) -> Status {
+    return {name, kDuration, help, [name, set](AgentFlags&, AgentConfig& c, const std::string& v) -> Status {
                 auto value = parse_duration(v);
                 if (!value) return bad(name, "a duration such as 30s", v);
                 set(c, *value);
@@ -69,7 +69,7 @@ AgentFlag duration(std::string_view name, std::string_view help,
 }
 AgentFlag list(std::string_view name, std::string_view help,
                std::function<void(AgentConfig&, std::string)> add) {
-    return {name, false, help, [add](AgentFlags&, AgentConfig& c, const std::string& v) -> Status {
+    return {name, kList, help, [add](AgentFlags&, AgentConfig& c, const std::string& v) -> Status {
                 add(c, v);
                 return {};
             }};
@@ -77,13 +77,12 @@ AgentFlag list(std::string_view name, std::string_view help,
 
 const std::vector<AgentFlag>& rows() {
     static const std::vector<AgentFlag> table = {
-        {"config", false,
-         "A configuration file, or a directory of *.hcl and *.json; may be given several times.",
+        {"config", kList, "A configuration file, or a directory of *.hcl and *.json files.",
          [](AgentFlags& f, AgentConfig&, const std::string& v) -> Status {
              f.config_paths.push_back(v);
              return {};
          }},
-        {"dev", true, "Server and client in one process, on the loopback, keeping nothing.",
+        {"dev", kBool, "Run a server and a client on the loopback interface, with temporary state.",
          [](AgentFlags& f, AgentConfig&, const std::string& v) -> Status {
              auto value = parse_bool(v);
              if (!value) return bad("dev", "true or false", v);
@@ -92,83 +91,92 @@ const std::vector<AgentFlag>& rows() {
          }},
         toggle("server", "Run a server.", [](AgentConfig& c, bool v) { c.mutable_server()->set_enabled(v); }),
         toggle("client", "Run a client.", [](AgentConfig& c, bool v) { c.mutable_client()->set_enabled(v); }),
-        number("bootstrap-expect", "Number of servers that form a new cluster; 0 joins an existing one.",
+        number("bootstrap-expect",
+               "The number of servers that form a new cluster; 0 joins an existing one. Default: 0 with join "
+               "addresses, otherwise 1.",
                [](AgentConfig& c, int64_t v) { c.mutable_server()->set_bootstrap_expect(v); }),
-        text("data-dir", "Where the agent keeps its state (absolute).",
+        text("data-dir", "The absolute path of the agent's data directory.",
              [](AgentConfig& c) { return c.mutable_data_dir(); }),
-        text("bind", "Address to listen on.", [](AgentConfig& c) { return c.mutable_bind_addr(); }),
-        text("region", "Region of the agent.", [](AgentConfig& c) { return c.mutable_region(); }),
-        text("dc", "Datacenter of the agent.", [](AgentConfig& c) { return c.mutable_datacenter(); }),
-        text("node", "Name of the agent; the host's name otherwise.",
+        text("bind", "The address to listen on. Default: 0.0.0.0, or 127.0.0.1 with -dev.",
+             [](AgentConfig& c) { return c.mutable_bind_addr(); }),
+        text("region", "The agent's region. Default: global.",
+             [](AgentConfig& c) { return c.mutable_region(); }),
+        text("dc", "The agent's datacenter. Default: dc1.",
+             [](AgentConfig& c) { return c.mutable_datacenter(); }),
+        text("node", "The agent's name. Default: the host name.",
              [](AgentConfig& c) { return c.mutable_name(); }),
-        text("node-class", "Class of the node, for constraints.",
+        text("node-class", "The node's class, for use in constraints.",
              [](AgentConfig& c) { return c.mutable_client()->mutable_node_class(); }),
-        text("node-pool", "Pool of the node.",
+        text("node-pool", "The node's pool. Default: default.",
              [](AgentConfig& c) { return c.mutable_client()->mutable_node_pool(); }),
-        {"client-intro-token", false,
+        {"client-intro-token", kText,
          "A token from 'node intro create'. NOMAD_CLIENT_INTRO_TOKEN overrides it; without either, the "
          "client reads intro_token.jwt in its state directory.",
          [](AgentFlags& f, AgentConfig&, const std::string& v) -> Status {
              f.intro_token = v;
              return {};
          }},
-        {"servers", false, "Servers of the client, host:port; a comma list, or given several times.",
+        {"servers", kList, "The servers that the client connects to, as comma-separated host:port pairs.",
          [](AgentFlags&, AgentConfig& c, const std::string& v) -> Status {
              for (const std::string& server : split(v, ','))
                  if (!server.empty()) c.mutable_client()->add_servers(server);
              return {};
          }},
-        {"meta", false, "Metadata of the node, key=value; may be given several times.",
+        {"meta", kMap, "Metadata for the node.",
          [](AgentFlags&, AgentConfig& c, const std::string& v) -> Status {
              size_t at = v.find('=');
              if (at == std::string::npos || at == 0) return bad("meta", "key=value", v);
              (*c.mutable_client()->mutable_meta())[v.substr(0, at)] = v.substr(at + 1);
              return {};
          }},
-        text("network-interface", "Interface whose address tasks get.",
+        text("network-interface", "The interface for task addresses. Default: that of the default route.",
              [](AgentConfig& c) { return c.mutable_client()->mutable_network_interface(); }),
-        number("network-speed", "Speed of the interface in Mbit/s.",
+        number("network-speed", "The interface's speed in Mbit/s. Default: detected.",
                [](AgentConfig& c, int64_t v) { c.mutable_client()->set_network_speed(v); }),
-        text("state-dir", "Where the client keeps its state; otherwise in the data directory.",
+        text("state-dir", "The client's state directory. Default: DATA_DIR/client.",
              [](AgentConfig& c) { return c.mutable_client()->mutable_state_dir(); }),
-        text("alloc-dir", "Where allocations live.",
+        text("alloc-dir", "The parent of all allocation directories. Default: DATA_DIR/alloc.",
              [](AgentConfig& c) { return c.mutable_client()->mutable_alloc_dir(); }),
-        text("alloc-mounts-dir", "Where tasks of drivers with unveiled paths find theirs.",
+        text("alloc-mounts-dir",
+             "The mount root for drivers that use unveil isolation. Default: DATA_DIR/alloc_mounts.",
              [](AgentConfig& c) { return c.mutable_client()->mutable_alloc_mounts_dir(); }),
-        text("host-volumes-dir", "Where 'volume create' makes volumes.",
+        text("host-volumes-dir", "The directory for dynamic host volumes. Default: DATA_DIR/host_volumes.",
              [](AgentConfig& c) { return c.mutable_client()->mutable_host_volumes_dir(); }),
-        text("host-volume-plugin-dir", "Where the plugins for host volumes are.",
+        text("host-volume-plugin-dir",
+             "The directory with host volume plugins. Default: DATA_DIR/host_volume_plugins.",
              [](AgentConfig& c) { return c.mutable_client()->mutable_host_volume_plugin_dir(); }),
-        text("preferred-address-family", "ipv4 or ipv6: of the address that tasks get.",
+        text("preferred-address-family", "The preferred family for task addresses: ipv4 or ipv6.",
              [](AgentConfig& c) { return c.mutable_client()->mutable_preferred_address_family(); }),
-        text("plugin-dir", "Where third-party plugins are.",
+        text("plugin-dir", "The directory with third-party plugins. Default: DATA_DIR/plugins.",
              [](AgentConfig& c) { return c.mutable_plugin_dir(); }),
-        text("encrypt", "Key of the servers' gossip, base64 (`operator gossip keyring generate`).",
+        text("encrypt", "The gossip encryption key, from 'operator gossip keyring generate'.",
              [](AgentConfig& c) { return c.mutable_server()->mutable_encrypt(); }),
-        list("join", "A server to join at the start, host:port; may be given several times.",
+        list("join", "Another server that this server joins at startup, as host:port.",
              [](AgentConfig& c, std::string v) {
                  c.mutable_server()->mutable_server_join()->add_start_join(std::move(v));
              }),
-        list("retry-join", "The same, tried until a server answers.",
+        list("retry-join", "Like -join, but retries until a server responds.",
              [](AgentConfig& c, std::string v) {
                  c.mutable_server()->mutable_server_join()->add_retry_join(std::move(v));
              }),
         number(
-            "retry-max", "How often; 0: without end. After the last attempt the agent ends.",
+            "retry-max", "Exit after this many failed join attempts; 0 means no limit. Default: 0.",
             [](AgentConfig& c, int64_t v) { c.mutable_server()->mutable_server_join()->set_retry_max(v); }),
-        duration("retry-interval", "How long to wait in between.",
+        duration("retry-interval", "The time between join attempts. Default: 30s.",
                  [](AgentConfig& c, int64_t v) {
                      c.mutable_server()->mutable_server_join()->set_retry_interval(v);
                  }),
-        toggle("rejoin", "Join the servers of before also after this one has left them.",
+        toggle("rejoin", "Rejoin the previously known servers even after leaving the cluster.",
                [](AgentConfig& c, bool v) { c.mutable_server()->set_rejoin_after_leave(v); }),
-        number("raft-protocol", kIdle,
+        number("raft-protocol", kIgnoredFlagHelp,
                [](AgentConfig& c, int64_t v) { c.mutable_server()->set_raft_protocol(v); }),
-        text("log-level", "TRACE, DEBUG, INFO, WARN, ERROR or OFF.",
+        text("log-level",
+             "The log level: TRACE, DEBUG, INFO, WARN, ERROR or OFF. Default: INFO, or DEBUG with -dev.",
              [](AgentConfig& c) { return c.mutable_log_level(); }),
-        toggle("log-json", "Log lines as JSON.", [](AgentConfig& c, bool v) { c.set_log_json(v); }),
-        toggle("log-include-location", kIdle, [](AgentConfig& c, bool v) { c.set_log_include_location(v); }),
-        toggle("acl-enabled", "Asks callers for tokens, and does for each what its policies allow.",
+        toggle("log-json", "Write the log as JSON lines.", [](AgentConfig& c, bool v) { c.set_log_json(v); }),
+        toggle("log-include-location", kIgnoredFlagHelp,
+               [](AgentConfig& c, bool v) { c.set_log_include_location(v); }),
+        toggle("acl-enabled", "Enable ACLs, so that requests are authorized by their token.",
                [](AgentConfig& c, bool v) { c.mutable_acl()->set_enabled(v); }),
     };
     return table;
@@ -203,7 +211,7 @@ Status parse_agent_flags(const std::vector<std::string>& args, AgentFlags& flags
         std::string value;
         if (equals != std::string_view::npos) {
             value = arg.substr(equals + 1);
-        } else if (!row->is_switch) {
+        } else if (row->kind != kBool) {
             if (++i == args.size())
                 return make_error(Code::InvalidArgument, "flag needs an argument: -{}", name);
             value = args[i];
@@ -213,11 +221,21 @@ Status parse_agent_flags(const std::vector<std::string>& args, AgentFlags& flags
     return {};
 }
 
-std::vector<std::pair<std::string, std::string>> agent_flag_help() {
-    std::vector<std::pair<std::string, std::string>> help;
-    for (const AgentFlag& row : rows())
-        help.emplace_back(fmt::format("-{}{}", row.name, row.is_switch ? "" : "=<value>"), row.help);
-    return help;
+Command agent_command() {
+    std::vector<Flag> flags;
+    for (const AgentFlag& row : rows()) flags.push_back({row.name, row.kind, row.help});
+    return {.name = "agent",
+            .synopsis = "Runs a server, a client, or both",
+            .usage = "[options]",
+            .description =
+                "The agent runs until it is interrupted. Tasks and plugins keep running when it stops, and "
+                "the next agent recovers them. With -dev, it stops its tasks on exit.\n\nSeveral servers "
+                "form a cluster with -bootstrap-expect and -retry-join; clients connect to it with -servers. "
+                "Flags override configuration files, and later files override earlier ones.",
+            .general = General::None,
+            .flags = std::move(flags),
+            .run_raw = run_agent,
+            .common = true};
 }
 
 }  // namespace drover::cli

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// The flags of `drover agent`, as a layer of configuration over what the files say. Used by agent_main.cpp
-// only.
+// The flags of `drover agent`, as a layer of configuration over what the files say.
 #pragma once
 #include <string>
 #include <vector>
 
 #include "base/result.h"
+#include "cli/framework/command.h"
 
 namespace drover::agentconfig {
 class AgentConfig;
@@ -25,7 +25,7 @@ struct AgentFlags {
 Status parse_agent_flags(const std::vector<std::string>& args, AgentFlags& flags,
                          agentconfig::AgentConfig& layer);
 
-// Name and help of each flag, for the help text.
-std::vector<std::pair<std::string, std::string>> agent_flag_help();
+// The `agent` command. Its flags are listed for help and completion; parse_agent_flags() parses them.
+Command agent_command();
 
 }  // namespace drover::cli

@@ -23,12 +23,12 @@
 #include "base/subprocess.h"
 #include "base/sys/journal.h"
 #include "base/version.h"
+#include "cli/framework/flags.h"
 #include "daemon/agent_address.h"
 #include "daemon/agent_flags.h"
 #include "daemon/agent_nomad_state.h"
 #include "daemon/agent_process.h"
 #include "daemon/agent_protection.h"
-#include "cli/framework/command.h"
 #include "jobspec/agent_config.h"
 #include "jobspec/client_options.h"
 
@@ -261,17 +261,6 @@ void stop_unless_again(AgentProcess& process, const sigset_t& waited, Streams& s
 
 }  // namespace
 
-std::string agent_help() {
-    std::string text =
-        "Usage: drover agent [options]\n\n"
-        "  Starts the drover agent and runs until an interrupt is received. The agent may be a\n"
-        "  client and/or a server. Its plugins and tasks go on when it stops; the next agent\n"
-        "  takes them over. With -dev it is both, keeps nothing, and ends what it started.\n\n"
-        "  Flags win over configuration files, later files over earlier ones.\n\nOptions:\n";
-    for (const auto& [name, help] : agent_flag_help()) text += fmt::format("\n  {}\n    {}\n", name, help);
-    return text;
-}
-
 int run_agent(const std::vector<std::string>& args, Streams& streams) {
     AgentFlags flags;
     AgentConfig layer;
@@ -287,7 +276,7 @@ int run_agent(const std::vector<std::string>& args, Streams& streams) {
         return kExitError;
     }
     if (flags.help) {
-        streams.out(agent_help());
+        streams.out(command_help(agent_command()));
         return kExitOk;
     }
     AgentSettings settings;

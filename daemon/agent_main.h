@@ -12,7 +12,4 @@ struct Streams;
 // leave (leave_on_interrupt, leave_on_terminate, or -dev), 1 otherwise, as Nomad's agent does.
 int run_agent(const std::vector<std::string>& args, Streams& streams);
 
-// The help text of the verb.
-std::string agent_help();
-
 }  // namespace drover::cli

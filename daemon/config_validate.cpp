@@ -10,6 +10,7 @@
 #include "proto/agent/config.pb.h"
 
 namespace drover::cli {
+namespace {
 
 int config_validate(Invocation& in) {
     auto config = jobspec::default_agent_config();
@@ -38,6 +39,21 @@ int config_validate(Invocation& in) {
         in.io.warn_line(fmt::format("These keys do nothing in this version: {}", join(idle, ", ")));
     in.io.line("Configuration is valid!");
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> config_validate_commands() {
+    return {
+        {.name = "config validate",
+         .synopsis = "Validates agent configuration files",
+         .usage = "<path> [<path>...]",
+         .description = "Loads the files, and each directory's *.hcl and *.json files, as 'agent -config' "
+                        "does, and reports errors. No agent is needed.",
+         .general = General::None,
+         .args = {1, kUnlimitedArgs, "Must specify at least one config file or directory"},
+         .run = config_validate},
+    };
 }
 
 }  // namespace drover::cli

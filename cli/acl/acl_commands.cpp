@@ -3,7 +3,7 @@
 #include "base/strings.h"
 #include "cli/acl/acl_common.h"
 #include "cli/framework/spec_file.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
 
 namespace drover::cli {
 namespace {
@@ -91,6 +91,8 @@ int show_token(Invocation& in, const model::ACLToken& token) {
     return kExitOk;
 }
 
+namespace {
+
 int acl_bootstrap(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
@@ -165,6 +167,7 @@ int acl_policy_info(Invocation& in) {
 int acl_policy_list(Invocation& in) {
     return list_policies(in, "/v1/acl/policies");
 }
+
 int acl_policy_self(Invocation& in) {
     return list_policies(in, "/v1/acl/policy/self");
 }
@@ -291,6 +294,132 @@ int acl_role_list(Invocation& in) {
         rows.push_back({role.id(), role.name(), role.description(), policies_of(role)});
     in.io.line(roles->empty() ? "No ACL roles found" : table(rows));
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> acl_commands() {
+    const Flag policy{"policy", kList, "A policy to attach."};
+    const std::vector<Flag> token_flags = {
+        {"name", kText, "A descriptive name for the token."},
+        {"type", kText, "The token type: client (limited by its policies and roles) or management.",
+         "client"},
+        {"global", kBool, "Make the token valid in all regions."},
+        policy,
+        {"role-id", kList, "The ID of a role to attach."},
+        {"role-name", kList, "The name of a role to attach."}};
+    const std::vector<Flag> role_flags = {{"name", kText, "The role's name."},
+                                          {"description", kText, "A description of the role."},
+                                          policy,
+                                          kJson,
+                                          kTemplate};
+    return {
+        {.name = "acl policy apply",
+         .synopsis = "Creates or updates an ACL policy",
+         .usage = "[options] <name> <path>",
+         .description = "Reads the rules as HCL or JSON from a file, or from standard input with \"-\". With "
+                        "-job, the policy also applies to that job's workload identities.",
+         .flags = {{"description", kText, "A description of the policy."},
+                   {"job", kList, "Attach the policy to this job's tasks."},
+                   {"group", kText, "With a single -job, attach the policy only to this group."},
+                   {"task", kText, "With -group, attach the policy only to this task."},
+                   {"json", kBool, "Accepted for compatibility; JSON is detected automatically."}},
+         .args = {2, 2, "This command takes two arguments: <name> <path>"},
+         .run = acl_policy_apply},
+        {.name = "acl policy delete",
+         .synopsis = "Deletes an ACL policy",
+         .usage = "<name>",
+         .description = "Tokens with this policy lose its capabilities immediately.",
+         .args = one_argument("<name>"),
+         .run = acl_policy_delete},
+        {.name = "acl policy info",
+         .synopsis = "Shows an ACL policy and its rules",
+         .usage = "<name>",
+         .args = one_argument("<name>"),
+         .run = acl_policy_info},
+        {.name = "acl policy list",
+         .synopsis = "Lists the ACL policies that the current token can read",
+         .usage = "[options]",
+         .flags = {kJson, kTemplate},
+         .run = acl_policy_list},
+        {.name = "acl policy self",
+         .synopsis = "Lists the current token's policies",
+         .usage = "[options]",
+         .flags = {kJson, kTemplate},
+         .run = acl_policy_self},
+        {.name = "acl token create",
+         .synopsis = "Creates an ACL token",
+         .usage = "[options]",
+         .description = "Prints the token, including the secret ID to use with -token or NOMAD_TOKEN.",
+         .flags =
+             with(token_flags,
+                  {{"ttl", kDuration, "How long the token is valid. Default: no expiry."}, kJson, kTemplate}),
+         .run = acl_token_create},
+        {.name = "acl token update",
+         .synopsis = "Updates an ACL token, keeping its secret",
+         .usage = "[options] <token_accessor_id>",
+         .description = "Settings whose flags are not given keep their current values.",
+         .flags = with(token_flags, {kJson, kTemplate}),
+         .args = one_argument("<token_accessor_id>"),
+         .run = acl_token_update},
+        {.name = "acl token delete",
+         .synopsis = "Revokes an ACL token",
+         .usage = "<token_accessor_id>",
+         .args = one_argument("<token_accessor_id>"),
+         .run = acl_token_delete},
+        {.name = "acl token info",
+         .synopsis = "Shows an ACL token, including its secret",
+         .usage = "[options] <token_accessor_id>",
+         .flags = {kJson, kTemplate},
+         .args = one_argument("<token_accessor_id>"),
+         .run = acl_token_info},
+        {.name = "acl token list",
+         .synopsis = "Lists ACL tokens without their secrets",
+         .usage = "[options]",
+         .flags = {kJson, kTemplate},
+         .run = acl_token_list},
+        {.name = "acl token self",
+         .synopsis = "Shows the current ACL token",
+         .usage = "[options]",
+         .flags = {kJson, kTemplate},
+         .run = acl_token_self},
+        {.name = "acl role create",
+         .synopsis = "Creates an ACL role, a named set of policies",
+         .usage = "[options]",
+         .flags = role_flags,
+         .run = acl_role_create},
+        {.name = "acl role update",
+         .synopsis = "Updates an ACL role",
+         .usage = "[options] <acl_role_id>",
+         .flags = with(role_flags,
+                       {{"no-merge", kBool, "Replace the role instead of merging the flags into it."}}),
+         .args = one_argument("<acl_role_id>"),
+         .run = acl_role_update},
+        {.name = "acl role delete",
+         .synopsis = "Deletes an ACL role",
+         .usage = "<acl_role_id>",
+         .args = one_argument("<acl_role_id>"),
+         .run = acl_role_delete},
+        {.name = "acl role info",
+         .synopsis = "Shows an ACL role",
+         .usage = "[options] <acl_role_id>",
+         .flags = {{"by-name", kBool, "Look up the role by name instead of ID."}, kJson, kTemplate},
+         .args = one_argument("<acl_role_id>"),
+         .run = acl_role_info},
+        {.name = "acl role list",
+         .synopsis = "Lists the ACL roles that the current token can read",
+         .usage = "[options]",
+         .flags = {kJson, kTemplate},
+         .run = acl_role_list},
+        {.name = "acl bootstrap",
+         .synopsis = "Creates the initial management token",
+         .usage = "[options] [<path>]",
+         .description = "Works once per cluster. The servers generate the secret, unless a file (\"-\" for "
+                        "standard input) provides a UUID. If the token is lost, see docs/operating/acls.md.",
+         .flags = {kJson, kTemplate},
+         .args = {0, 1, "This command takes no argument or one: <path>"},
+         .run = acl_bootstrap},
+    };
 }
 
 }  // namespace drover::cli

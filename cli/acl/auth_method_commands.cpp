@@ -3,7 +3,7 @@
 #include "base/strings.h"
 #include "cli/acl/acl_common.h"
 #include "cli/framework/spec_file.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
 #include "proto/model/login.pb.h"
 
 namespace drover::cli {
@@ -91,8 +91,6 @@ std::string path_of_method(const std::string& name) {
 std::string path_of_rule(const std::string& id) {
     return "/v1/acl/binding-rule/" + api::escape_segment(id);
 }
-
-}  // namespace
 
 int acl_auth_method_create(Invocation& in) {
     model::ACLAuthMethod method;
@@ -198,6 +196,89 @@ int acl_binding_rule_list(Invocation& in) {
     for (const auto& rule : *rules) rows.push_back({rule.id(), rule.description(), rule.auth_method()});
     in.io.line(rules->empty() ? "No ACL binding rules found" : table(rows));
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> auth_method_commands() {
+    const std::vector<Flag> method_flags = {
+        {"type", kText, "JWT to accept an issuer's tokens, or OIDC for logins with a browser."},
+        {"max-token-ttl", kDuration, "How long the issued ACL tokens are valid."},
+        {"token-locality", kText, "Whether the issued tokens are local to one region or global."},
+        {"token-name-format", kText,
+         "The name of issued tokens. May contain ${auth_method_type}, ${auth_method_name} and "
+         "${value.NAME}."},
+        {"default", kBool, "Use this method when 'login' is run without -method."},
+        {"config", kText, "The provider's settings: inline JSON, @FILE, or \"-\" for standard input."},
+        kJson,
+        kTemplate};
+    const std::vector<Flag> rule_flags = {
+        {"description", kText, "A description of the rule."},
+        {"selector", kText, "An expression over value.NAME and list.NAME; an empty one matches every login."},
+        {"bind-type", kText, "What a matching login is granted: role, policy or management."},
+        {"bind-name", kText, "The name of the role or policy. May contain ${value.NAME}."},
+        kJson,
+        kTemplate};
+    return {
+        {.name = "acl auth-method create",
+         .synopsis = "Creates a JWT or OIDC auth method",
+         .usage = "[options]",
+         .description = "For examples, see docs/operating/oidc-and-jwt.md.",
+         .flags = with(method_flags, {{"name", kText, "The auth method's name."}}),
+         .run = acl_auth_method_create},
+        {.name = "acl auth-method update",
+         .synopsis = "Updates an auth method",
+         .usage = "[options] <acl_method_name>",
+         .description = "Settings whose flags are not given keep their current values.",
+         .flags = method_flags,
+         .args = one_argument("<acl_method_name>"),
+         .run = acl_auth_method_update},
+        {.name = "acl auth-method delete",
+         .synopsis = "Deletes an auth method",
+         .usage = "<acl_method_name>",
+         .description = "Tokens that it issued remain valid.",
+         .args = one_argument("<acl_method_name>"),
+         .run = acl_auth_method_delete},
+        {.name = "acl auth-method info",
+         .synopsis = "Shows an auth method",
+         .usage = "[options] <acl_method_name>",
+         .flags = {kJson, kTemplate},
+         .args = one_argument("<acl_method_name>"),
+         .run = acl_auth_method_info},
+        {.name = "acl auth-method list",
+         .synopsis = "Lists auth methods",
+         .usage = "[options]",
+         .flags = {kJson, kTemplate},
+         .run = acl_auth_method_list},
+        {.name = "acl binding-rule create",
+         .synopsis = "Creates a rule that grants a role or policy at login",
+         .usage = "[options]",
+         .flags = with(rule_flags, {{"auth-method", kText, "The auth method that the rule applies to."}}),
+         .run = acl_binding_rule_create},
+        {.name = "acl binding-rule update",
+         .synopsis = "Updates a binding rule",
+         .usage = "[options] <acl_binding_rule_id>",
+         .flags = with(rule_flags, {{"no-merge", kBool, "Clear the settings whose flags are not given."}}),
+         .args = one_argument("<acl_binding_rule_id>"),
+         .run = acl_binding_rule_update},
+        {.name = "acl binding-rule delete",
+         .synopsis = "Deletes a binding rule",
+         .usage = "<acl_binding_rule_id>",
+         .description = "Existing tokens keep the roles and policies that it granted.",
+         .args = one_argument("<acl_binding_rule_id>"),
+         .run = acl_binding_rule_delete},
+        {.name = "acl binding-rule info",
+         .synopsis = "Shows a binding rule",
+         .usage = "[options] <acl_binding_rule_id>",
+         .flags = {kJson, kTemplate},
+         .args = one_argument("<acl_binding_rule_id>"),
+         .run = acl_binding_rule_info},
+        {.name = "acl binding-rule list",
+         .synopsis = "Lists binding rules",
+         .usage = "[options]",
+         .flags = {kJson, kTemplate},
+         .run = acl_binding_rule_list},
+    };
 }
 
 }  // namespace drover::cli

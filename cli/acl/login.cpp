@@ -6,7 +6,7 @@
 #include "cli/acl/acl_common.h"
 #include "cli/acl/login_callback.h"
 #include "cli/framework/spec_file.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
 #include "proto/cluster/login.pb.h"
 
 namespace drover::cli {
@@ -65,8 +65,6 @@ Result<model::ACLToken> login_by_oidc(const Invocation& in, api::Client& client,
     return decoded<model::ACLToken>(client.put("/v1/acl/oidc/complete-auth", model::json::encode(end)));
 }
 
-}  // namespace
-
 int login(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
@@ -82,6 +80,27 @@ int login(Invocation& in) {
     if (!wants_data(in))
         in.io.line(fmt::format("Successfully logged in via {} and {}\n", method->type(), method->name()));
     return show_token(in, *token);
+}
+
+}  // namespace
+
+std::vector<Command> login_commands() {
+    return {
+        {.name = "login",
+         .synopsis = "Logs in with OIDC or a JWT to get an ACL token",
+         .usage = "[options]",
+         .description =
+             "With an OIDC auth method, prints a URL to open in your browser and waits for you to log in. "
+             "Prints the token, including the secret ID to use with -token or NOMAD_TOKEN.",
+         .flags = {{"method", kText, "The auth method to use. Default: the cluster's default method."},
+                   {"type", kText, "Require an auth method of this type: JWT or OIDC."},
+                   {"login-token", kText, "The JWT to log in with, or \"-\" to read it from standard input."},
+                   {"oidc-callback-addr", kText, "The local address that receives the OIDC redirect.",
+                    "localhost:4649"},
+                   kJson,
+                   kTemplate},
+         .run = login},
+    };
 }
 
 }  // namespace drover::cli

@@ -5,10 +5,10 @@
 
 #include "api/exec_frames.h"
 #include "base/files.h"
-#include "cli/alloc/alloc_stream.h"
 #include "cli/alloc/alloc_download.h"
 #include "cli/alloc/alloc_pick.h"
-#include "cli/framework/verbs_comfort.h"
+#include "cli/alloc/alloc_stream.h"
+#include "cli/framework/verb_flags.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
@@ -97,8 +97,6 @@ class Uploads {
     const std::string alloc_id_;
 };
 
-}  // namespace
-
 int alloc_copy(Invocation& in) {
     const auto &source = in.args[0], &destination = in.args[1];
     const bool out = is_in_alloc(source);
@@ -116,6 +114,24 @@ int alloc_copy(Invocation& in) {
     const auto copied = out ? download_from_alloc(in, *client, alloc->id(), path, destination)
                             : Uploads(in, *client, alloc->id()).copy(source, path);
     return copied ? kExitOk : fail(in, "Error copying {}: {}", quoted(source), copied.error().message());
+}
+
+}  // namespace
+
+std::vector<Command> alloc_copy_commands() {
+    return {
+        {.name = "alloc cp",
+         .synopsis = "Copies files to or from an allocation",
+         .usage = "[options] <source> <destination>",
+         .description = "One argument has the form <allocation>:<path>, with a path as for 'alloc fs'. If "
+                        "the destination is a directory or ends with a slash, the source is copied into it. "
+                        "Symbolic links and devices inside directories are skipped.\n\nDownloads require the "
+                        "read-fs capability. Uploads also require alloc-exec, must go below alloc/data, "
+                        "alloc/tmp, <task>/local or <task>/tmp, and are limited to 1 GiB per file.",
+         .flags = {kByJob, kGroup, kVerbose},
+         .args = {2, 2, "This command takes two arguments: <source> and <destination>"},
+         .run = alloc_copy},
+    };
 }
 
 }  // namespace drover::cli

@@ -13,7 +13,7 @@
 #include "base/strings.h"
 #include "cli/alloc/alloc_pick.h"
 #include "cli/framework/exec_terminal.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
 
@@ -189,8 +189,6 @@ int run_in_task(Invocation& in, std::optional<ports::ExecRequest> (*pick)(Invoca
     return *code;
 }
 
-}  // namespace
-
 int alloc_exec(Invocation& in) {
     if (in.args.empty())
         return usage_error(in, in.on("job") ? "A job ID is required" : "An allocation ID is required");
@@ -201,6 +199,37 @@ int alloc_exec(Invocation& in) {
 int job_action(Invocation& in) {
     if (!in.given("job") && !in.given("alloc")) return usage_error(in, "A job ID is required: -job");
     return run_in_task(in, pick_action);
+}
+
+}  // namespace
+
+std::vector<Command> alloc_exec_commands() {
+    return {
+        {.name = "alloc exec",
+         .synopsis = "Runs a command inside a running task",
+         .usage = "[options] <allocation> <command> [<args>...]",
+         .description = "Exits with the command's exit code, or with 1 if it could not be started or the "
+                        "connection was lost.",
+         .flags = {kByJob, kGroup, kTask, kStdin, kTerminal, kEscape, kVerbose},
+         .args = {0, kUnlimitedArgs},
+         .own_args = 1,
+         .run = alloc_exec},
+        {.name = "job action",
+         .synopsis = "Runs an action defined in a job",
+         .usage = "[options] <action>",
+         .description = "Runs the command of a task's action block, as 'alloc exec' would, and exits with "
+                        "its exit code.",
+         .flags = {{"job", kText, "Use this job's newest running allocation."},
+                   {"alloc", kText, "Use this allocation."},
+                   kGroup,
+                   {"task", kText, "The task to use; optional if only one task has the action."},
+                   kStdin,
+                   kTerminal,
+                   kEscape,
+                   kVerbose},
+         .args = one_argument("<action>"),
+         .run = job_action},
+    };
 }
 
 }  // namespace drover::cli

@@ -7,7 +7,7 @@
 #include "base/strings.h"
 #include "cli/alloc/alloc_pick.h"
 #include "cli/alloc/frames.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
@@ -186,8 +186,6 @@ int follow_both(Invocation& in, api::Client& client, const LogTarget& target) {
     return kExitOk;
 }
 
-}  // namespace
-
 int alloc_logs(Invocation& in) {
     if (in.args.empty())
         return fail_text(in, in.on("job") ? "A job ID is required" : "An allocation ID is required");
@@ -213,8 +211,6 @@ int alloc_logs(Invocation& in) {
     return kExitOk;
 }
 
-namespace {
-
 Row file_row(const Invocation& in, const model::AllocFileInfo& file) {
     auto bytes = std::max<int64_t>(file.size(), 0);
     Row row = {file.file_mode(),
@@ -224,8 +220,6 @@ Row file_row(const Invocation& in, const model::AllocFileInfo& file) {
     row.push_back(file.is_dir() ? file.name() + "/" : file.name());
     return row;
 }
-
-}  // namespace
 
 int alloc_fs(Invocation& in) {
     if (in.args.empty())
@@ -262,6 +256,49 @@ int alloc_fs(Invocation& in) {
         shown = show_stream(in, *client, "/v1/client/fs/stream/" + alloc->id(), where, *wish, in.on("f"));
     if (!shown) return fail_text(in, shown.error().message());
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> alloc_file_commands() {
+    const Flag stream{"f", kBool, "Keep streaming new output."};
+    const Flag tail{"tail", kBool, "Show only the end: 10 lines, unless -n or -c is given."};
+    const Flag lines{"n", kInt, "The number of lines to show from the end."};
+    const Flag bytes{"c", kInt, "The number of bytes to show from the end."};
+    return {
+        {.name = "alloc logs",
+         .synopsis = "Prints or streams a task's logs",
+         .usage = "[options] <allocation> <task>",
+         .description = "Shows the task's standard output by default. With -f alone, streams both standard "
+                        "output and standard error from the beginning.",
+         .flags = {{"stderr", kBool, "Show the task's standard error."},
+                   {"stdout", kBool, "Show the task's standard output, as without any flag."},
+                   kByJob,
+                   kGroup,
+                   kTask,
+                   stream,
+                   tail,
+                   lines,
+                   bytes,
+                   kVerbose},
+         .args = {0, 2, "This command takes one or two arguments: <allocation> <task>"},
+         .run = alloc_logs},
+        {.name = "alloc fs",
+         .synopsis = "Lists a directory or prints a file of an allocation",
+         .usage = "[options] <allocation> <path>",
+         .description = "The path is relative to the allocation directory.",
+         .flags = {{"stat", kBool, "Show the file's metadata instead of its content."},
+                   {"H", kBool, "Print sizes in bytes."},
+                   kByJob,
+                   kGroup,
+                   stream,
+                   tail,
+                   lines,
+                   bytes,
+                   kVerbose},
+         .args = {0, 2, "This command takes one or two arguments: <allocation> <path>"},
+         .run = alloc_fs},
+    };
 }
 
 }  // namespace drover::cli

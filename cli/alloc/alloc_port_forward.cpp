@@ -13,9 +13,9 @@
 #include "api/exec_frames.h"
 #include "base/fd.h"
 #include "base/strings.h"
-#include "cli/alloc/alloc_stream.h"
 #include "cli/alloc/alloc_pick.h"
-#include "cli/framework/verbs_comfort.h"
+#include "cli/alloc/alloc_stream.h"
+#include "cli/framework/verb_flags.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
@@ -146,8 +146,6 @@ class ForwardedConnection {
     }
 }
 
-}  // namespace
-
 int alloc_port_forward(Invocation& in) {
     std::vector<ForwardedPort> all;
     for (size_t i = 1; i < in.args.size(); ++i) {
@@ -169,6 +167,26 @@ int alloc_port_forward(Invocation& in) {
         in.io.line(fmt::format("Forwarding 127.0.0.1:{} to port {} of allocation {}", port.local, port.remote,
                                quoted(limit_id(alloc->id(), id_length(in)))));
     accept_forwarded(in, client->options(), alloc->id(), all);
+}
+
+}  // namespace
+
+std::vector<Command> alloc_port_forward_commands() {
+    return {
+        {.name = "alloc port-forward",
+         .synopsis = "Forwards local ports to an allocation",
+         .usage = "[options] <allocation> [<local>:]<port>...",
+         .description =
+             "Listens on 127.0.0.1 and forwards each TCP connection through the agents until interrupted. "
+             "<port> is the label or number of one of the allocation's ports. If the allocation has its own "
+             "network namespace, it can be any port on its loopback interface.\n\nWithout <local>, a port "
+             "number is also used locally, and a label gets a free port. A <local> of 0 also picks a free "
+             "port. Requires the alloc-exec capability.",
+         .flags = {kByJob, kGroup, kVerbose},
+         .args = {2, kUnlimitedArgs,
+                  "This command takes an allocation and at least one port: <allocation> [<local>:]<port>..."},
+         .run = alloc_port_forward},
+    };
 }
 
 }  // namespace drover::cli

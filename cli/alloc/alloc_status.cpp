@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // alloc status: one allocation with its tasks, their resources and their recent events.
 #include "base/clock.h"
+#include "cli/framework/support.h"
+#include "cli/framework/verb_flags.h"
 #include "cli/output/hardware_text.h"
 #include "cli/output/show.h"
-#include "cli/framework/support.h"
-#include "cli/verbs.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
 
@@ -334,8 +334,6 @@ int list_allocs(Invocation& in, api::Client& client) {
     return print_data(in, model::json::encode_list(*allocs, {.view = model::json::View::Api}));
 }
 
-}  // namespace
-
 int alloc_status(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
@@ -374,6 +372,24 @@ int alloc_status(Invocation& in) {
     AllocView(in, alloc, have_usage ? &usage : nullptr, checks, followup.wait_until()).show();
     ui_hint(in, *client, "View allocation details", "/ui/allocations/" + alloc.id());
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> alloc_status_commands() {
+    return {
+        {.name = "alloc status",
+         .synopsis = "Shows an allocation, its tasks and their events",
+         .usage = "[options] <allocation>",
+         .flags = {{"short", kBool, "Show only each task's state and last event."},
+                   {"stats", kBool, "Show detailed resource usage."},
+                   kVerbose,
+                   kJson,
+                   kTemplate,
+                   kUi},
+         .args = {0, 1, "This command takes one argument: <alloc-id>"},
+         .run = alloc_status},
+    };
 }
 
 }  // namespace drover::cli

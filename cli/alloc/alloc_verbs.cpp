@@ -3,11 +3,12 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "cli/alloc/alloc_pick.h"
+#include "cli/framework/verb_flags.h"
 #include "cli/job/monitor.h"
-#include "cli/verbs.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
+namespace {
 
 int alloc_checks(Invocation& in) {
     auto client = make_client(in);
@@ -111,6 +112,54 @@ int alloc_signal(Invocation& in) {
                             model::json::encode(request));
     if (!sent) return fail(in, "Error signalling allocation: {}", sent.error().message());
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> alloc_commands() {
+    return {
+        {.name = "alloc checks",
+         .synopsis = "Shows the latest results of an allocation's health checks",
+         .usage = "[options] <allocation>",
+         .flags = {kVerbose, kJson, kTemplate},
+         .args = one_argument("<alloc-id>"),
+         .run = alloc_checks},
+        {.name = "alloc stop",
+         .synopsis = "Stops an allocation and schedules a replacement",
+         .usage = "[options] <allocation>",
+         .flags = {kDetach,
+                   kVerbose,
+                   {"no-shutdown-delay", kBool, "Ignore the shutdown_delay of the group and its tasks."}},
+         .args = one_argument("<alloc-id>"),
+         .run = alloc_stop},
+        {.name = "alloc restart",
+         .synopsis = "Restarts the tasks of an allocation",
+         .usage = "[options] <allocation> <task>",
+         .flags = {{"all-tasks", kBool, "Also restart tasks that have finished."},
+                   {"task", kText, "The task to restart. Default: all running tasks."},
+                   kVerbose},
+         .args = {1, 2, "This command takes one or two arguments: <alloc-id> <task>"},
+         .run = alloc_restart},
+        {.name = "alloc pause",
+         .synopsis = "Pauses or resumes a task",
+         .usage = "[options] <allocation> <task>",
+         .description = "A paused task is stopped, but its allocation keeps its node, ports and files. This "
+                        "overrides the task's schedule block until you set -state=scheduled.",
+         .flags = {{"state", kText, "The desired state: pause, run or scheduled.", "pause"},
+                   {"status", kBool, "Show the current state without changing it."},
+                   kTask,
+                   kVerbose},
+         .args = {1, 2, "This command takes one or two arguments: <alloc-id> <task>"},
+         .run = alloc_pause},
+        {.name = "alloc signal",
+         .synopsis = "Sends a signal to the tasks of an allocation",
+         .usage = "[options] <allocation> <task>",
+         .flags = {{"s", kText, "The signal to send.", "SIGKILL"},
+                   {"task", kText, "The task to signal. Default: all running tasks."},
+                   kVerbose},
+         .args = {1, 2, "This command takes up to two arguments: <alloc-id> <task>"},
+         .run = alloc_signal},
+    };
 }
 
 }  // namespace drover::cli

@@ -66,7 +66,7 @@ std::string main_help() {
         (command.common ? common : other).push_back(&command);
     }
     // The two verbs everybody starts with are listed under their short names.
-    static const Command run{.name = "run", .synopsis = "Submits a job file, for a new job or a changed one"};
+    static const Command run{.name = "run", .synopsis = "Submits a new or updated job"};
     static const Command stop{.name = "stop", .synopsis = "Stops a job"};
     common.push_back(&run);
     common.push_back(&stop);
@@ -82,9 +82,8 @@ std::string group_help(const Command& group) {
         if (!starts_with(command.name, prefix) || !command.alias_of.empty()) continue;
         if (command.name.substr(prefix.size()).find(' ') == std::string_view::npos) rows.push_back(&command);
     }
-    auto about = std::string(group.description.empty() ? group.synopsis : group.description);
-    return fmt::format("Usage: drover {} <subcommand> [options] [args]\n\n  {}\n\nSubcommands:\n{}",
-                       group.name, replace_all(about, "\n", "\n  "), rows_text(rows, prefix));
+    return fmt::format("Usage: drover {} <subcommand> [options] [args]\n\n  {}.\n\nSubcommands:\n{}",
+                       group.name, group.synopsis, rows_text(rows, prefix));
 }
 
 // What stands below the help: a word that is none of the names after `prefix`, and what may have been meant.
@@ -126,15 +125,16 @@ int run_parsed(const Command& command, const std::vector<std::string>& args, Str
         if (invocation.on("no-color")) streams.colour = streams.err_colour = false;
         if (invocation.on("force-color")) streams.colour = streams.err_colour = true;
     }
-    auto count = static_cast<int>(invocation.args.size());
-    if (count < command.args_min || (command.args_max >= 0 && count > command.args_max)) {
-        return usage_error(
-            invocation, command.args_error.empty() ? "This command takes no arguments" : command.args_error);
-    }
+    if (invocation.args.size() < command.args.min || invocation.args.size() > command.args.max)
+        return usage_error(invocation, command.args.error);
     return command.run(invocation);
 }
 
 }  // namespace
+
+Arguments one_argument(std::string_view placeholder) {
+    return {1, 1, fmt::format("This command takes one argument: {}", placeholder)};
+}
 
 void Streams::line(std::string_view text) const {
     out(for_terminal(text) + "\n");

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a verb of the command line is: a row of the table in verbs.cpp. main.cpp finds the row by its words,
-// parses the flags it declares (flags.h), answers -h with a help text made from the row, and calls run(). A
-// verb talks to the world only through its Invocation, so that tests run it in process.
+// The definition of a CLI command. run_command_line() finds it by name, parses its flags, handles -help and
+// calls run(). A command does its terminal I/O through its Invocation, so that tests can run it in process.
 #pragma once
 #include <cstdint>
 #include <functional>
@@ -56,7 +55,7 @@ enum class FlagKind {
 struct Flag {
     std::string_view name;
     FlagKind kind = FlagKind::Bool;
-    std::string_view help;
+    std::string_view help;                // may end with "Default: ..." if the default is not a fixed value
     std::string_view default_value = "";  // as written on the command line
 };
 
@@ -65,17 +64,24 @@ class Invocation;
 // Which flags a verb takes besides its own.
 enum class General { None, Api };
 
+constexpr size_t kUnlimitedArgs = SIZE_MAX;
+
+// The allowed number of positional arguments, and the message for any other number.
+struct Arguments {
+    size_t min = 0, max = 0;
+    std::string error = "This command takes no arguments";
+};
+Arguments one_argument(std::string_view placeholder);
+
 struct Command {
     std::string_view name;         // "job run"
     std::string_view synopsis;     // one line for lists
     std::string_view usage;        // "[options] <path>"
-    std::string_view description;  // paragraphs for -help
+    std::string_view description;  // paragraphs that follow the synopsis in -help
     General general = General::Api;
     std::vector<Flag> flags;
-    int args_min = 0;
-    int args_max = 0;                   // -1: any number
+    Arguments args;
     int own_args = -1;                  // after them a verb passes everything on, flags too; -1: none does
-    std::string_view args_error;        // "This command takes one argument: <path>"
     int (*run)(Invocation&) = nullptr;  // null: a group of subcommands
     // For verbs that parse their own flags (agent): gets everything after the verb, as it came.
     int (*run_raw)(const std::vector<std::string>& args, Streams& streams) = nullptr;

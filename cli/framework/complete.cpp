@@ -8,7 +8,6 @@
 #include "base/strings.h"
 #include "cli/framework/flags.h"
 #include "cli/framework/support.h"
-#include "cli/framework/verbs_comfort.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
@@ -42,18 +41,6 @@ std::string usage_argument(std::string_view usage, size_t position) {
     return !names.empty() && usage.find("...") != usage.npos ? names.back() : "";
 }
 
-// Of a verb that parses its flags itself, from its help: "  -name=<value>", and below it what that is.
-std::vector<Flag> flags_in_help(std::string_view help) {
-    std::vector<Flag> flags;
-    for (size_t at = help.find("\n\n  -"); at != help.npos; at = help.find("\n\n  -", at + 1)) {
-        const size_t begin = at + 5, end = help.find('\n', begin);
-        const auto head = help.substr(begin, end - begin), name = head.substr(0, head.find('='));
-        flags.push_back({name, name == head ? FlagKind::Bool : FlagKind::Text,
-                         trim(help.substr(end, help.find('\n', end + 1) - end))});
-    }
-    return flags;
-}
-
 class Completer {
  public:
     Completer(Streams& streams, std::string typed) : streams_(streams), typed_(std::move(typed)) {
@@ -70,10 +57,7 @@ class Completer {
         if (found->hidden) return;
         if (used == words.size()) verbs(fmt::format("{} ", found->name));
         words.erase(words.begin(), words.begin() + static_cast<ptrdiff_t>(used));
-        Command verb = *found;
-        const std::string help = verb.run_raw ? help_of(verb.name) : "";
-        if (verb.run_raw) verb.flags = flags_in_help(help);
-        rest_of(verb, std::move(words));
+        rest_of(*found, std::move(words));
     }
 
  private:
@@ -219,11 +203,21 @@ class Completer {
     bool unanswered_ = false;  // nobody waits for the agent twice
 };
 
-}  // namespace
-
 int complete(const std::vector<std::string>& words, Streams& streams) {
     if (!words.empty()) Completer(streams, words.back()).after({words.begin(), words.end() - 1});
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> complete_commands() {
+    return {
+        {.name = "__complete",
+         .synopsis = "Prints candidates for the shell completion scripts",
+         .general = General::None,
+         .run_raw = complete,
+         .hidden = true},
+    };
 }
 
 }  // namespace drover::cli

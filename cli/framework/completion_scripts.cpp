@@ -3,7 +3,6 @@
 // (complete.cpp), so they never grow old. Names of jobs are other people's text: no script lets the shell
 // evaluate an answer.
 #include "cli/framework/support.h"
-#include "cli/framework/verbs_comfort.h"
 
 namespace drover::cli {
 namespace {
@@ -67,14 +66,29 @@ end
 complete -c drover -f -a '(__drover_complete)'
 )script";
 
-}  // namespace
-
 int completion_script(Invocation& in) {
     const auto& shell = in.args[0];
     if (shell != "bash" && shell != "zsh" && shell != "fish")
         return fail(in, "Expected bash, zsh or fish, found {}", quoted(shell));
     in.io.out(shell == "bash" ? kBashScript : shell == "zsh" ? kZshScript : kFishScript);
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> completion_commands() {
+    return {
+        {.name = "completion",
+         .synopsis = "Prints a shell completion script",
+         .usage = "<bash|zsh|fish>",
+         .description = "The script completes commands, flags, jobs, nodes and allocations. The Debian "
+                        "package installs it. Otherwise, add one line to your shell's startup file:\n\nbash: "
+                        "source <(drover completion bash)\n\nzsh, after compinit: source <(drover completion "
+                        "zsh)\n\nfish: drover completion fish | source",
+         .general = General::None,
+         .args = one_argument("bash, zsh or fish"),
+         .run = completion_script},
+    };
 }
 
 }  // namespace drover::cli

@@ -96,7 +96,10 @@ std::string flags_help(const std::vector<Flag>& flags) {
                 value = " <value>";
                 break;
         }
-        out += fmt::format("\n  -{}{}\n{}", flag->name, value, wrap(flag->help, 4));
+        std::string help(flag->help);
+        if (!flag->default_value.empty()) help += fmt::format(" Default: {}.", flag->default_value);
+        if (flag->kind == FlagKind::List || flag->kind == FlagKind::Map) help += " Can be repeated.";
+        out += fmt::format("\n  -{}{}\n{}", flag->name, value, wrap(help, 4));
     }
     return out;
 }
@@ -106,37 +109,32 @@ std::string flags_help(const std::vector<Flag>& flags) {
 const std::vector<Flag>& general_flags() {
     static const std::vector<Flag> flags = {
         {"address", FlagKind::Text,
-         "The address of the agent: http://host:port, https://host:port or unix:///path. Overrides "
-         "DROVER_ADDR and "
-         "NOMAD_ADDR. Default: http://127.0.0.1:4646."},
+         "The agent's address: http://host:port, https://host:port or unix:///path. Overrides DROVER_ADDR "
+         "and NOMAD_ADDR. Default: http://127.0.0.1:4646."},
         {"region", FlagKind::Text,
-         "The region to ask. Overrides DROVER_REGION and NOMAD_REGION; default: the agent's own."},
+         "The region to query. Overrides DROVER_REGION and NOMAD_REGION. Default: the agent's region."},
         {"namespace", FlagKind::Text,
-         "The namespace of jobs and allocations; \"*\" for all where lists are shown. Overrides "
-         "DROVER_NAMESPACE and NOMAD_NAMESPACE. Default: \"default\"."},
-        {"token", FlagKind::Text,
-         "The secret of the ACL token to use. Overrides DROVER_TOKEN and NOMAD_TOKEN."},
-        {"no-color", FlagKind::Bool, "No colours, also on a terminal. NOMAD_CLI_NO_COLOR does the same."},
-        {"force-color", FlagKind::Bool,
-         "Colours, also when the output is no terminal. NOMAD_CLI_FORCE_COLOR does the same."},
+         "The namespace to use; lists accept \"*\" for all. Overrides DROVER_NAMESPACE and NOMAD_NAMESPACE. "
+         "Default: default."},
+        {"token", FlagKind::Text, "The secret ID of an ACL token. Overrides DROVER_TOKEN and NOMAD_TOKEN."},
+        {"no-color", FlagKind::Bool, "Disable colored output, like NOMAD_CLI_NO_COLOR."},
+        {"force-color", FlagKind::Bool, "Use colors even without a terminal, like NOMAD_CLI_FORCE_COLOR."},
         // For addresses with https.
         {"ca-cert", FlagKind::Text,
-         "A PEM file with the authority that has signed the agent's certificate. Overrides DROVER_CACERT and "
-         "NOMAD_CACERT. Default: those that this machine trusts."},
-        {"ca-path", FlagKind::Text, "A directory of such files. Overrides DROVER_CAPATH and NOMAD_CAPATH."},
+         "A PEM file with the CA that signed the agent's certificate. Overrides DROVER_CACERT and "
+         "NOMAD_CACERT. Default: the system's CAs."},
+        {"ca-path", FlagKind::Text, "A directory of CA files. Overrides DROVER_CAPATH and NOMAD_CAPATH."},
         {"client-cert", FlagKind::Text,
-         "A PEM file with the certificate to show to the agent. Overrides DROVER_CLIENT_CERT and "
-         "NOMAD_CLIENT_CERT."},
+         "A PEM file with the client certificate. Overrides DROVER_CLIENT_CERT and NOMAD_CLIENT_CERT."},
         {"client-key", FlagKind::Text,
-         "A PEM file with its key. Overrides DROVER_CLIENT_KEY and NOMAD_CLIENT_KEY. Default: in the same "
-         "file."},
+         "A PEM file with the client key. Overrides DROVER_CLIENT_KEY and NOMAD_CLIENT_KEY. Default: the "
+         "certificate file."},
         {"tls-server-name", FlagKind::Text,
-         "The name that the agent's certificate has, when it is not the host of the address. Overrides "
-         "DROVER_TLS_SERVER_NAME and NOMAD_TLS_SERVER_NAME."},
+         "The name to verify in the agent's certificate. Overrides DROVER_TLS_SERVER_NAME and "
+         "NOMAD_TLS_SERVER_NAME. Default: the host of the address."},
         {"tls-skip-verify", FlagKind::Bool,
-         "Take any certificate: whoever stands between can read and change everything. DROVER_SKIP_VERIFY "
-         "and "
-         "NOMAD_SKIP_VERIFY do the same."},
+         "Do not verify the agent's certificate, which allows interception. Overrides DROVER_SKIP_VERIFY and "
+         "NOMAD_SKIP_VERIFY."},
     };
     return flags;
 }
@@ -221,7 +219,8 @@ std::vector<std::string> Invocation::list(std::string_view flag) const {
 std::string command_help(const Command& command) {
     auto out = fmt::format("Usage: drover {}{}{}\n\n", command.name, command.usage.empty() ? "" : " ",
                            command.usage);
-    out += wrap(command.description.empty() ? command.synopsis : command.description, 2);
+    out += wrap(fmt::format("{}.", command.synopsis), 2);
+    if (!command.description.empty()) out += "\n" + wrap(command.description, 2);
     if (command.general == General::Api) out += "\nGeneral Options:\n" + flags_help(general_flags());
     if (!command.flags.empty()) {
         auto words = split(command.name, ' ');

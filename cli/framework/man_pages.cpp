@@ -4,7 +4,6 @@
 #include "base/strings.h"
 #include "base/version.h"
 #include "cli/framework/support.h"
-#include "cli/framework/verbs_comfort.h"
 
 namespace drover::cli {
 namespace {
@@ -78,11 +77,23 @@ Status write_man_pages(const Invocation& in) {
     return write_man_page(in, "", "Runs workloads on a cluster of machines");
 }
 
-}  // namespace
-
 int man_pages(Invocation& in) {
     const auto written = write_man_pages(in);
     return written ? kExitOk : fail(in, "Error writing man pages: {}", written.error().message());
+}
+
+}  // namespace
+
+std::vector<Command> man_page_commands() {
+    return {
+        {.name = "__man",
+         .synopsis = "Writes a man page for each command",
+         .usage = "<directory> <date>",
+         .general = General::None,
+         .args = {2, 2, "This command takes two arguments: <directory> and <date>"},
+         .run = man_pages,
+         .hidden = true},
+    };
 }
 
 }  // namespace drover::cli

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // deployment list, status, promote, pause, resume, fail, unblock; job promote.
+#include "cli/framework/verb_flags.h"
 #include "cli/job/monitor.h"
 #include "cli/output/show.h"
-#include "cli/verbs.h"
 #include "model/status.h"
 #include "proto/cluster/rollouts.pb.h"
 #include "proto/model/model.pb.h"
@@ -56,8 +56,6 @@ int set_paused(Invocation& in, bool pause) {
     in.io.line(fmt::format("Deployment {} {}", quoted(deployment->id()), pause ? "paused" : "resumed"));
     return pause ? kExitOk : follow(in, *client, response.eval_id());
 }
-
-}  // namespace
 
 int deployment_list(Invocation& in) {
     auto client = make_client(in);
@@ -150,6 +148,71 @@ int deployment_unblock(Invocation& in) {
     if (!reply) return fail(in, "Error unblocking deployment: {}", reply.error().message());
     in.io.line(fmt::format("Deployment {} unblocked", quoted(deployment->id())));
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> deployment_commands() {
+    const Flag promote_group{"group", kList, "Promote only this task group. Default: all groups."};
+    return {
+        {.name = "deployment list",
+         .synopsis = "Lists deployments",
+         .usage = "[options]",
+         .flags = {kVerbose, kJson, kTemplate, kFilter},
+         .run = deployment_list},
+        {.name = "deployment status",
+         .synopsis = "Shows a deployment",
+         .usage = "[options] <deployment id>",
+         .flags = {kVerbose,
+                   kJson,
+                   kTemplate,
+                   kUi,
+                   {"monitor", kBool, "Monitor the deployment until it finishes."},
+                   {"wait", kDuration, kIgnoredFlagHelp},
+                   {"filter", kText, "Without an ID, list only the deployments that match this expression."}},
+         .args = {0, 1, "This command takes one argument: <deployment id>"},
+         .run = deployment_status},
+        {.name = "deployment promote",
+         .synopsis = "Promotes a deployment's canaries",
+         .usage = "[options] <deployment id>",
+         .description = "The canaries replace old allocations, and the rolling update continues. All "
+                        "canaries must be healthy.",
+         .flags = {promote_group, kDetach, kVerbose},
+         .args = one_argument("<deployment id>"),
+         .run = deployment_promote},
+        {.name = "deployment pause",
+         .synopsis = "Pauses a deployment",
+         .usage = "[options] <deployment id>",
+         .flags = {kVerbose},
+         .args = one_argument("<deployment id>"),
+         .run = deployment_pause},
+        {.name = "deployment resume",
+         .synopsis = "Resumes a paused deployment",
+         .usage = "[options] <deployment id>",
+         .flags = {kDetach, kVerbose},
+         .args = one_argument("<deployment id>"),
+         .run = deployment_resume},
+        {.name = "deployment fail",
+         .synopsis = "Marks a deployment as failed",
+         .usage = "[options] <deployment id>",
+         .description = "Stops the canaries and the rolling update. With auto_revert, the job reverts to its "
+                        "last stable version.",
+         .flags = {kDetach, kVerbose},
+         .args = one_argument("<deployment id>"),
+         .run = deployment_fail},
+        {.name = "deployment unblock",
+         .synopsis = "Completes a deployment that is waiting for other regions",
+         .usage = "[options] <deployment id>",
+         .flags = {kDetach, kVerbose},
+         .args = one_argument("<deployment id>"),
+         .run = deployment_unblock},
+        {.name = "job promote",
+         .synopsis = "Promotes the canaries of a job's latest deployment",
+         .usage = "[options] <job id>",
+         .flags = {promote_group, kDetach, kVerbose},
+         .args = one_argument("<job id>"),
+         .run = job_promote},
+    };
 }
 
 }  // namespace drover::cli

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // eval list, status, delete.
 #include "base/clock.h"
+#include "cli/framework/verb_flags.h"
 #include "cli/job/monitor.h"
 #include "cli/output/show.h"
-#include "cli/verbs.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
 
@@ -80,8 +80,6 @@ void show_failures(Invocation& in, const model::Evaluation& eval) {
         in.io.line(fmt::format("\nEvaluation {} {}", quoted(limit_id(eval.blocked_eval(), id_length(in))),
                                waits_for(eval)));
 }
-
-}  // namespace
 
 int eval_list(Invocation& in) {
     auto client = make_client(in);
@@ -170,6 +168,45 @@ int eval_delete(Invocation& in) {
                    ? "No evaluations were deleted"
                    : fmt::format("Successfully deleted {} evaluation{}", count, count == 1 ? "" : "s"));
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> eval_commands() {
+    return {
+        {.name = "eval list",
+         .synopsis = "Lists evaluations",
+         .usage = "[options]",
+         .flags = {kVerbose,
+                   kJson,
+                   kTemplate,
+                   kUi,
+                   kPerPage,
+                   kPageToken,
+                   kFilter,
+                   {"job", kText, "Show only this job's evaluations."},
+                   {"status", kText, "Show only evaluations with this status."}},
+         .run = eval_list},
+        {.name = "eval status",
+         .synopsis = "Shows an evaluation and its placement failures",
+         .usage = "[options] <evaluation>",
+         .flags = {{"monitor", kBool, "Monitor the evaluation until it finishes."},
+                   kVerbose,
+                   kJson,
+                   kTemplate,
+                   kUi},
+         .args = one_argument("<evaluation>"),
+         .run = eval_status},
+        {.name = "eval delete",
+         .synopsis = "Deletes evaluations while the scheduler is paused",
+         .usage = "[options] <evaluation>",
+         .description = "Use it to discard a backlog. Pause the scheduler first with 'operator scheduler "
+                        "set-config -pause-eval-broker=true'. Evaluations that have allocations are kept.",
+         .flags = {{"filter", kText, "Delete all evaluations, in any namespace, that match this expression."},
+                   kYes},
+         .args = {0, 1, "This command takes up to one argument: <evaluation>"},
+         .run = eval_delete},
+    };
 }
 
 }  // namespace drover::cli

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // job dispatch, job periodic force: run a job that others are made of.
 #include "base/clock.h"
-#include "cli/job/monitor.h"
 #include "cli/framework/spec_file.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
+#include "cli/job/monitor.h"
 #include "model/json/json.h"
 #include "proto/cluster/dispatch.pb.h"
 
 namespace drover::cli {
+namespace {
 
 int job_dispatch(Invocation& in) {
     cluster::JobDispatchRequest request;
@@ -60,6 +61,38 @@ int job_periodic_force(Invocation& in) {
     if (!in.on("detach")) return monitor_eval(in, *client, response.eval_id());
     in.io.line("Force periodic successful\nEvaluation ID: " + response.eval_id());
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> job_dispatch_commands() {
+    return {
+        {.name = "job dispatch",
+         .synopsis = "Runs an instance of a parameterized job",
+         .usage = "[options] <parameterized job> [input source]",
+         .description = "Creates a child job and prints its ID. The input source is a file with the payload, "
+                        "or \"-\" for standard input.",
+         .flags =
+             {{"meta", kMap, "Metadata for the dispatched job."},
+              {"payload", kText, "The payload file, as an alternative to the second argument."},
+              {"idempotency-token", kText,
+               "If a job was already dispatched with this token, return it instead of creating another."},
+              {"id-prefix-template", kText, "A string to insert before the timestamp in the new job's ID."},
+              {"priority", kInt, "The new job's priority. Default: the parent job's priority."},
+              kDetach,
+              kVerbose,
+              kUi},
+         .args = {1, 2, "This command takes one or two arguments: <parameterized job> [input source]"},
+         .run = job_dispatch},
+        {.name = "job periodic force",
+         .synopsis = "Launches a periodic job now",
+         .usage = "[options] <job id>",
+         .description =
+             "Launches the job even if an earlier instance is still running. The schedule does not change.",
+         .flags = {kDetach, kVerbose},
+         .args = one_argument("<job id>"),
+         .run = job_periodic_force},
+    };
 }
 
 }  // namespace drover::cli

@@ -126,11 +126,11 @@ void note_variables(const jobspec::JobSource& source, model::JobSubmission& subm
 
 std::vector<Flag> job_file_flags() {
     return {
-        {"json", FlagKind::Bool, "The file is a job as JSON of the HTTP API, bare or as {\"Job\": ...}."},
-        {"hcl2-strict", FlagKind::Bool, "Values for undeclared variables are errors. Default: true.", "true"},
-        {"var", FlagKind::List, "key=value: the value of an input variable. May be given several times."},
-        {"var-file", FlagKind::List, "A file with values of input variables. May be given several times."},
-        {"vault-namespace", FlagKind::Text, "The Vault namespace of the job."},
+        {"json", FlagKind::Bool, "Parse the job as API JSON, optionally wrapped in {\"Job\": ...}."},
+        {"hcl2-strict", FlagKind::Bool, "Reject values for undeclared variables.", "true"},
+        {"var", FlagKind::List, "An input variable, as key=value."},
+        {"var-file", FlagKind::List, "A file with values for input variables."},
+        {"vault-namespace", FlagKind::Text, "The job's Vault namespace."},
     };
 }
 

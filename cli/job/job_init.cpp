@@ -2,9 +2,9 @@
 // job init: an example job file to start from. The short one runs as it is on any Linux agent with the exec
 // driver. A team's own templates are variables of the cluster.
 #include "base/files.h"
-#include "cli/job/job_examples.h"
 #include "cli/framework/support.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
+#include "cli/job/job_examples.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
@@ -47,8 +47,6 @@ std::optional<std::string> job_template(Invocation& in, const std::string& name)
     return std::nullopt;
 }
 
-}  // namespace
-
 int job_init(Invocation& in) {
     if (in.on("list-templates")) return list_job_templates(in);
     auto path = in.args.empty() ? std::string("example.nomad.hcl") : in.args[0];
@@ -62,6 +60,25 @@ int job_init(Invocation& in) {
     if (!written) return fail(in, "Failed to write '{}': {}", path, written.error().message());
     in.io.line(fmt::format("Example job file written to {}", path));
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> job_init_commands() {
+    return {
+        {.name = "job init",
+         .synopsis = "Writes an example job file",
+         .usage = "[options] <filename>",
+         .description =
+             "The default name is example.nomad.hcl. An existing file is never overwritten. Only templates "
+             "need a cluster: each is the item \"template\" of the variable nomad/job-templates/NAME.",
+         .flags = {{"short", kBool, "Write a minimal job without comments."},
+                   {"connect", kBool, "Write two services that communicate through Consul's service mesh."},
+                   {"template", kText, "Write this job template instead of the example."},
+                   {"list-templates", kBool, "List the available job templates."}},
+         .args = {0, 1, "This command takes no arguments or one: <filename>"},
+         .run = job_init},
+    };
 }
 
 }  // namespace drover::cli

@@ -6,7 +6,7 @@
 #include "base/strings.h"
 #include "cli/framework/follow.h"
 #include "cli/framework/support.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
 
@@ -201,8 +201,6 @@ class JobRestart {
     const std::vector<std::string> tasks_;
 };
 
-}  // namespace
-
 int job_restart(Invocation& in) {
     const auto size_text = in.text("batch-size");
     const bool percent = size_text.ends_with('%');
@@ -229,6 +227,32 @@ int job_restart(Invocation& in) {
                         "Cancelling job restart"))
             return *refused;
     return JobRestart(in, *client, *job).run(percent ? *size : 0, *size, wait);
+}
+
+}  // namespace
+
+std::vector<Command> job_restart_commands() {
+    return {
+        {.name = "job restart",
+         .synopsis = "Restarts a job's allocations in batches",
+         .usage = "[options] <job>",
+         .description = "Restarts the tasks of running allocations in place, or replaces the allocations "
+                        "with -reschedule. Each batch must be running again before the next one begins. If "
+                        "the command is interrupted, the remaining allocations are not restarted.",
+         .flags = {{"all-tasks", kBool, "Also restart tasks that have finished."},
+                   {"batch-size", kText, "The allocations per batch, as a number or a percentage.", "1"},
+                   {"batch-wait", kText, "The delay between batches, or \"ask\" to prompt.", "0s"},
+                   {"group", kList, "Restart only this group's allocations."},
+                   {"task", kList, "Restart only this task."},
+                   {"reschedule", kBool, "Stop the allocations and schedule replacements."},
+                   {"no-shutdown-delay", kBool,
+                    "With -reschedule, ignore the shutdown_delay of groups and tasks."},
+                   {"on-error", kText, "What to do after a batch fails: \"ask\" or \"fail\".", "ask"},
+                   kVerbose,
+                   kYes},
+         .args = one_argument("<job>"),
+         .run = job_restart},
+    };
 }
 
 }  // namespace drover::cli

@@ -2,12 +2,12 @@
 // job run, job validate, job plan: what takes a job file.
 #include "base/clock.h"
 #include "base/strings.h"
-#include "cli/output/diff_text.h"
+#include "cli/framework/verb_flags.h"
 #include "cli/job/job_file.h"
 #include "cli/job/job_run_wait.h"
 #include "cli/job/monitor.h"
+#include "cli/output/diff_text.h"
 #include "cli/output/show.h"
-#include "cli/verbs.h"
 #include "model/canonicalize.h"
 #include "model/json/json.h"
 #include "model/status.h"
@@ -48,8 +48,6 @@ std::string conflict_of(std::string_view text) {
 std::string job_ui_path(const model::Job& job) {
     return fmt::format("/ui/jobs/{}@{}", job.id(), job.namespace_().empty() ? "default" : job.namespace_());
 }
-
-}  // namespace
 
 int job_run(Invocation& in) {
     cluster::JobRegisterRequest request;
@@ -130,8 +128,6 @@ int job_validate(Invocation& in) {
     in.io.line(in.io.colour ? paint("Job validation successful", "1;32") : "Job validation successful");
     return kExitOk;
 }
-
-namespace {
 
 bool changes_allocs(const cluster::JobPlanResponse& plan) {
     if (plan.diff().type() == "None") return false;
@@ -217,8 +213,6 @@ std::string run_hint(Invocation& in, uint64_t index) {
         in.io.bold(fmt::format("Job Modify Index: {}", index)), index, flags, shell_word(in.args[0]));
 }
 
-}  // namespace
-
 int job_plan(Invocation& in) {
     cluster::JobPlanRequest request;
     model::JobSubmission submission;
@@ -253,6 +247,61 @@ int job_plan(Invocation& in) {
     if (auto text = preemptions_text(plan); !text.empty()) in.io.line(text);
     in.io.line(run_hint(in, plan.job_modify_index()));
     return code;
+}
+
+}  // namespace
+
+std::vector<Command> job_run_commands() {
+    return {
+        {.name = "job run",
+         .synopsis = "Submits a new or updated job",
+         .usage = "[options] <path>",
+         .description =
+             "Reads the job file (\"-\" for standard input), submits it, and monitors the evaluation and "
+             "deployment. The first task that fails is shown with the end of its log.\n\nExits with 0 if "
+             "everything was placed and the deployment succeeded, 2 if some allocations could not be placed, "
+             "and 1 on any other failure.\n\nWith -wait, it returns when the job has finished. It then exits "
+             "with 0 if all tasks succeeded, 3 if one failed permanently, and 1 if the outcome is unknown.",
+         .flags = with(job_file_flags(),
+                       {kDetach,
+                        {"wait", kBool, "Wait for a batch job to finish, and show its progress."},
+                        kVerbose,
+                        kUi,
+                        {"check-index", kText,
+                         "Submit only if the job has this modify index; 0 means that it must not exist."},
+                        {"output", kBool, "Print the job as API JSON instead of submitting it."},
+                        {"policy-override", kBool, kIgnoredFlagHelp},
+                        {"preserve-counts", kBool, "Keep the counts of existing groups."},
+                        {"preserve-resources", kBool, "Keep the resources of existing tasks."},
+                        {"eval-priority", kInt, "The evaluation's priority. Default: the job's priority."},
+                        {"consul-namespace", kText, "The job's Consul namespace."}}),
+         .args = one_argument("<path>"),
+         .run = job_run},
+        {.name = "job validate",
+         .synopsis = "Validates a job file",
+         .usage = "[options] <path>",
+         .description = "Uses the agent if it is reachable, and otherwise runs only the local checks.",
+         .flags = job_file_flags(),
+         .args = one_argument("<path>"),
+         .run = job_validate},
+        {.name = "job plan",
+         .synopsis = "Shows what submitting a job file would change",
+         .usage = "[options] <path>",
+         .description = "Runs the scheduler without changing anything, and reports whether all allocations "
+                        "could be placed.\n\nExits with 0 if no allocation would be created or destroyed, 1 "
+                        "if some would, and 255 on an error.",
+         .flags = with(
+             job_file_flags(),
+             {kVerbose,
+              kTemplate,
+              {"diff", kBool, "Show the differences from the registered job.", "true"},
+              {"explain", kBool, "Show where each group would be placed, with the scores of the best nodes."},
+              {"json-output", kBool, "Print the plan as JSON."},
+              {"policy-override", kBool, kIgnoredFlagHelp}}),
+         .args = one_argument("<path>"),
+         .run = job_plan,
+         .client_error_exit = 255},
+    };
 }
 
 }  // namespace drover::cli

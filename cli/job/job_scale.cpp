@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // job scale, job scaling-events, scaling policy: the counts of a job's groups.
 #include "base/strings.h"
+#include "cli/framework/verb_flags.h"
 #include "cli/job/monitor.h"
-#include "cli/verbs.h"
 #include "model/json/json.h"
 #include "proto/cluster/scaling.pb.h"
 
@@ -31,8 +31,6 @@ std::string policies_table(const std::vector<model::ScalingPolicy>& policies, si
                         target_text(policy)});
     return policies.empty() ? "No policies found" : table(rows);
 }
-
-}  // namespace
 
 int job_scale(Invocation& in) {
     const auto count = parse_int(in.args.back());
@@ -137,6 +135,42 @@ int scaling_policy_info(Invocation& in) {
     in.io.line(in.io.bold("\nPolicy:"));
     in.io.line(model::json::encode(policy.policy(), {.indent = 4}));
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> job_scale_commands() {
+    return {
+        {.name = "job scale",
+         .synopsis = "Changes a task group's count",
+         .usage = "[options] <job> [<group>] <count>",
+         .description = "The count must be within the limits of the group's scaling block. The group name is "
+                        "optional if the job has only one group.",
+         .flags = {{"check-index", kInt, "Scale only if the job has this modify index."}, kDetach, kVerbose},
+         .args = {2, 3, "This command requires at least two arguments: <job> [<group>] <count>"},
+         .run = job_scale},
+        {.name = "job scaling-events",
+         .synopsis = "Lists a job's recent scaling events",
+         .usage = "[options] <job>",
+         .flags = {kVerbose},
+         .args = one_argument("<job>"),
+         .run = job_scaling_events},
+        {.name = "scaling policy list",
+         .synopsis = "Lists scaling policies",
+         .usage = "[options]",
+         .flags = {{"job", kText, "Show only this job's policies."},
+                   {"type", kText, "Show only policies whose type has this prefix."},
+                   kVerbose,
+                   kJson,
+                   kTemplate},
+         .run = scaling_policy_list},
+        {.name = "scaling policy info",
+         .synopsis = "Shows a scaling policy",
+         .usage = "[options] <policy_id>",
+         .flags = {kVerbose, kJson, kTemplate},
+         .args = one_argument("<policy_id>"),
+         .run = scaling_policy_info},
+    };
 }
 
 }  // namespace drover::cli

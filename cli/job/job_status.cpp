@@ -2,10 +2,10 @@
 // job status (and `status` without an id): the list of jobs, or all about one.
 #include "base/clock.h"
 #include "base/strings.h"
+#include "cli/framework/support.h"
+#include "cli/framework/verb_flags.h"
 #include "cli/output/format.h"
 #include "cli/output/show.h"
-#include "cli/framework/support.h"
-#include "cli/verbs.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
 
@@ -290,8 +290,6 @@ int JobStatus::show(const JobName& name) {
     return kExitOk;
 }
 
-}  // namespace
-
 int job_status(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
@@ -300,6 +298,26 @@ int job_status(Invocation& in) {
     auto name = resolve_job(in, *client, in.args[0], "Error querying job");
     if (!name) return kExitError;
     return view.show(*name);
+}
+
+}  // namespace
+
+std::vector<Command> job_status_commands() {
+    return {
+        {.name = "job status",
+         .synopsis = "Lists jobs, or shows one",
+         .usage = "[options] <job>",
+         .description = "Accepts a unique prefix of the job ID.",
+         .flags = {{"short", kBool, "Show only the summary."},
+                   {"evals", kBool, "Also list the job's evaluations."},
+                   {"all-allocs", kBool, "Include allocations of an earlier job with the same ID."},
+                   kJson,
+                   kTemplate,
+                   kVerbose,
+                   kUi},
+         .args = {0, 1, "This command takes either no arguments or one: <job>"},
+         .run = job_status},
+    };
 }
 
 }  // namespace drover::cli

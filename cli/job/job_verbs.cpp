@@ -2,10 +2,10 @@
 // The smaller job verbs: stop, eval, revert, inspect, history, allocs, deployments.
 #include "base/clock.h"
 #include "base/strings.h"
-#include "cli/output/diff_text.h"
+#include "cli/framework/verb_flags.h"
 #include "cli/job/monitor.h"
+#include "cli/output/diff_text.h"
 #include "cli/output/show.h"
-#include "cli/verbs.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
 
@@ -37,8 +37,6 @@ int stop_one(Invocation& in, api::Client& client, const std::string& wanted) {
     }
     return monitor_eval(in, client, response.eval_id());
 }
-
-}  // namespace
 
 int job_stop(Invocation& in) {
     auto client = make_client(in);
@@ -95,8 +93,6 @@ int job_revert(Invocation& in) {
     return follow(in, *client, response.eval_id());
 }
 
-namespace {
-
 // One version of a job as it was written, and with -with-vars how to submit that again.
 int show_source(Invocation& in, api::Client& client, const JobName& name, uint64_t version) {
     model::JobSubmission submission;
@@ -120,12 +116,10 @@ int show_source(Invocation& in, api::Client& client, const JobName& name, uint64
     return kExitOk;
 }
 
-}  // namespace
-
 int job_inspect(Invocation& in) {
     if (in.on("hcl") && in.on("json")) return fail_text(in, "-hcl and -json exclude one another");
     if (in.on("with-vars") && !in.on("hcl")) return fail_text(in, "-with-vars belongs to -hcl");
-    if (in.args.empty() && !wants_data(in)) return usage_error(in, in.command().args_error);
+    if (in.args.empty() && !wants_data(in)) return usage_error(in, in.command().args.error);
     auto client = make_client(in);
     if (!client) return kExitError;
     if (in.args.empty()) {
@@ -247,6 +241,83 @@ int job_deployments(Invocation& in) {
     if (!deployments) return fail(in, "Error retrieving deployments: {}", deployments.error().message());
     in.io.line(deployments_table(*deployments, id_length(in)));
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> job_commands() {
+    return {
+        {.name = "job stop",
+         .synopsis = "Stops jobs and their allocations",
+         .usage = "[options] <job>",
+         .flags = {kDetach,
+                   kVerbose,
+                   kYes,
+                   {"purge", kBool, "Also delete the job from the cluster's state."},
+                   {"global", kBool, "Stop a multi-region job in all of its regions."},
+                   {"no-shutdown-delay", kBool, "Ignore the shutdown_delay of groups and tasks."},
+                   {"eval-priority", kInt, "The evaluation's priority. Default: the job's priority."}},
+         .args = {1, kUnlimitedArgs, "This command takes at least one argument: <job>"},
+         .run = job_stop},
+        {.name = "job inspect",
+         .synopsis = "Prints a job's specification",
+         .usage = "[options] <job>",
+         .description = "The output is API JSON, or the original job file with -hcl.",
+         .flags = {kJson,
+                   kTemplate,
+                   {"hcl", kBool, "Print the job file that was submitted."},
+                   {"with-vars", kBool,
+                    "With -hcl, also show how to submit the job with its original variables."},
+                   {"version", kInt, "The job version to print. Default: the current version."}},
+         .args = {0, 1, "This command takes one argument: <job>"},
+         .run = job_inspect},
+        {.name = "job history",
+         .synopsis = "Lists a job's versions",
+         .usage = "[options] <job>",
+         .flags = {{"p", kBool, "Show the changes in each version."},
+                   {"full", kBool, "Also print each version as JSON."},
+                   {"diff-version", kInt, "With -p, compare with this version instead of the previous one."},
+                   {"diff-tag", kText, "With -p, compare with the version that has this tag."},
+                   {"version", kInt, "Show only this version."},
+                   kJson,
+                   kTemplate},
+         .args = one_argument("<job>"),
+         .run = job_history},
+        {.name = "job allocs",
+         .synopsis = "Lists the allocations of a job",
+         .usage = "[options] <job>",
+         .flags = {{"all", kBool, "Include allocations of an earlier job with the same ID."},
+                   kVerbose,
+                   kJson,
+                   kTemplate},
+         .args = one_argument("<job>"),
+         .run = job_allocs},
+        {.name = "job deployments",
+         .synopsis = "Lists the deployments of a job",
+         .usage = "[options] <job>",
+         .flags = {{"latest", kBool, "Show only the latest deployment, in detail."},
+                   {"all", kBool, "Include deployments of an earlier job with the same ID."},
+                   kVerbose,
+                   kJson,
+                   kTemplate},
+         .args = one_argument("<job>"),
+         .run = job_deployments},
+        {.name = "job eval",
+         .synopsis = "Creates a new evaluation for a job",
+         .usage = "[options] <job_id>",
+         .flags = {{"force-reschedule", kBool,
+                    "Reschedule failed allocations now, regardless of their reschedule policy."},
+                   kDetach,
+                   kVerbose},
+         .args = one_argument("<job>"),
+         .run = job_eval},
+        {.name = "job revert",
+         .synopsis = "Reverts a job to an earlier version",
+         .usage = "[options] <job> <version|tag>",
+         .flags = {kDetach, kVerbose},
+         .args = {2, 2, "This command takes two arguments: <job> <version>"},
+         .run = job_revert},
+    };
 }
 
 }  // namespace drover::cli

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // job start, job tag apply, job tag unset.
+#include "cli/framework/verb_flags.h"
 #include "cli/job/monitor.h"
-#include "cli/verbs.h"
 #include "proto/cluster/job_versions.pb.h"
 
 namespace drover::cli {
@@ -10,8 +10,6 @@ namespace {
 std::string tag_path(const JobName& job, const std::string& tag) {
     return job_path(job.id, fmt::format("/versions/{}/tag", api::escape_segment(tag)));
 }
-
-}  // namespace
 
 int job_start(Invocation& in) {
     auto client = make_client(in);
@@ -74,6 +72,37 @@ int job_tag_unset(Invocation& in) {
         return fail(in, "Error removing the tag: {}", sent.error().message());
     in.io.line(fmt::format("Tag {} removed from job {}", quoted(in.text("name")), quoted(name->id)));
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> job_version_commands() {
+    const Flag tag{"name", kText, "The tag's name (required)."};
+    return {
+        {.name = "job start",
+         .synopsis = "Starts a stopped job",
+         .usage = "[options] <job>",
+         .flags = {kDetach, kVerbose},
+         .args = one_argument("<job>"),
+         .run = job_start},
+        {.name = "job tag apply",
+         .synopsis = "Tags a job version",
+         .usage = "[options] <job>",
+         .description = "A tagged version and its job are never garbage-collected. 'job revert' and 'job "
+                        "history -diff-tag' accept the tag.",
+         .flags = {tag,
+                   {"description", kText, "A description of the version."},
+                   {"version", kInt, "The version to tag. Default: the latest version."},
+                   kVerbose},
+         .args = one_argument("<job>"),
+         .run = job_tag_apply},
+        {.name = "job tag unset",
+         .synopsis = "Removes a tag from a job version",
+         .usage = "[options] -name <tag> <job>",
+         .flags = {tag, kVerbose},
+         .args = one_argument("<job>"),
+         .run = job_tag_unset},
+    };
 }
 
 }  // namespace drover::cli

@@ -2,10 +2,10 @@
 // namespace apply, delete, inspect, list, status.
 #include "base/files.h"
 #include "base/strings.h"
-#include "cli/namespace/quota_text.h"
 #include "cli/framework/spec_file.h"
 #include "cli/framework/support.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
+#include "cli/namespace/quota_text.h"
 #include "proto/model/model.pb.h"
 #include "proto/model/namespace_file.pb.h"
 
@@ -55,8 +55,6 @@ Status read_namespace(Invocation& in, api::Client& client, model::Namespace& out
     if (in.given("quota")) out.set_quota(in.text("quota"));
     return {};
 }
-
-}  // namespace
 
 int namespace_apply(Invocation& in) {
     auto client = make_client(in);
@@ -129,6 +127,45 @@ int namespace_status(Invocation& in) {
     if (auto got = client->get_message("/v1/quota/" + api::escape_segment(one->quota()), quota); !got)
         return fail(in, "Error retrieving quota spec: {}", got.error().message());
     return show_limits(in, *client, quota);
+}
+
+}  // namespace
+
+std::vector<Command> namespace_commands() {
+    return {
+        {.name = "namespace apply",
+         .synopsis = "Creates or updates a namespace",
+         .usage = "[options] <input>",
+         .description = "The input is a specification file, \"-\" for standard input, or a namespace name. "
+                        "With a name, only the settings given as flags change.",
+         .flags = {{"description", kText, "A description of the namespace."},
+                   {"quota", kText, "The quota to attach; an empty value detaches it."},
+                   {"json", kBool, "Parse the input as JSON instead of HCL."}},
+         .args = one_argument("<input>"),
+         .run = namespace_apply},
+        {.name = "namespace delete",
+         .synopsis = "Deletes an empty namespace",
+         .usage = "<namespace>",
+         .args = one_argument("<namespace>"),
+         .run = namespace_delete},
+        {.name = "namespace inspect",
+         .synopsis = "Shows a namespace as JSON",
+         .usage = "[options] <namespace>",
+         .flags = {kTemplate},
+         .args = one_argument("<namespace>"),
+         .run = namespace_inspect},
+        {.name = "namespace list",
+         .synopsis = "Lists namespaces",
+         .usage = "[options]",
+         .flags = {kJson, kTemplate},
+         .run = namespace_list},
+        {.name = "namespace status",
+         .synopsis = "Shows a namespace and its quota usage",
+         .usage = "[options] <namespace>",
+         .flags = {kJson, kTemplate},
+         .args = one_argument("<namespace>"),
+         .run = namespace_status},
+    };
 }
 
 }  // namespace drover::cli

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // quota apply, delete, init, inspect, list, status.
 #include "base/files.h"
-#include "cli/namespace/quota_text.h"
 #include "cli/framework/spec_file.h"
 #include "cli/framework/support.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
+#include "cli/namespace/quota_text.h"
 
 namespace drover::cli {
 namespace {
@@ -67,8 +67,6 @@ std::optional<model::QuotaSpec> find_quota(Invocation& in, api::Client& client, 
         fail(in, "Prefix matched multiple quotas\n\n{}", quotas_table(*quotas));
     return std::nullopt;
 }
-
-}  // namespace
 
 int quota_apply(Invocation& in) {
     model::QuotaSpec quota;
@@ -142,6 +140,51 @@ int quota_status(Invocation& in) {
                            {"Description", quota->description()},
                            {"Limits", std::to_string(quota->limits_size())}}));
     return show_limits(in, *client, *quota);
+}
+
+}  // namespace
+
+std::vector<Command> quota_commands() {
+    return {
+        {.name = "quota apply",
+         .synopsis = "Creates or updates a quota",
+         .usage = "[options] <input>",
+         .description =
+             "Reads a specification from a file, or from standard input with \"-\"; 'quota init' writes an "
+             "example. A limit below the current usage blocks new allocations but stops none.",
+         .flags = {{"json", kBool, "Parse the input as JSON instead of HCL."}},
+         .args = one_argument("<input>"),
+         .run = quota_apply},
+        {.name = "quota delete",
+         .synopsis = "Deletes a quota that no namespace uses",
+         .usage = "<quota>",
+         .args = one_argument("<quota>"),
+         .run = quota_delete},
+        {.name = "quota init",
+         .synopsis = "Writes an example quota specification",
+         .usage = "[options] [<filename>]",
+         .general = General::None,
+         .flags = {{"json", kBool, "Write JSON instead of HCL."}},
+         .args = {0, 1, "This command takes no arguments or one: <filename>"},
+         .run = quota_init},
+        {.name = "quota inspect",
+         .synopsis = "Prints a quota and its usage as JSON",
+         .usage = "[options] <quota>",
+         .flags = {kJson, kTemplate},
+         .args = one_argument("<quota>"),
+         .run = quota_inspect},
+        {.name = "quota list",
+         .synopsis = "Lists quotas",
+         .usage = "[options]",
+         .flags = {kJson, kTemplate},
+         .run = quota_list},
+        {.name = "quota status",
+         .synopsis = "Shows a quota's limits and usage",
+         .usage = "[options] <quota>",
+         .flags = {kJson, kTemplate},
+         .args = one_argument("<quota>"),
+         .run = quota_status},
+    };
 }
 
 }  // namespace drover::cli

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 // node intro create, node identity get and renew, node pool apply and delete.
-#include "cli/node/node_pool_commands.h"
 #include "cli/framework/spec_file.h"
 #include "cli/framework/verb_flags.h"
 #include "model/json/json.h"
@@ -87,48 +86,42 @@ int node_pool_delete(Invocation& in) {
 
 }  // namespace
 
-void add_node_access_verbs(std::vector<Command>& all) {
-    all.push_back({.name = "node intro create",
-                   .synopsis = "Creates a token that lets a client join a node pool",
-                   .usage = "[options]",
-                   .description = "Prints the token. Pass it to the client with -client-intro-token, in "
-                                  "NOMAD_CLIENT_INTRO_TOKEN, or as intro_token.jwt in its state directory.",
-                   .flags = {{"node-name", kText, "The only node name that the token admits. Default: any."},
-                             {"node-pool", kText, "The pool to join. Default: default."},
-                             {"ttl", kDuration, "How long the token is valid, up to the servers' maximum."},
-                             kJson,
-                             kTemplate},
-                   .run = node_intro_create});
-    all.push_back({.name = "node identity get",
-                   .synopsis = "Shows the claims of a node's identity",
-                   .usage = "[options] <node>",
-                   .flags = {kJson, kTemplate},
-                   .args_min = 1,
-                   .args_max = 1,
-                   .args_error = "This command takes one argument: <node>",
-                   .run = node_identity_get});
-    all.push_back({.name = "node identity renew",
-                   .synopsis = "Renews a node's identity now",
-                   .usage = "[options] <node>",
-                   .args_min = 1,
-                   .args_max = 1,
-                   .args_error = "This command takes one argument: <node>",
-                   .run = node_identity_renew});
-    all.push_back({.name = "node pool apply",
-                   .synopsis = "Creates or updates a node pool from a file",
-                   .usage = "[options] <path>",
-                   .flags = {{"json", kBool, "The file is JSON, as the API takes it, instead of HCL."}},
-                   .args_min = 1,
-                   .args_max = 1,
-                   .args_error = "This command takes one argument: <path>",
-                   .run = node_pool_apply});
-    all.push_back({.name = "node pool delete",
-                   .synopsis = "Deletes an unused node pool",
-                   .usage = "[options] <node-pool>",
-                   .args_min = 1,
-                   .args_max = 1,
-                   .args_error = "This command takes one argument: <node-pool>",
-                   .run = node_pool_delete});
+std::vector<Command> node_access_commands() {
+    return {
+        {.name = "node intro create",
+         .synopsis = "Creates a token that lets a client join a node pool",
+         .usage = "[options]",
+         .description = "Prints the token. Pass it to the client with -client-intro-token, in "
+                        "NOMAD_CLIENT_INTRO_TOKEN, or as intro_token.jwt in its state directory.",
+         .flags = {{"node-name", kText, "The only node name that the token admits. Default: any."},
+                   {"node-pool", kText, "The pool to join. Default: default."},
+                   {"ttl", kDuration, "How long the token is valid, up to the servers' maximum."},
+                   kJson,
+                   kTemplate},
+         .run = node_intro_create},
+        {.name = "node identity get",
+         .synopsis = "Shows the claims of a node's identity",
+         .usage = "[options] <node>",
+         .flags = {kJson, kTemplate},
+         .args = one_argument("<node>"),
+         .run = node_identity_get},
+        {.name = "node identity renew",
+         .synopsis = "Renews a node's identity now",
+         .usage = "[options] <node>",
+         .args = one_argument("<node>"),
+         .run = node_identity_renew},
+        {.name = "node pool apply",
+         .synopsis = "Creates or updates a node pool from a file",
+         .usage = "[options] <path>",
+         .flags = {{"json", kBool, "Parse the input as JSON instead of HCL."}},
+         .args = one_argument("<path>"),
+         .run = node_pool_apply},
+        {.name = "node pool delete",
+         .synopsis = "Deletes an unused node pool",
+         .usage = "[options] <node-pool>",
+         .args = one_argument("<node-pool>"),
+         .run = node_pool_delete},
+    };
 }
 
 }  // namespace drover::cli

@@ -3,9 +3,10 @@
 #include <thread>
 
 #include "cli/framework/support.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
 
 namespace drover::cli {
+namespace {
 
 int node_shutdown(Invocation& in) {
     auto client = make_client(in);
@@ -24,6 +25,22 @@ int node_shutdown(Invocation& in) {
     while (client->dial()) std::this_thread::sleep_for(std::chrono::milliseconds(100));
     in.io.line("The node is shut down: its tasks start again with its next agent");
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> node_shutdown_commands() {
+    return {
+        {.name = "node shutdown",
+         .synopsis = "Stops an agent and everything on its node",
+         .usage = "[options]",
+         .description = "Stops the tasks on the addressed agent's node, using their kill signals and "
+                        "timeouts. Then stops the plugins, the log collector and the agent, including its "
+                        "server. State and files are kept: the next agent restarts the tasks unless they "
+                        "were rescheduled. Use 'node drain' to move them first.",
+         .flags = {kYes},
+         .run = node_shutdown},
+    };
 }
 
 }  // namespace drover::cli

@@ -3,12 +3,12 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "base/version.h"
+#include "cli/framework/verb_flags.h"
+#include "cli/node/node_self.h"
 #include "cli/output/format.h"
 #include "cli/output/hardware_text.h"
-#include "cli/node/node_self.h"
-#include "cli/plugin/plugin_verbs.h"
 #include "cli/output/show.h"
-#include "cli/verbs.h"
+#include "cli/plugin/plugin_verbs.h"
 #include "model/resources.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
@@ -344,8 +344,6 @@ int NodeView::show(const std::string& id) {
     return kExitOk;
 }
 
-}  // namespace
-
 int node_status(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
@@ -354,6 +352,32 @@ int node_status(Invocation& in) {
         return in.on("topology") ? usage_error(in, "-topology takes a node, or -self") : view.list();
     auto id = in.on("self") ? own_node_id(in, *client) : resolve_node(in, *client, in.args[0]);
     return id ? view.show(*id) : kExitError;
+}
+
+}  // namespace
+
+std::vector<Command> node_status_commands() {
+    return {
+        {.name = "node status",
+         .synopsis = "Lists nodes, or shows one",
+         .usage = "[options] <node>",
+         .flags = {kSelf,
+                   {"short", kBool, "Show only the summary and the allocations."},
+                   {"os", kBool, "Add each node's operating system to the list."},
+                   {"quiet", kBool, "Print only the full node IDs."},
+                   {"stats", kBool, "Show detailed host resource usage."},
+                   {"topology", kBool, "Show the cores and devices as a tree, with the tasks that use them."},
+                   {"allocs", kBool, "Add the number of running allocations to the list."},
+                   kVerbose,
+                   kJson,
+                   kTemplate,
+                   kFilter,
+                   kPerPage,
+                   kPageToken,
+                   kUi},
+         .args = {0, 1, "This command takes either no arguments or one: <node>"},
+         .run = node_status},
+    };
 }
 
 }  // namespace drover::cli

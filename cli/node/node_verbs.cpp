@@ -3,9 +3,8 @@
 #include <thread>
 
 #include "base/clock.h"
-#include "cli/node/node_pool_commands.h"
+#include "cli/framework/verb_flags.h"
 #include "cli/node/node_self.h"
-#include "cli/verbs.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
 
@@ -143,6 +142,8 @@ std::optional<std::string> own_node_id(Invocation& in, api::Client& client) {
     return at->string_value();
 }
 
+namespace {
+
 int node_eligibility(Invocation& in) {
     if (in.on("enable") == in.on("disable")) return usage_error(in, "One of -enable and -disable is needed");
     if (!in.on("self") && in.args.empty())
@@ -239,6 +240,57 @@ int node_pool_jobs(Invocation& in) {
     return list_in_pool<model::JobListStub>(in, "jobs", [](const auto& jobs, const api::Client& client) {
         return jobs_table(jobs, client.options().namespace_name == "*");
     });
+}
+
+}  // namespace
+
+std::vector<Command> node_commands() {
+    return {
+        {.name = "node drain",
+         .synopsis = "Starts or cancels a node drain",
+         .usage = "[options] <node>",
+         .flags = {{"enable", kBool, "Migrate the node's allocations and mark it ineligible."},
+                   {"disable", kBool, "Cancel the drain."},
+                   {"monitor", kBool, "Monitor the current drain without changing it."},
+                   kSelf,
+                   kYes,
+                   {"deadline", kDuration, "Stop the remaining allocations after this time.", "1h"},
+                   {"force", kBool, "Stop all allocations immediately."},
+                   {"no-deadline", kBool, "Wait indefinitely for allocations to migrate."},
+                   {"ignore-system", kBool, "Leave system jobs running."},
+                   {"keep-ineligible", kBool, "With -disable, leave the node ineligible."},
+                   {"detach", kBool, "Return without monitoring the drain."},
+                   {"m", kText, "A message to store with the drain."},
+                   {"meta", kMap, "Metadata to store with the drain."},
+                   kVerbose},
+         .args = {0, 1, "This command takes one argument: <node>"},
+         .run = node_drain},
+        {.name = "node eligibility",
+         .synopsis = "Sets whether a node accepts new allocations",
+         .usage = "[options] <node>",
+         .flags = {{"enable", kBool, "Mark the node eligible for scheduling."},
+                   {"disable", kBool, "Mark the node ineligible for scheduling."},
+                   kSelf},
+         .args = {0, 1, "This command takes one argument: <node>"},
+         .run = node_eligibility},
+        {.name = "node pool list",
+         .synopsis = "Lists node pools",
+         .usage = "[options]",
+         .flags = {kFilter, kPerPage, kPageToken, kJson, kTemplate},
+         .run = node_pool_list},
+        {.name = "node pool nodes",
+         .synopsis = "Lists the nodes of a pool",
+         .usage = "[options] <node-pool>",
+         .flags = {kFilter, kPerPage, kPageToken, kJson, kTemplate, kVerbose},
+         .args = one_argument("<node-pool>"),
+         .run = node_pool_nodes},
+        {.name = "node pool jobs",
+         .synopsis = "Lists the jobs of a pool",
+         .usage = "[options] <node-pool>",
+         .flags = {kFilter, kPerPage, kPageToken, kJson, kTemplate},
+         .args = one_argument("<node-pool>"),
+         .run = node_pool_jobs},
+    };
 }
 
 }  // namespace drover::cli

@@ -2,7 +2,7 @@
 // operator autopilot: what the leader does about servers, and how they are.
 #include "base/clock.h"
 #include "cli/framework/support.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
 #include "proto/cluster/operator.pb.h"
 
 namespace drover::cli {
@@ -20,8 +20,6 @@ std::string format_go_time(int64_t unix_ns) {
     std::strftime(text, sizeof text, "%Y-%m-%d %H:%M:%S +0000 UTC", &utc);
     return text;
 }
-
-}  // namespace
 
 int autopilot_get(Invocation& in) {
     auto client = make_client(in);
@@ -101,6 +99,44 @@ int autopilot_health(Invocation& in) {
                            health.healthy(), health.failure_tolerance(), health.leader(), voters,
                            table(rows)));
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> autopilot_commands() {
+    return {
+        {.name = "operator autopilot get-config",
+         .synopsis = "Shows the autopilot configuration",
+         .usage = "[options]",
+         .flags = {kJson, kTemplate},
+         .run = autopilot_get},
+        {.name = "operator autopilot set-config",
+         .synopsis = "Updates the autopilot configuration",
+         .usage = "[options]",
+         .description = "Settings whose flags are not given keep their current values.",
+         .flags = {{"cleanup-dead-servers", kBool,
+                    "Remove failed servers if enough voters remain. Default: unchanged."},
+                   {"min-quorum", kInt,
+                    "The minimum number of voters to keep; 0 means bootstrap_expect. Default: unchanged."},
+                   {"last-contact-threshold", kDuration,
+                    "How long a healthy server may go without contact with the leader. Default: unchanged."},
+                   {"max-trailing-logs", kInt,
+                    "How many log entries a healthy server may lag behind. Default: unchanged."},
+                   {"server-stabilization-time", kDuration,
+                    "How long a new server must be healthy before it becomes a voter. Default: unchanged."},
+                   {"enable-redundancy-zones", kBool,
+                    "Stored for compatibility; has no effect. Default: unchanged."},
+                   {"disable-upgrade-migration", kBool,
+                    "Stored for compatibility; has no effect. Default: unchanged."},
+                   {"enable-custom-upgrades", kBool,
+                    "Stored for compatibility; has no effect. Default: unchanged."}},
+         .run = autopilot_set},
+        {.name = "operator autopilot health",
+         .synopsis = "Shows server health and failure tolerance",
+         .usage = "[options]",
+         .flags = {kJson},
+         .run = autopilot_health},
+    };
 }
 
 }  // namespace drover::cli

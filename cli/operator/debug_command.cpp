@@ -197,23 +197,23 @@ int operator_debug(Invocation& in) {
 
 }  // namespace
 
-void add_debug_verb(std::vector<Command>& all) {
-    all.push_back(
+std::vector<Command> debug_commands() {
+    return {
         {.name = "operator debug",
-         .synopsis = "Collects what a report needs into one archive, without secrets",
+         .synopsis = "Collects diagnostics into an archive, without secrets",
          .usage = "[options]",
-         .description =
-             "The agent's settings, metrics and log, and the cluster's servers, nodes, jobs, allocations, "
-             "evaluations and deployments. Names, addresses, states and numbers are kept. Variables, tokens, "
-             "and the values of env, meta, config, templates and artifacts are left out.",
+         .description = "The archive contains the agent's configuration, metrics and log, and the cluster's "
+                        "servers, nodes, jobs, allocations, evaluations and deployments. Names, addresses, "
+                        "states and numbers are kept. Variables, tokens, and the values of env, meta, "
+                        "config, templates and artifacts are omitted.",
          .flags = {{"output", kText, "The file to write. Default: drover-debug-<time>.tar.gz."},
-                   {"duration", FlagKind::Duration, "For how long the agent's log is followed.", "10s"},
-                   {"log-level", kText, "From which level on.", "debug"},
-                   {"max-nodes", kInt, "Of how many nodes the details are collected.", "50"},
-                   {"max-jobs", kInt, "Of how many jobs the details are collected.", "500"},
-                   {"error-texts", kBool,
-                    "Keep the texts of errors and task events. They may quote secrets."}},
-         .run = operator_debug});
+                   {"duration", kDuration, "How long to record the agent's log.", "10s"},
+                   {"log-level", kText, "The lowest log level to record.", "debug"},
+                   {"max-nodes", kInt, "The maximum number of nodes to collect in detail.", "50"},
+                   {"max-jobs", kInt, "The maximum number of jobs to collect in detail.", "500"},
+                   {"error-texts", kBool, "Keep error messages and task events, which may contain secrets."}},
+         .run = operator_debug},
+    };
 }
 
 }  // namespace drover::cli

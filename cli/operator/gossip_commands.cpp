@@ -4,7 +4,7 @@
 
 #include "base/strings.h"
 #include "cli/framework/support.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
@@ -26,8 +26,6 @@ int change_keys(Invocation& in, std::string_view action, std::string_view doing)
     if (action == "list") in.io.line(table(rows));
     return kExitOk;
 }
-
-}  // namespace
 
 int server_join(Invocation& in) {
     auto client = make_client(in);
@@ -65,14 +63,60 @@ int gossip_generate(Invocation& in) {
 int gossip_list(Invocation& in) {
     return change_keys(in, "list", "Gathering installed encryption keys...");
 }
+
 int gossip_install(Invocation& in) {
     return change_keys(in, "install", "Installing new gossip encryption key...");
 }
+
 int gossip_use(Invocation& in) {
     return change_keys(in, "use", "Changing primary gossip encryption key...");
 }
+
 int gossip_remove(Invocation& in) {
     return change_keys(in, "remove", "Removing gossip encryption key...");
+}
+
+}  // namespace
+
+std::vector<Command> gossip_commands() {
+    return {
+        {.name = "server join",
+         .synopsis = "Joins a server to other servers",
+         .usage = "[options] <addr> [<addr>...]",
+         .description = "The addressed server contacts the given gossip addresses (port 4648 by default) and "
+                        "discovers the other servers through them. One reachable address is enough.",
+         .args = {1, kUnlimitedArgs, "This command takes at least one argument: <addr>"},
+         .run = server_join},
+        {.name = "server force-leave",
+         .synopsis = "Marks a failed server as having left the cluster",
+         .usage = "[options] <node>",
+         .flags = {{"prune", kBool, "Also remove the server from the member list."}},
+         .args = one_argument("<node>"),
+         .run = server_force_leave},
+        {.name = "operator gossip keyring generate",
+         .synopsis = "Generates a gossip encryption key",
+         .general = General::None,
+         .run = gossip_generate},
+        {.name = "operator gossip keyring list",
+         .synopsis = "Lists the installed gossip keys",
+         .usage = "[options]",
+         .run = gossip_list},
+        {.name = "operator gossip keyring install",
+         .synopsis = "Installs a gossip key on all servers",
+         .usage = "[options] <key>",
+         .args = one_argument("<key>"),
+         .run = gossip_install},
+        {.name = "operator gossip keyring use",
+         .synopsis = "Makes an installed gossip key the primary key",
+         .usage = "[options] <key>",
+         .args = one_argument("<key>"),
+         .run = gossip_use},
+        {.name = "operator gossip keyring remove",
+         .synopsis = "Removes a non-primary gossip key from all servers",
+         .usage = "[options] <key>",
+         .args = one_argument("<key>"),
+         .run = gossip_remove},
+    };
 }
 
 }  // namespace drover::cli

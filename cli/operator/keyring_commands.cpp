@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // operator root keyring list, rotate, remove.
 #include "cli/framework/support.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
@@ -19,8 +19,6 @@ int show_keys(Invocation& in, std::vector<model::RootKeyMeta> keys) {
     in.io.line(rows.size() == 1 ? "No root keys: the first is made with the first variable" : table(rows));
     return kExitOk;
 }
-
-}  // namespace
 
 int keyring_list(Invocation& in) {
     auto client = make_client(in);
@@ -65,6 +63,33 @@ int keyring_remove(Invocation& in) {
     if (!reply) return fail(in, "Error removing the root key: {}", reply.error().message());
     in.io.line(fmt::format("Root key {} removed", id));
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> keyring_commands() {
+    return {
+        {.name = "operator root keyring list",
+         .synopsis = "Lists the root keys",
+         .usage = "[options]",
+         .flags = {kVerbose},
+         .run = keyring_list},
+        {.name = "operator root keyring rotate",
+         .synopsis = "Creates a new active root key",
+         .usage = "[options]",
+         .flags = {{"full", kBool, "Also re-encrypt existing variables with the new key, in the background."},
+                   {"now", kBool, "Activate the new key immediately, as without any flag."},
+                   {"prepublish", kDuration, "Activate the new key after this delay."},
+                   kVerbose},
+         .run = keyring_rotate},
+        {.name = "operator root keyring remove",
+         .synopsis = "Removes an unused root key",
+         .usage = "[options] <key ID>",
+         .flags = {{"force", kBool,
+                    "Remove the key even if variables need it, which makes them unreadable."}},
+         .args = one_argument("<key ID>"),
+         .run = keyring_remove},
+    };
 }
 
 }  // namespace drover::cli

@@ -7,10 +7,10 @@
 #include "base/clock.h"
 #include "base/strings.h"
 #include "base/version.h"
-#include "cli/output/format.h"
 #include "cli/alloc/frames.h"
 #include "cli/framework/support.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
+#include "cli/output/format.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
@@ -41,8 +41,6 @@ std::set<std::string> leaders_of(api::Client& client, const model::ServerMembers
     }
     return leaders;
 }
-
-}  // namespace
 
 int version(Invocation& in) {
     in.io.line(fmt::format("drover v{}", kVersion));
@@ -353,6 +351,95 @@ int operator_scheduler_set(Invocation& in) {
         return fail_text(in, "Scheduler configuration could not be atomically updated, please try again");
     in.io.line("Scheduler configuration updated!");
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> misc_commands() {
+    return {
+        {.name = "agent-info",
+         .synopsis = "Shows an agent's runtime statistics",
+         .usage = "[options]",
+         .flags = {kJson, kTemplate},
+         .run = agent_info},
+        {.name = "version",
+         .synopsis = "Prints the drover version",
+         .general = General::None,
+         .run = version},
+        {.name = "status",
+         .synopsis = "Shows the status of any object by its ID",
+         .usage = "[options] <identifier>",
+         .description = "Accepts the ID or ID prefix of a job, evaluation, allocation, node, deployment, "
+                        "namespace or quota. Without an argument, lists the jobs.",
+         .flags = {kVerbose, kUi},
+         .args = {0, 1, "This command takes up to one argument"},
+         .run = status,
+         .common = true},
+        {.name = "monitor",
+         .synopsis = "Streams an agent's log",
+         .usage = "[options]",
+         .flags = {{"log-level", kText, "The lowest level to show: TRACE, DEBUG, INFO, WARN or ERROR.",
+                    "INFO"},
+                   {"log-include-location", kBool, kIgnoredFlagHelp},
+                   {"node-id", kText, "Stream the log of this node's agent."},
+                   {"server-id", kText, "Stream the log of this server's agent."},
+                   {"json", kBool, kIgnoredFlagHelp}},
+         .run = monitor},
+        {.name = "system gc", .synopsis = "Runs garbage collection now", .run = system_gc},
+        {.name = "system reconcile summaries",
+         .synopsis = "Reconciles the summaries of all registered jobs",
+         .run = system_reconcile},
+        {.name = "operator api",
+         .synopsis = "Sends a request to the HTTP API",
+         .usage = "[options] <path> [<body>]",
+         .flags = {{"X", kText, "The HTTP method. Default: GET, or PUT with a body."},
+                   {"H", kList, "A request header, as \"name: value\"."},
+                   {"dryrun", kBool, "Print the equivalent curl command instead of sending the request."},
+                   {"verbose", kBool, "Also print the response status."},
+                   kFilter},
+         .args = {1, 2, "This command takes one or two arguments: <path> [<body>]"},
+         .run = operator_api},
+        {.name = "operator metrics",
+         .synopsis = "Prints an agent's metrics",
+         .usage = "[options]",
+         .flags = {{"pretty", kBool, "Indent the JSON output."},
+                   {"format", kText, "The output format: json or prometheus. Default: json."},
+                   kJson,
+                   kTemplate},
+         .run = operator_metrics},
+        {.name = "operator scheduler get-config",
+         .synopsis = "Shows the scheduler's configuration",
+         .usage = "[options]",
+         .flags = {kJson, kTemplate},
+         .run = operator_scheduler_get},
+        {.name = "operator scheduler set-config",
+         .synopsis = "Updates the scheduler's configuration",
+         .usage = "[options]",
+         .description = "Settings whose flags are not given keep their current values.",
+         .flags = {{"check-index", kInt, "Update only if the configuration has this modify index."},
+                   {"scheduler-algorithm", kText,
+                    "The placement algorithm: binpack or spread. Default: unchanged."},
+                   {"memory-oversubscription", kBool,
+                    "Allow tasks to use more memory than they reserve. Default: unchanged."},
+                   {"reject-job-registration", kBool, "Reject job registrations. Default: unchanged."},
+                   {"pause-eval-broker", kBool, "Pause scheduling. Default: unchanged."},
+                   {"preempt-batch-scheduler", kBool,
+                    "Allow batch jobs to preempt other allocations. Default: unchanged."},
+                   {"preempt-service-scheduler", kBool,
+                    "Allow service jobs to preempt other allocations. Default: unchanged."},
+                   {"preempt-sysbatch-scheduler", kBool,
+                    "Allow sysbatch jobs to preempt other allocations. Default: unchanged."},
+                   {"preempt-system-scheduler", kBool,
+                    "Allow system jobs to preempt other allocations. Default: unchanged."},
+                   {"node-limit-for-feasibility-checks", kInt,
+                    "Stored for compatibility; has no effect. Default: unchanged."}},
+         .run = operator_scheduler_set},
+        {.name = "server members",
+         .synopsis = "Lists the servers and marks the leaders",
+         .usage = "[options]",
+         .flags = {{"detailed", kBool, "An alias for -verbose."}, kVerbose, kJson, kTemplate, kUi},
+         .run = server_members},
+    };
 }
 
 }  // namespace drover::cli

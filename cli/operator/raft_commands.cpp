@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // operator raft: who keeps the state of a region together, and what a server has on its disk.
 #include "cli/framework/support.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
 #include "proto/cluster/operator.pb.h"
 #include "server-lite/backup/offline.h"
 
 namespace drover::cli {
+namespace {
 
 int raft_list_peers(Invocation& in) {
     auto client = make_client(in);
@@ -74,6 +75,54 @@ int raft_state(Invocation& in) {
     const auto done =
         server::read_log_state(in.args[0], static_cast<uint64_t>(in.number("last-index")), in.io.out);
     return done ? kExitOk : fail(in, "Failed to read the state: {}", done.error().message());
+}
+
+}  // namespace
+
+std::vector<Command> raft_commands() {
+    return {
+        {.name = "operator raft list-peers",
+         .synopsis = "Lists the Raft peers",
+         .usage = "[options]",
+         .flags = {kStale},
+         .run = raft_list_peers},
+        {.name = "operator raft remove-peer",
+         .synopsis = "Removes a server from the Raft configuration",
+         .usage = "[options]",
+         .description = "Use it for a server that 'server members' no longer lists. For one that is still "
+                        "listed, use 'server force-leave'.",
+         .flags = {{"peer-id", kText, "The server's ID, as shown by 'operator raft list-peers'."}},
+         .run = raft_remove_peer},
+        {.name = "operator raft transfer-leadership",
+         .synopsis = "Transfers leadership to another server",
+         .usage = "[options]",
+         .flags = {{"peer-id", kText, "The new leader's ID."},
+                   {"peer-address", kText, "The new leader's address, as host:port."}},
+         .run = raft_transfer_leadership},
+        {.name = "operator raft info",
+         .synopsis = "Shows the indexes, term and peers of a Raft log on disk",
+         .usage = "[options] <path to the data_dir>",
+         .description = "Does not modify the data directory. The server must be stopped.",
+         .general = General::None,
+         .args = one_argument("<path>"),
+         .run = raft_info},
+        {.name = "operator raft logs",
+         .synopsis = "Prints the entries of a Raft log on disk as JSON",
+         .usage = "[options] <path to the data_dir>",
+         .description = "Does not modify the data directory. The server must be stopped.",
+         .general = General::None,
+         .flags = {{"pretty", kBool, "Indent the JSON output."}},
+         .args = one_argument("<path>"),
+         .run = raft_logs},
+        {.name = "operator raft state",
+         .synopsis = "Prints the cluster state on disk as JSON",
+         .usage = "[options] <path to the data_dir>",
+         .description = "Does not modify the data directory. The server must be stopped.",
+         .general = General::None,
+         .flags = {{"last-index", kInt, "Replay the log only up to this index. Default: the last entry."}},
+         .args = one_argument("<path>"),
+         .run = raft_state},
+    };
 }
 
 }  // namespace drover::cli

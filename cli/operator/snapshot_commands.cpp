@@ -8,7 +8,7 @@
 #include "base/files.h"
 #include "base/strings.h"
 #include "cli/framework/support.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
 #include "proto/raft/snapshot.pb.h"
 #include "server-lite/backup/data_key.h"
 #include "server-lite/backup/offline.h"
@@ -112,8 +112,6 @@ UniqueFd open_snapshot(Invocation& in) {
     return file;
 }
 
-}  // namespace
-
 int snapshot_save(Invocation& in) {
     const auto now = in.io.clock();
     const auto name = in.args.empty() ? fmt::format("drover-state-{}.snap", now / kSecond) : in.args[0];
@@ -205,6 +203,55 @@ int snapshot_state(Invocation& in) {
     if (!file) return kExitError;
     const auto done = server::read_saved_state(file.get(), in.args[0], in.text("filter"), in.io.out);
     return done ? kExitOk : fail(in, "Failed to read the state: {}", done.error().message());
+}
+
+}  // namespace
+
+std::vector<Command> snapshot_commands() {
+    const Flag passphrase{"passphrase-file", kText,
+                          "A file with the passphrase for the snapshot's root keys."};
+    const Flag transit{"vault-transit-key", kText,
+                       "The Vault transit key for the snapshot's root keys, as MOUNT/NAME. Uses VAULT_ADDR "
+                       "and VAULT_TOKEN."};
+    return {
+        {.name = "operator snapshot save",
+         .synopsis = "Saves a snapshot of the cluster state",
+         .usage = "[options] [<file>]",
+         .description = "The snapshot contains jobs, nodes, allocations, ACLs and encrypted variables. With "
+                        "-passphrase-file or -vault-transit-key it includes the root keys, which a new "
+                        "cluster needs to read the variables. ACL tokens are always stored unencrypted.",
+         .flags =
+             {kStale, passphrase, transit, {"redact", kBool, "Omit the root keys, as without any flag."}},
+         .args = {0, 1, "This command takes either no arguments or one: <file>"},
+         .run = snapshot_save},
+        {.name = "operator snapshot restore",
+         .synopsis = "Restores the cluster state from a snapshot",
+         .usage = "[options] <file>",
+         .flags = {passphrase, transit, {"force", kBool, "Restore even if root keys are missing."}},
+         .args = one_argument("<file>"),
+         .run = snapshot_restore},
+        {.name = "operator snapshot verify",
+         .synopsis = "Verifies offline that a snapshot can be fully restored",
+         .usage = "[options] <file>",
+         .general = General::None,
+         .flags = {passphrase, transit},
+         .args = one_argument("<file>"),
+         .run = snapshot_verify},
+        {.name = "operator snapshot inspect",
+         .synopsis = "Checks a snapshot's integrity and summarizes its content",
+         .usage = "[options] <file>",
+         .general = General::None,
+         .flags = {kJson},
+         .args = one_argument("<file>"),
+         .run = snapshot_inspect},
+        {.name = "operator snapshot state",
+         .synopsis = "Prints a snapshot's content as JSON",
+         .usage = "[options] <file>",
+         .general = General::None,
+         .flags = {{"filter", kText, "Print only the objects that match this expression."}},
+         .args = one_argument("<file>"),
+         .run = snapshot_state},
+    };
 }
 
 }  // namespace drover::cli

@@ -147,66 +147,59 @@ int tls_cert_info(Invocation& in) {
 
 }  // namespace
 
-void add_tls_verbs(std::vector<Command>& all) {
-    constexpr FlagKind kList = FlagKind::List;
-    all.push_back(
+std::vector<Command> tls_commands() {
+    return {
         {.name = "tls ca create",
-         .synopsis = "Makes an authority for the certificates of a cluster",
+         .synopsis = "Creates a certificate authority for a cluster",
          .usage = "[options]",
-         .description =
-             "Writes nomad-agent-ca.pem, which every agent gets, and nomad-agent-ca-key.pem, which "
-             "none needs: with it, others can make certificates. Files that exist are not overwritten.",
+         .description = "Writes the certificate nomad-agent-ca.pem, which every agent needs, and the key "
+                        "nomad-agent-ca-key.pem. No agent needs the key; anyone who has it can issue "
+                        "certificates. Existing files are not overwritten.",
          .general = General::None,
-         .flags = {{"additional-domain", kList, "With -name-constraint: one more domain."},
-                   {"common-name", kText, "The authority's name.", "Nomad Agent CA"},
-                   {"country", kText, "Part of its name, as the next ones."},
-                   {"postal-code", kText, "Postal code."},
-                   {"province", kText, "Province or state."},
-                   {"locality", kText, "Town."},
-                   {"street-address", kText, "Street."},
-                   {"organization", kText, "Organization."},
-                   {"organizational-unit", kText, "A part of it."},
-                   {"days", kInt, "How long it is valid.", "1825"},
-                   {"domain", kText, "With -name-constraint: for which domain, besides nomad.", "nomad"},
-                   {"name-constraint", kBool,
-                    "Certificates for other domains than nomad, localhost and those given are worth "
-                    "nothing."}},
-         .run = tls_ca_create});
-    all.push_back({.name = "tls ca info",
-                   .synopsis = "Shows what is in the certificate of an authority",
-                   .usage = "<CA file>",
-                   .general = General::None,
-                   .args_min = 1,
-                   .args_max = 1,
-                   .args_error = "This command takes one argument: <CA file>",
-                   .run = tls_ca_info});
-    all.push_back(
+         .flags = {{"additional-domain", kList, "With -name-constraint, another permitted domain."},
+                   {"common-name", kText, "The subject's common name.", "Nomad Agent CA"},
+                   {"country", kText, "The subject's country."},
+                   {"postal-code", kText, "The subject's postal code."},
+                   {"province", kText, "The subject's state or province."},
+                   {"locality", kText, "The subject's city."},
+                   {"street-address", kText, "The subject's street address."},
+                   {"organization", kText, "The subject's organization."},
+                   {"organizational-unit", kText, "The subject's organizational unit."},
+                   {"days", kInt, "The validity period in days.", "1825"},
+                   {"domain", kText, "With -name-constraint, the cluster's domain.", "nomad"},
+                   {"name-constraint", kBool, "Restrict the CA to nomad, localhost and the given domains."}},
+         .run = tls_ca_create},
+        {.name = "tls ca info",
+         .synopsis = "Shows a CA certificate",
+         .usage = "<CA file>",
+         .general = General::None,
+         .args = one_argument("<CA file>"),
+         .run = tls_ca_info},
         {.name = "tls cert create",
-         .synopsis = "Makes a certificate for an agent or for the command line",
+         .synopsis = "Creates a certificate for an agent or the CLI",
          .usage = "[options]",
          .description =
-             "Writes REGION-server-nomad.pem (or -client-, -cli-) and the key beside it. All servers of "
-             "a region may have the same one, and all clients. Files that exist are not overwritten.",
+             "Writes REGION-ROLE-nomad.pem and its key, where ROLE is server, client or cli. All agents with "
+             "the same role and region can share a certificate. Existing files are not overwritten.",
          .general = General::None,
-         .flags = {{"additional-dnsname", kList, "One more name, as of the host for HTTP."},
-                   {"additional-ipaddress", kList, "One more address."},
-                   {"ca", kText, "The authority (DOMAIN-agent-ca.pem)."},
-                   {"key", kText, "Its key (DOMAIN-agent-ca-key.pem)."},
-                   {"cli", kBool, "For the command line."},
-                   {"client", kBool, "For clients."},
-                   {"server", kBool, "For servers, which may be clients too."},
-                   {"days", kInt, "How long it is valid.", "365"},
-                   {"domain", kText, "The last part of its name.", "nomad"},
-                   {"region", kText, "For which region.", "global"}},
-         .run = tls_cert_create});
-    all.push_back({.name = "tls cert info",
-                   .synopsis = "Shows what is in a certificate",
-                   .usage = "<certificate file>",
-                   .general = General::None,
-                   .args_min = 1,
-                   .args_max = 1,
-                   .args_error = "This command takes one argument: <certificate file>",
-                   .run = tls_cert_info});
+         .flags = {{"additional-dnsname", kList, "Another DNS name, such as the host name used for HTTPS."},
+                   {"additional-ipaddress", kList, "Another IP address for the certificate."},
+                   {"ca", kText, "The CA certificate file. Default: DOMAIN-agent-ca.pem."},
+                   {"key", kText, "The CA key file. Default: DOMAIN-agent-ca-key.pem."},
+                   {"cli", kBool, "Create a certificate for the CLI."},
+                   {"client", kBool, "Create a certificate for client agents."},
+                   {"server", kBool, "Create a certificate for servers, which may also run a client."},
+                   {"days", kInt, "The validity period in days.", "365"},
+                   {"domain", kText, "The domain in the certificate's name.", "nomad"},
+                   {"region", kText, "The region in the certificate's name.", "global"}},
+         .run = tls_cert_create},
+        {.name = "tls cert info",
+         .synopsis = "Shows a certificate",
+         .usage = "<certificate file>",
+         .general = General::None,
+         .args = one_argument("<certificate file>"),
+         .run = tls_cert_info},
+    };
 }
 
 }  // namespace drover::cli

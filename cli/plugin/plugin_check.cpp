@@ -6,9 +6,9 @@
 #include <atomic>
 
 #include "base/strings.h"
-#include "cli/plugin/plugin_check_config.h"
 #include "cli/framework/support.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
+#include "cli/plugin/plugin_check_config.h"
 #include "model/json/json.h"
 
 namespace drover::cli {
@@ -119,8 +119,6 @@ std::string summary(const SuiteReport& report) {
     return fmt::format("{} passed, {} failed, {} skipped", count[0], count[1], count[2]);
 }
 
-}  // namespace
-
 int plugin_check(Invocation& in) {
     SuiteOptions options;
     options.binary = in.args[0];
@@ -155,6 +153,30 @@ int plugin_check(Invocation& in) {
     }
     if (g_stop) return fail(in, "Interrupted: the remaining checks were not made");
     return report->passed() ? kExitOk : kExitError;
+}
+
+}  // namespace
+
+std::vector<Command> plugin_check_commands() {
+    return {
+        {.name = "plugin check",
+         .synopsis = "Runs the conformance tests against a plugin",
+         .usage = "[options] <binary>",
+         .description = "Starts a driver or device plugin as an agent would, and tests its handshake, "
+                        "schemas, configuration errors, fingerprint, task lifecycle, recovery after kill -9, "
+                        "and leaks over up to 200 tasks. Prints one line per check and exits with 1 if any "
+                        "fails. No agent is needed, and everything that the plugin started is cleaned up.",
+         .general = General::None,
+         .flags = {{"config", kText,
+                    "An HCL file with the test settings. Its plugin block configures the plugin. The blocks "
+                    "task \"running\" and task \"ending\" hold the config of a long-running task and of one "
+                    "that exits (with exit_code, stdout and user). The exec block names a command to run in "
+                    "the running task. The bundled raw_exec, exec and java drivers need no file."},
+                   {"run", kText, "Run only the checks whose name contains this string."},
+                   {"json", kBool, "Print the report as JSON."}},
+         .args = one_argument("<binary>"),
+         .run = plugin_check},
+    };
 }
 
 }  // namespace drover::cli

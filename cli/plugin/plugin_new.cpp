@@ -4,9 +4,8 @@
 
 #include "base/files.h"
 #include "base/strings.h"
-#include "cli/plugin/plugin_templates.h"
 #include "cli/framework/support.h"
-#include "cli/verbs.h"
+#include "cli/plugin/plugin_templates.h"
 
 namespace drover::cli {
 namespace {
@@ -23,8 +22,6 @@ struct File {
     const char* name;
     const char* text;
 };
-
-}  // namespace
 
 int plugin_new(Invocation& in) {
     const std::string& kind = in.args[0];
@@ -56,6 +53,21 @@ int plugin_new(Invocation& in) {
     in.io.line(fmt::format("Project of the {} plugin '{}' written to {}: CMakeLists.txt says how to build it",
                            kind, name, dir));
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> plugin_new_commands() {
+    return {
+        {.name = "plugin new",
+         .synopsis = "Creates the project for a new plugin",
+         .usage = "<driver|device> <name>",
+         .description = "Creates the directory drover-<kind>-<name> with a CMake project, source code, a "
+                        "conformance test and an example job. It builds against the installed SDK.",
+         .general = General::None,
+         .args = {2, 2, "This command takes two arguments: <driver|device> <name>"},
+         .run = plugin_new},
+    };
 }
 
 }  // namespace drover::cli

@@ -6,9 +6,9 @@
 #include "api/client/client.h"
 #include "base/clock.h"
 #include "base/strings.h"
-#include "cli/volume/csi_commands.h"
 #include "cli/framework/support.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
+#include "cli/volume/csi_commands.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
@@ -69,6 +69,8 @@ std::string plugins_table(const std::vector<model::Value>& plugins, bool verbose
     return table(rows);
 }
 
+namespace {
+
 int plugin_status(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
@@ -107,6 +109,33 @@ int plugin_restart(Invocation& in) {
     if (!reply) return fail(in, "Error restarting plugin {}: {}", quoted(name), reply.error().message());
     in.io.line(fmt::format("Plugin {} was restarted", quoted(name)));
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> plugin_commands() {
+    return {
+        {.name = "plugin status",
+         .synopsis = "Shows the status of driver, device or CSI plugins",
+         .usage = "[options] <name>",
+         .description = "Lists the agent's plugins with their state, launch count and last error. With a "
+                        "name, shows that plugin in detail.",
+         .flags = {{"type", kText, "The plugin type: driver, device or csi."},
+                   {"short", kBool, "Show only the summary, even for a single plugin."},
+                   kVerbose,
+                   kJson,
+                   kTemplate},
+         .args = {0, 1, "This command takes either no arguments or one: <name>"},
+         .run = plugin_status},
+        {.name = "plugin restart",
+         .synopsis = "Restarts a plugin without stopping its tasks",
+         .usage = "[options] <name>",
+         .description = "Stops the plugin and launches its current binary, for example after an upgrade or a "
+                        "failure. The new process recovers the running tasks. If it fails to start, the "
+                        "error is shown and the tasks keep running.",
+         .args = one_argument("<name>"),
+         .run = plugin_restart},
+    };
 }
 
 }  // namespace drover::cli

@@ -3,7 +3,7 @@
 #include "base/host_port.h"
 #include "base/strings.h"
 #include "cli/framework/support.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
@@ -80,8 +80,6 @@ void show_whole(Invocation& in, const ServiceRegistration& service) {
     in.io.line("");
 }
 
-}  // namespace
-
 int service_list(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
@@ -136,6 +134,33 @@ int service_delete(Invocation& in) {
         return fail(in, "Error deleting service registration: {}", reply.error().message());
     in.io.line("Successfully deleted service registration");
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> service_commands() {
+    return {
+        {.name = "service list",
+         .synopsis = "Lists registered services",
+         .usage = "[options]",
+         .flags = {{"name", kText, "Show only services whose name has this prefix."}, kJson, kTemplate},
+         .run = service_list},
+        {.name = "service info",
+         .synopsis = "Lists a service's instances",
+         .usage = "[options] <service_name>",
+         .description = "Accepts a unique prefix of the name. With -verbose, also shows each instance's "
+                        "status and health checks.",
+         .flags = {kVerbose, kFilter, kPerPage, kPageToken, kJson, kTemplate},
+         .args = one_argument("<service_name>"),
+         .run = service_info},
+        {.name = "service delete",
+         .synopsis = "Deletes a service instance's registration",
+         .usage = "<service_name> <service_id>",
+         .description = "Use it for stale registrations. The servers automatically remove those of stopped "
+                        "allocations and lost nodes.",
+         .args = {2, 2, "This command takes two arguments: <service_name> and <service_id>"},
+         .run = service_delete},
+    };
 }
 
 }  // namespace drover::cli

@@ -8,7 +8,7 @@
 
 #include "base/files.h"
 #include "cli/framework/support.h"
-#include "cli/framework/verbs_comfort.h"
+#include "cli/framework/verb_flags.h"
 #include "hcl/layout.h"
 #include "hcl/limits.h"
 
@@ -85,13 +85,32 @@ class FmtRun {
     bool differs_ = false, failed_ = false;
 };
 
-}  // namespace
-
 int fmt_files(Invocation& in) {
     FmtRun run(in);
     if (in.args.empty()) run.argument(".");
     for (const auto& path : in.args) run.argument(path);
     return run.exit_code();
+}
+
+}  // namespace
+
+std::vector<Command> fmt_commands() {
+    return {
+        {.name = "fmt",
+         .synopsis = "Formats job and configuration files",
+         .usage = "[options] [<path>...]",
+         .description = "Indents and aligns HCL files, changing only whitespace. For a directory, formats "
+                        "its *.hcl and *.nomad files; the default is the current directory. The path \"-\" "
+                        "formats standard input to standard output.",
+         .general = General::None,
+         .flags = {{"check", kBool, "Change nothing, and exit with 1 if a file needs formatting."},
+                   {"list", kBool, "Print the names of files that need formatting.", "true"},
+                   {"write", kBool,
+                    "Overwrite the files. With -write=false -list=false, print the result instead.", "true"},
+                   {"recursive", kBool, "Also format files in subdirectories."}},
+         .args = {0, kUnlimitedArgs},
+         .run = fmt_files},
+    };
 }
 
 }  // namespace drover::cli

@@ -241,27 +241,27 @@ int simulate(Invocation& in) {
 
 }  // namespace
 
-void add_sim_verb(std::vector<Command>& all) {
-    all.push_back(
+std::vector<Command> simulate_commands() {
+    return {
         {.name = "sim",
-         .synopsis = "Tries job files on a simulated cluster",
+         .synopsis = "Runs job files on a simulated cluster",
          .usage = "[options] -jobs <directory>",
-         .description = "Runs drover's own server on simulated time, with nodes that only pretend to run "
-                        "tasks, and shows what is placed, how soon, and how full the cluster gets. Needs no "
-                        "agent. Exits with 2 when a job still waits for room in the end.",
+         .description = "Runs the real server with simulated time and nodes, and reports what is placed, how "
+                        "quickly, and the cluster's utilization. No agent is needed. Exits with 2 if a job "
+                        "is still waiting for capacity at the end.",
          .general = General::None,
-         .flags = with(job_file_flags(),
-                       {{"jobs", kText, "The directory with the job files."},
-                        {"nodes", kInt, "How many nodes there are. Default: 10.", "10"},
-                        {"cores", kInt, "Of each node, at 3000 MHz. Default: 16.", "16"},
-                        {"memory", kInt, "Of each node, in MB. Default: 65536.", "65536"},
-                        {"gpus", kInt, "Of each node. Default: 0.", "0"},
-                        {"for", kDuration, "How much time passes. Default: 1h.", "1h"},
-                        {"batch-time", kDuration, "How long a batch task runs. Default: 10m.", "10m"},
-                        {"failures", kInt, "How many nodes fail in a day, each for 30m. Default: 0.", "0"},
-                        {"seed", kInt, "Decides which nodes fail, and when. Default: 1.", "1"}}),
-         .args_error = "This command takes no arguments",
-         .run = simulate});
+         .flags =
+             with(job_file_flags(), {{"jobs", kText, "The directory with the job files (required)."},
+                                     {"nodes", kInt, "The number of nodes.", "10"},
+                                     {"cores", kInt, "The cores per node, at 3000 MHz each.", "16"},
+                                     {"memory", kInt, "The memory per node in MB.", "65536"},
+                                     {"gpus", kInt, "The GPUs per node.", "0"},
+                                     {"for", kDuration, "The length of the simulation.", "1h"},
+                                     {"batch-time", kDuration, "How long each batch task runs.", "10m"},
+                                     {"failures", kInt, "The node failures per day, each lasting 30m.", "0"},
+                                     {"seed", kInt, "The random seed that determines node failures.", "1"}}),
+         .run = simulate},
+    };
 }
 
 }  // namespace drover::cli

@@ -11,7 +11,7 @@
 #include "cli/framework/exec_terminal.h"
 #include "cli/framework/follow.h"
 #include "cli/framework/support.h"
-#include "cli/framework/verbs_comfort.h"
+#include "cli/framework/verb_flags.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
@@ -141,8 +141,6 @@ std::string top_screen(const Invocation& in, const std::vector<TopTask>& tasks, 
     }
 }
 
-}  // namespace
-
 int top(Invocation& in) {
     const auto by = in.text("sort");
     if (by != "cpu" && by != "memory" && by != "name")
@@ -172,6 +170,27 @@ int top(Invocation& in) {
         screen.print(top_screen(in, round.tasks, shown, note));
         std::this_thread::sleep_for(std::chrono::nanoseconds(in.number("interval")));
     }
+}
+
+}  // namespace
+
+std::vector<Command> top_commands() {
+    return {
+        {.name = "top",
+         .synopsis = "Shows the CPU and memory usage of running tasks",
+         .usage = "[options]",
+         .description =
+             "Lists used and reserved resources for all nodes, and for all namespaces unless one is "
+             "selected. On a terminal, the list refreshes until interrupted; otherwise it is printed once.",
+         .flags = {{"sort", kText, "The sort order: cpu, memory or name.", "cpu"},
+                   {"n", kInt, "The maximum number of tasks to show. Default: all that fit the terminal."},
+                   {"interval", kDuration, "The time between refreshes.", "2s"},
+                   {"once", kBool, "Print the list once, even on a terminal."},
+                   {"job", kText, "Show only this job's tasks."},
+                   {"node", kText, "Show only tasks on the node with this name or ID prefix."},
+                   kVerbose},
+         .run = top},
+    };
 }
 
 }  // namespace drover::cli

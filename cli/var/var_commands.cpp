@@ -2,10 +2,10 @@
 // var put, get, list, purge, init.
 #include "base/files.h"
 #include "base/strings.h"
+#include "cli/framework/verb_flags.h"
 #include "cli/output/go_template.h"
 #include "cli/var/var_response.h"
 #include "cli/var/var_spec.h"
-#include "cli/verbs.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
@@ -60,8 +60,6 @@ model::Value page_of(const model::Value& list, const api::HttpReply& reply) {
     meta["NextToken"].set_string_value(reply.next_token());
     return page;
 }
-
-}  // namespace
 
 int var_put(Invocation& in) {
     const auto format = output_format(in, "none", "go-template hcl json none table");
@@ -171,6 +169,73 @@ int var_init(Invocation& in) {
     if (!written) return fail(in, "Failed to write {}: {}", quoted(path), written.error().message());
     if (!in.on("quiet")) in.io.line(fmt::format("Example variable specification written to {}", path));
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> var_commands() {
+    const Flag output_template{"template", kText, "The Go template for -out=go-template."};
+    const Flag check_index{"check-index", kInt,
+                           "Require this modify index; 0 means that the variable must not exist."};
+    return {
+        {.name = "var put",
+         .synopsis = "Creates or replaces a variable",
+         .usage = "[options] <path or specification> [<specification>] [<name>=<value>...]",
+         .description = "The items come from a specification (@FILE, or \"-\" for standard input), from "
+                        "NAME=VALUE arguments, or from both, in which case the arguments take precedence. A "
+                        "value can also be @FILE or \"-\", and \"NAME=\" omits an item. Replacing a variable "
+                        "requires -check-index or -force.",
+         .flags = {{"force", kBool, "Overwrite the variable regardless of its modify index."},
+                   check_index,
+                   {"in", kText, "The format of a specification without a known extension: hcl or json.",
+                    "json"},
+                   {"out", kText,
+                    "The output format: go-template, hcl, json, none or table. Default: none on a terminal, "
+                    "otherwise json."},
+                   output_template,
+                   {"verbose", kBool, "Report the result on standard error."},
+                   kUi},
+         .args = {1, kUnlimitedArgs, "This command takes a path or a specification, and items"},
+         .run = var_put},
+        {.name = "var get",
+         .synopsis = "Shows a variable",
+         .usage = "[options] <path>",
+         .flags = {{"item", kText, "Print only this item's raw value."},
+                   {"out", kText,
+                    "The output format: go-template, hcl, json, none or table. Default: table on a terminal, "
+                    "otherwise json."},
+                   output_template,
+                   kUi},
+         .args = one_argument("<path>"),
+         .run = var_get},
+        {.name = "var list",
+         .synopsis = "Lists variables without their items",
+         .usage = "[options] [<prefix>]",
+         .flags = {kPerPage,
+                   kPageToken,
+                   kFilter,
+                   {"out", kText,
+                    "The output format: go-template, json, table or terse. Default: table on a terminal, "
+                    "otherwise json."},
+                   output_template,
+                   kUi},
+         .args = {0, 1, "This command takes up to one argument: <prefix>"},
+         .run = var_list},
+        {.name = "var purge",
+         .synopsis = "Deletes a variable",
+         .usage = "[options] <path>",
+         .flags = {check_index},
+         .args = one_argument("<path>"),
+         .run = var_purge},
+        {.name = "var init",
+         .synopsis = "Writes an example variable specification",
+         .usage = "[options] [<file>]",
+         .general = General::None,
+         .flags = {{"out", kText, "The file format: hcl or json.", "hcl"},
+                   {"quiet", kBool, "Do not print a confirmation."}},
+         .args = {0, 1, "This command takes up to one argument: <file>"},
+         .run = var_init},
+    };
 }
 
 }  // namespace drover::cli

@@ -10,9 +10,9 @@
 
 #include "base/launch.h"
 #include "base/strings.h"
+#include "cli/framework/verb_flags.h"
 #include "cli/var/var_response.h"
 #include "cli/var/var_spec.h"
-#include "cli/verbs.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
@@ -191,8 +191,6 @@ std::vector<std::string> command_of(Invocation& in, size_t first) {
     return {shell && *shell ? shell : "/bin/sh", "-c", join(words, " ")};
 }
 
-}  // namespace
-
 int var_lock(Invocation& in) {
     const auto format = in.text("out");
     if (format != "none" && format != "json" && format != "hcl" && format != "table")
@@ -220,6 +218,33 @@ int var_lock(Invocation& in) {
     print_variable(in, *client, variable, format);
     // Whoever waits too long for an answer does not notice that the lock is over.
     return Guarded(in, with_timeout(*client, kAnswerTimeoutMs), std::move(variable), *acquired).run(command);
+}
+
+}  // namespace
+
+std::vector<Command> var_lock_commands() {
+    return {
+        {.name = "var lock",
+         .synopsis = "Runs a command while holding a variable's lock",
+         .usage = "[options] <path or specification> [<specification>] <command> [<args>...]",
+         .description = "Waits for the lock, runs the command, releases the lock, and exits with the "
+                        "command's exit code. If the lock cannot be renewed in time, the command is "
+                        "terminated. The variable is created if it does not exist.",
+         .flags = {{"ttl", kDuration, "How long the lock lasts without being renewed.", "15s"},
+                   {"delay", kDuration, "How long an expired lock stays unavailable to others.", "15s"},
+                   {"shell", kBool, "Run the command with $SHELL -c, or with /bin/sh if that is unset.",
+                    "true"},
+                   {"early-return", kBool, "Fail instead of waiting if the lock is held."},
+                   {"backoff", kDuration,
+                    "Retry after this time even if the lock still appears to be held. Default: 1m."},
+                   {"max-retry", kInt, "How many renewals in a row may fail. Default: retry for -ttl."},
+                   {"out", kText, "Print the variable first, in this format: hcl, json, none or table.",
+                    "none"},
+                   {"verbose", kBool, "Report progress on standard error."}},
+         .args = {2, kUnlimitedArgs, "This command takes a path or a specification, and the command to run"},
+         .own_args = 1,
+         .run = var_lock},
+    };
 }
 
 }  // namespace drover::cli

@@ -4,9 +4,9 @@
 
 #include "base/bytes.h"
 #include "base/strings.h"
-#include "cli/output/show.h"
 #include "cli/framework/spec_file.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
+#include "cli/output/show.h"
 #include "proto/cluster/csi.pb.h"
 
 namespace drover::cli {
@@ -272,6 +272,8 @@ int delete_csi_volume(Invocation& in, api::Client& client) {
     return kExitOk;
 }
 
+namespace {
+
 int volume_deregister(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
@@ -350,6 +352,8 @@ int volume_snapshot_list(Invocation& in) {
     return kExitOk;
 }
 
+}  // namespace
+
 int csi_plugin_status(Invocation& in, api::Client& client) {
     const auto wanted = in.args.empty() ? "" : in.args[0];
     const auto reply = client.get("/v1/plugins", {{"type", "csi"}, {"prefix", wanted}});
@@ -383,6 +387,45 @@ int csi_plugin_status(Invocation& in, api::Client& client) {
     show_section(in, in.on("verbose") ? "Nodes" : "Unhealthy", rows);
     show_csi_allocs(in, plugin);
     return kExitOk;
+}
+
+std::vector<Command> csi_commands() {
+    return {
+        {.name = "volume deregister",
+         .synopsis = "Deregisters a CSI volume, keeping its data",
+         .usage = "[options] <id>",
+         .flags = {{"force", kBool, "Deregister even if terminal allocations still claim the volume."}},
+         .args = one_argument("<id>"),
+         .run = volume_deregister},
+        {.name = "volume detach",
+         .synopsis = "Detaches a CSI volume from an unresponsive node",
+         .usage = "[options] <vol id> <node id>",
+         .description = "Releases the claims of the node's terminal allocations and has the controller "
+                        "plugin detach the volume. Nothing is unmounted on the node.",
+         .args = {2, 2, "This command takes two arguments: <vol id> <node id>"},
+         .run = volume_detach},
+        {.name = "volume snapshot create",
+         .synopsis = "Creates a snapshot of a CSI volume",
+         .usage = "[options] <volume id> <snapshot_name>",
+         .flags = {kCsiSecret, {"parameter", kMap, "A parameter for the CSI plugin."}, kVerbose},
+         .args = {2, 2, "This command takes two arguments: <volume id> <snapshot_name>"},
+         .run = volume_snapshot_create},
+        {.name = "volume snapshot delete",
+         .synopsis = "Deletes a CSI snapshot",
+         .usage = "[options] <plugin id> <snapshot id>",
+         .flags = {kCsiSecret},
+         .args = {2, 2, "This command takes two arguments: <plugin id> <snapshot id>"},
+         .run = volume_snapshot_delete},
+        {.name = "volume snapshot list",
+         .synopsis = "Lists a CSI plugin's snapshots",
+         .usage = "-plugin <plugin id> [options]",
+         .flags = {{"plugin", kText, "The ID of the plugin to query (required)."},
+                   kCsiSecret,
+                   {"per-page", kInt, "The number of snapshots per page; 0 means all.", "0"},
+                   {"page-token", kText, "The token printed with the previous page."},
+                   kVerbose},
+         .run = volume_snapshot_list},
+    };
 }
 
 }  // namespace drover::cli

@@ -7,6 +7,7 @@
 namespace drover::cli {
 
 extern const std::string_view kCsiVolumeExample;
+inline const Flag kCsiSecret{"secret", FlagKind::Map, "A secret for the CSI plugin."};
 
 // "10GiB"; `name` is for the error.
 Result<int64_t> capacity_of(std::string_view name, const std::string& text);

@@ -2,11 +2,11 @@
 // volume init, create, register, status, delete, and volume claim. What they do for CSI is in csi_verbs.cpp.
 #include "base/files.h"
 #include "base/strings.h"
-#include "cli/volume/csi_commands.h"
 #include "cli/framework/follow.h"
-#include "cli/output/show.h"
 #include "cli/framework/spec_file.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
+#include "cli/output/show.h"
+#include "cli/volume/csi_commands.h"
 #include "model/volumes.h"
 #include "proto/cluster/volumes.pb.h"
 
@@ -184,8 +184,6 @@ std::optional<bool> names_csi_volume(Invocation& in, api::Client& client) {
     return std::nullopt;
 }
 
-}  // namespace
-
 int volume_init(Invocation& in) {
     if (auto known = check_volume_type(in.text("type")); !known)
         return fail_text(in, known.error().message());
@@ -298,6 +296,87 @@ int volume_claim_delete(Invocation& in) {
         return fail(in, "Error deleting claim: {}", sent.error().message());
     in.io.line(fmt::format("Task group host volume claim {} successfully deleted", claim.id()));
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> volume_commands() {
+    const Flag type{"type", kText, "The volume type: host or csi. Existing volumes are found without it.",
+                    "host"};
+    const std::vector<Flag> submit_flags = {{"id", kText, "Update the volume with this ID."},
+                                            {"detach", kBool, "Return without waiting for the node."},
+                                            {"policy-override", kBool, kIgnoredFlagHelp},
+                                            kVerbose};
+    return {
+        {.name = "volume init",
+         .synopsis = "Writes an example volume specification",
+         .usage = "[options] <filename>",
+         .description = "The default name is volume.hcl. An existing file is never overwritten.",
+         .general = General::None,
+         .flags = {type},
+         .args = {0, 1, "This command takes no arguments or one: <filename>"},
+         .run = volume_init},
+        {.name = "volume create",
+         .synopsis = "Creates a host volume or CSI volume",
+         .usage = "[options] <input>",
+         .description = "Reads the specification from a file (\"-\" for standard input) and waits until the "
+                        "volume is ready.",
+         .flags = submit_flags,
+         .args = one_argument("<input>"),
+         .run = volume_create},
+        {.name = "volume register",
+         .synopsis = "Registers existing storage as a volume",
+         .usage = "[options] <input>",
+         .description = "The specification needs node_id and host_path for a host volume, or external_id for "
+                        "a CSI volume. drover never deletes a registered directory.",
+         .flags = submit_flags,
+         .args = one_argument("<input>"),
+         .run = volume_register},
+        {.name = "volume status",
+         .synopsis = "Lists volumes, or shows one",
+         .usage = "[options] <id>",
+         .description = "With a name or ID prefix, shows the volume and the allocations that use it.",
+         .flags = {type,
+                   {"short", kBool, "Omit the allocations."},
+                   {"node", kText, "List only volumes on this node."},
+                   {"node-pool", kText, "List only host volumes in this node pool."},
+                   kVerbose,
+                   kJson,
+                   kTemplate},
+         .args = {0, 1, "This command takes either no arguments or one: <id>"},
+         .run = volume_status},
+        {.name = "volume delete",
+         .synopsis = "Deletes a volume and its data",
+         .usage = "[options] <id>",
+         .description =
+             "Fails while allocations use the volume. The directory of a registered host volume is kept.",
+         .flags = {type,
+                   {"force", kBool,
+                    "Remove a host volume's record without contacting its node, leaving the directory."},
+                   kCsiSecret,
+                   kVerbose},
+         .args = one_argument("<id>"),
+         .run = volume_delete},
+        {.name = "volume claim list",
+         .synopsis = "Lists the claims on sticky volumes",
+         .usage = "[options] [claim_id]",
+         .flags = {{"job", kText, "Show only this job's claims."},
+                   {"group", kText, "Show only this task group's claims."},
+                   {"volume-name", kText, "Show only claims on volumes with this name."},
+                   kVerbose,
+                   kJson,
+                   kTemplate},
+         .args = {0, 1, "This command takes either no arguments or one: <claim_id>"},
+         .run = volume_claim_list},
+        {.name = "volume claim delete",
+         .synopsis = "Deletes a claim on a sticky volume",
+         .usage = "[options] <id>",
+         .description = "Use it when the volume's node is lost. The replacement allocation can then use any "
+                        "matching volume, without the original data.",
+         .flags = {{"y", kBool, "Do not ask for confirmation."}, kVerbose},
+         .args = one_argument("<id>"),
+         .run = volume_claim_delete},
+    };
 }
 
 }  // namespace drover::cli

@@ -1,0 +1,22 @@
+# SPDX-License-Identifier: Apache-2.0
+# Flags and configuration checks are a separate target, so that the CLI tests need not link the whole agent.
+drover_room(NAME daemon_config ROOM daemon PCH FULL
+  SRCS
+    address_template.cpp
+    agent_address.cpp
+    agent_flags.cpp
+    agent_protection.cpp
+    config_validate.cpp
+  DEPS base proto template model jobspec api fingerprint server-lite tls
+  LIBS drover_cli)
+
+drover_room(NAME daemon PCH FULL
+  SRCS
+    agent_leave.cpp
+    agent_main.cpp
+    agent_nomad_state.cpp
+    agent_process.cpp
+    agent_self.cpp
+  DEPS base proto model jobspec ports api discovery fingerprint)
+
+drover_test(NAME cli_address_template SRCS address_template_test.cpp address_template.cpp DEPS base template)
