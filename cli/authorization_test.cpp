@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: every call of the cluster and every route of the API asks for a right, and the one that it should.
-// Method: all of them, with tokens of every kind, as one table to read: tests/golden/access.
+// Checks that every RPC and HTTP route requires the correct ACL capability, by comparing the result for each
+// kind of caller with the tables in tests/golden/access.
 #include <gtest/gtest.h>
 
 #include "acl/policy_text.h"
@@ -74,7 +74,7 @@ std::string methods_table() {
 }
 
 constexpr std::string_view kId = "8e0f2a4c-0000-4000-8000-000000000001";
-// What each route may find in a body before it asks the cluster.
+// A request body that passes every route's validation, so that the request reaches authorization.
 constexpr std::string_view kBody =
     R"({"Job":{"ID":"x","Name":"x"},"JobID":"x","JobHCL":"job \"x\" {}","Name":"x",
     "AccessorID":"8e0f2a4c-0000-4000-8000-000000000001","ID":"8e0f2a4c-0000-4000-8000-000000000001","Path":"x",
@@ -110,7 +110,7 @@ class Routes {
     }
 
  private:
-    // What somebody without a token is answered.
+    // Returns the HTTP status of an anonymous request.
     int status(const std::string& method, std::string_view pattern) {
         auto path = replace_all(std::string(pattern), "**", "x");
         path = replace_all(path, "*", pattern.find("/var") == std::string::npos ? kId : "x");
@@ -130,7 +130,7 @@ class Routes {
     std::unique_ptr<api::HttpServer> http_;
 };
 
-TEST(Access, EveryCallAndRouteAsksForARight) {
+TEST(Access, EveryRpcAndRouteRequiresItsCapability) {
     log::configure({.level = log::Level::Off});
     testing::run_golden_files("tests/golden/access", [](const testing::GoldenCase& wanted) {
         return wanted.command == "methods" ? methods_table() : Routes().table();

@@ -13,7 +13,7 @@
 namespace drover::cli {
 namespace {
 
-using testing::World;
+using testing::RecordedCluster;
 
 const std::string kGolden = "tests/golden/cli/";
 const bool rewriting = std::getenv("DROVER_GOLDEN_REWRITE") != nullptr;
@@ -48,7 +48,7 @@ std::vector<std::string> words_of(std::string_view line) {
 // Runs `$ [NAME=value...] drover ...`, optionally with `< text` as its input. With COLUMNS the output is a
 // terminal of that width.
 std::string transcript(const std::string& command) {
-    World world;
+    RecordedCluster recorded;
     testing::Console console;
     auto line = command;
     if (auto input = line.find(" < "); input != std::string::npos) {
@@ -57,7 +57,7 @@ std::string transcript(const std::string& command) {
     }
     auto argv = words_of(line);
     std::vector<std::string> set;
-    ::setenv("NOMAD_ADDR", ("http://" + world.server->addresses()[0]).c_str(), 1);
+    ::setenv("NOMAD_ADDR", ("http://" + recorded.server->addresses()[0]).c_str(), 1);
     while (!argv.empty() && argv[0].find('=') != std::string::npos) {
         auto equals = argv[0].find('=');
         ::setenv(argv[0].substr(0, equals).c_str(), argv[0].substr(equals + 1).c_str(), 1);
@@ -76,7 +76,7 @@ std::string transcript(const std::string& command) {
     auto text = replace_all(replace_all(console.both, "\033", "<esc>"), kGolden, "");
     char here[4096];
     text = replace_all(text, std::string(::getcwd(here, sizeof here)) + "/", "<cwd>/");
-    text = replace_all(text, world.server->addresses()[0], "<agent>");
+    text = replace_all(text, recorded.server->addresses()[0], "<agent>");
     if (!text.empty() && !ends_with(text, "\n")) text += "\n";
     return fmt::format("{}[exit {}]\n", text, code);
 }

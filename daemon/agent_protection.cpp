@@ -31,12 +31,13 @@ bool is_first_start(const agentconfig::AgentConfig& config, bool dev) {
     return !path_exists(join_path(own.empty() ? join_path(config.data_dir(), "client") : own, "state.db"));
 }
 
-// A server that the others refuse would found its own cluster, whose ACLs anyone could bootstrap.
+// A server that its peers reject would form its own cluster, whose ACLs anyone could bootstrap.
 Status check_server_certificate(const agentconfig::AgentConfig& config) {
     if (!config.tls().rpc() || !config.tls().verify_server_hostname()) return {};
     const auto& path = config.tls().cert_file();
     const auto chain = tls::read_certificates(read_file(path, kCertificateFileBytesMax).value_or(""));
-    if (!chain) return {};  // the start reports this, and `config validate` may run on another machine
+    // An unreadable file is reported at startup, and `config validate` may run on another machine.
+    if (!chain) return {};
     const auto facts = tls::facts_of(chain->front().get());
     const auto expected = fmt::format("server.{}.nomad", config.region());
     if (facts.common_name == expected || std::ranges::count(facts.names, expected) > 0) return {};

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reading the kernel's small files, for device plugins. What is missing or broken is absent, never an error.
+// Reads sysfs files for device plugins. A missing or malformed file yields an empty value, never an error.
 #pragma once
 #include <map>
 #include <optional>
@@ -22,7 +22,7 @@ inline std::vector<std::string> names(const std::string& dir) {
     return list_dir(dir).value_or(std::vector<std::string>());
 }
 
-// Of a file with lines "key value", "key=value" or "key: value".
+// Parses a file with lines of the form "key value", "key=value" or "key: value".
 inline std::map<std::string, std::string> pairs(const std::string& path, char between) {
     std::map<std::string, std::string> out;
     for (const auto& line : split(text(path), '\n'))

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A folder that stands in for the root of a machine, for the tests of plugins that read /sys and /dev.
+// A temporary root directory for testing plugins that read /sys and /dev.
 #pragma once
 #include <gtest/gtest.h>
 #include <unistd.h>

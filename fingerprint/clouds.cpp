@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a cloud's metadata service says of this machine, under Nomad's keys. A service is asked only where the
-// firmware (DMI) names its cloud: elsewhere its address may be anybody's.
+// Reads cloud instance metadata into Nomad's node attributes. A metadata service is queried only if the
+// firmware (DMI) identifies its cloud, because elsewhere anyone could own that address.
 #include <nlohmann/json.hpp>
 
 #include "base/clock.h"
@@ -11,7 +11,7 @@
 namespace drover::fingerprint {
 namespace {
 
-bool firmware_says(const Input& input, const char* file, std::string_view text) {
+bool firmware_matches(const Input& input, const char* file, std::string_view text) {
     return input.clouds == Clouds::Ask &&
            to_lower(read_line(input, fmt::format("/sys/class/dmi/id/{}", file))).find(text) !=
                std::string::npos;
@@ -19,7 +19,7 @@ bool firmware_says(const Input& input, const char* file, std::string_view text) 
 
 class Metadata {
  public:
-    // `variable` names another address in the environment. Keys that begin with "unique." keep that in front.
+    // The environment variable `variable` overrides the service's URL.
     Metadata(model::Node& node, std::string cloud, const char* variable, const char* path,
              http::Headers first_headers = {})
         : headers(std::move(first_headers)), node_(node), cloud_(std::move(cloud)) {
@@ -28,24 +28,24 @@ class Metadata {
         if (!base_.ends_with('/')) base_ += '/';
     }
 
-    // Empty when the service has no such thing. After the first failure nothing more is asked.
+    // Returns an empty string if the path does not exist. Sends no more requests after the first failure.
     std::string get(const std::string& path, const char* method = "GET") {
-        constexpr uint64_t kAnswerBytesMax = 1 << 20;
+        constexpr uint64_t kResponseBytesMax = 1 << 20;
         if (!status) return "";
         http::Request request;
         request.method = method;
         request.url = base_ + path;
         request.headers = headers;
-        const auto answer = client_.call(std::move(request), until_ - mono_now(), kAnswerBytesMax);
-        if (!answer) status = make_error(Code::Unavailable, "{}: {}", base_, answer.error().message());
-        return answer && answer->status == 200 ? std::string(trim(answer->body)) : "";
+        const auto response = client_.call(std::move(request), deadline_ - mono_now(), kResponseBytesMax);
+        if (!response) status = make_error(Code::Unavailable, "{}: {}", base_, response.error().message());
+        return response && response->status == 200 ? std::string(trim(response->body)) : "";
     }
     nlohmann::json get_json(const std::string& path) {
         return nlohmann::json::parse(get(path), nullptr, false);
     }
 
     std::string set(std::string_view key, const std::string& value, std::string_view kind = "") {
-        constexpr size_t kValueBytesMax = 1024;  // what is longer is a script or a list of keys
+        constexpr size_t kValueBytesMax = 1024;  // longer values are scripts or key lists
         constexpr int kAttributesMax = 512;
         constexpr std::string_view kUnique = "unique.";
         const bool unique = key.starts_with(kUnique);
@@ -68,7 +68,7 @@ class Metadata {
     const std::string cloud_;
     std::string base_;
     const http::Client client_;
-    const int64_t until_ = mono_now() + 5 * kSecond;
+    const int64_t deadline_ = mono_now() + 5 * kSecond;
     int count_ = 0;
 };
 
@@ -83,7 +83,8 @@ std::string last_segment(const std::string& path) {
 }  // namespace
 
 Status detect_aws(const Input& input, model::Node& node) {
-    if (!firmware_says(input, "sys_vendor", "amazon") && !firmware_says(input, "bios_version", "amazon"))
+    if (!firmware_matches(input, "sys_vendor", "amazon") &&
+        !firmware_matches(input, "bios_version", "amazon"))
         return {};
     Metadata aws(node, "aws", "AWS_ENV_URL", "latest/", {{"X-aws-ec2-metadata-token-ttl-seconds", "60"}});
     const auto token = aws.get("api/token", "PUT");
@@ -102,7 +103,7 @@ Status detect_aws(const Input& input, model::Node& node) {
 }
 
 Status detect_gce(const Input& input, model::Node& node) {
-    if (!firmware_says(input, "product_name", "google compute engine")) return {};
+    if (!firmware_matches(input, "product_name", "google compute engine")) return {};
     Metadata gce(node, "gce", "GCE_ENV_URL", "computeMetadata/v1/instance/", {{"Metadata-Flavor", "Google"}});
     gce.link("gce", gce.set("unique.id", gce.get("id")));
     gce.set("unique.hostname", gce.get("hostname"));
@@ -131,7 +132,7 @@ Status detect_gce(const Input& input, model::Node& node) {
 }
 
 Status detect_azure(const Input& input, model::Node& node) {
-    if (!firmware_says(input, "chassis_asset_tag", "7783-7084-3265-9085-8269-3286-77")) return {};
+    if (!firmware_matches(input, "chassis_asset_tag", "7783-7084-3265-9085-8269-3286-77")) return {};
     Metadata azure(node, "azure", "AZURE_ENV_URL", "metadata/instance/", {{"Metadata", "true"}});
     const auto take = [&azure](const char* key, const std::string& path) {
         return azure.set(key, azure.get(path + "?api-version=2019-06-04&format=text"));
@@ -155,7 +156,7 @@ Status detect_azure(const Input& input, model::Node& node) {
 }
 
 Status detect_digitalocean(const Input& input, model::Node& node) {
-    if (!firmware_says(input, "sys_vendor", "digitalocean")) return {};
+    if (!firmware_matches(input, "sys_vendor", "digitalocean")) return {};
     Metadata ocean(node, "digitalocean", "DO_ENV_URL", "metadata/v1/");
     ocean.link("digitalocean", ocean.set("unique.id", ocean.get("id")));
     ocean.set("unique.hostname", ocean.get("hostname"));

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Clouds, played by a server on this machine and a folder that stands in for /sys.
+// Tests cloud detection with a local fake metadata service and a fake /sys.
 #include <gtest/gtest.h>
 
 #include "base/files.h"
@@ -36,19 +36,19 @@ class Cloud : public testing::Test {
         return join({lines.begin(), lines.end()}, " ");
     }
 
-    std::string root_, header_;  // that every request must have
-    std::map<std::string, std::string> answers_;
+    std::string root_, header_;  // every request must contain header_
+    std::map<std::string, std::string> responses_;
     http::testing::Server service_{[this](http::testing::Peer& peer) {
         for (std::string request; !(request = peer.read_request()).empty();) {
             const auto target = split(request, ' ').at(1), path = target.substr(1, target.find('?') - 1);
-            const bool known = answers_.contains(path) &&
+            const bool known = responses_.contains(path) &&
                                (request.starts_with("PUT") || request.find(header_) != request.npos);
-            peer.answer(known ? answers_.at(path) : "", known ? "200 OK" : "404 Not Found");
+            peer.answer(known ? responses_.at(path) : "", known ? "200 OK" : "404 Not Found");
         }
     }};
 };
 
-TEST_F(Cloud, NobodyIsAskedUnlessTheFirmwareNamesItAndTheAgentMay) {
+TEST_F(Cloud, QueriesOnlyIfEnabledAndTheFirmwareMatches) {
     firmware("sys_vendor", "Supermicro\n");
     EXPECT_EQ(found(), "");
     firmware("sys_vendor", "Amazon EC2\n");
@@ -61,10 +61,10 @@ TEST_F(Cloud, NobodyIsAskedUnlessTheFirmwareNamesItAndTheAgentMay) {
 TEST_F(Cloud, Aws) {
     firmware("sys_vendor", "Amazon EC2\n");
     header_ = "X-aws-ec2-metadata-token: t1";
-    answers_ = {{"api/token", "t1"},
-                {"meta-data/instance-type", "p5.48xlarge"},
-                {"meta-data/instance-id", "i-1"},
-                {"meta-data/placement/availability-zone", "eu-west-1a"}};
+    responses_ = {{"api/token", "t1"},
+                  {"meta-data/instance-type", "p5.48xlarge"},
+                  {"meta-data/instance-id", "i-1"},
+                  {"meta-data/placement/availability-zone", "eu-west-1a"}};
     EXPECT_EQ(found(),
               "aws.ec2=eu-west-1a.i-1 platform.aws.instance-type=p5.48xlarge "
               "platform.aws.placement.availability-zone=eu-west-1a unique.platform.aws.instance-id=i-1");
@@ -73,7 +73,7 @@ TEST_F(Cloud, Aws) {
 TEST_F(Cloud, Gce) {
     firmware("product_name", "Google Compute Engine\n");
     header_ = "Metadata-Flavor: Google";
-    answers_ = {
+    responses_ = {
         {"id", "7"},
         {"zone", "projects/1/zones/us-east1-b"},
         {"tags", R"(["gpu", "unique.x", 3])"},
@@ -87,16 +87,16 @@ TEST_F(Cloud, Gce) {
               "unique.platform.gce.network.net.ip=192.0.2.1 unique.platform.gce.tag.x=true");
 }
 
-TEST_F(Cloud, AzureWithAnAnswerThatIsNoJson) {
+TEST_F(Cloud, AzureWithMalformedJson) {
     firmware("chassis_asset_tag", "7783-7084-3265-9085-8269-3286-77\n");
     header_ = "Metadata: true";
-    answers_ = {{"compute/vmId", "v"}, {"compute/vmSize", "ND96"}, {"compute/tagsList", "[{"}};
+    responses_ = {{"compute/vmId", "v"}, {"compute/vmSize", "ND96"}, {"compute/tagsList", "[{"}};
     EXPECT_EQ(found(), "azure=v platform.azure.vm-size=ND96 unique.platform.azure.id=v");
 }
 
 TEST_F(Cloud, DigitalOcean) {
     firmware("sys_vendor", "DigitalOcean\n");
-    answers_ = {{"region", "ams3"}, {"interfaces/public/0/ipv4/address", "192.0.2.3"}};
+    responses_ = {{"region", "ams3"}, {"interfaces/public/0/ipv4/address", "192.0.2.3"}};
     EXPECT_EQ(found(),
               "platform.digitalocean.region=ams3 unique.platform.digitalocean.public-ipv4=192.0.2.3");
 }

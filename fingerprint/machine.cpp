@@ -17,7 +17,7 @@ std::string bus_id(const Pci& pci) {
     return fmt::format("{:04x}:{:02x}:{:02x}.{:x}", pci.domain, pci.bus, pci.dev, pci.func);
 }
 
-// By the PCI class. Empty for bridges and the many parts of processor and chipset that nobody is given.
+// Classifies a PCI device. Returns an empty string for bridges and chipset parts, which tasks never use.
 std::string_view pci_kind(unsigned class_id) {
     switch (class_id >> 8) {
         case 0x01:
@@ -42,8 +42,7 @@ std::string_view pci_kind(unsigned class_id) {
 
 class Topology {
  public:
-    // The components that look for GPUs load half a desktop, and sysfs tells where PCI devices are without
-    // them.
+    // Disables hwloc's GPU components: they load many graphics libraries, and sysfs provides PCI locality.
     static Result<std::unique_ptr<Topology>> load() {
         std::unique_ptr<Topology> out(new Topology);
         if (hwloc_topology_init(&out->topology_) != 0)
@@ -67,7 +66,7 @@ class Topology {
         Machine out;
         const auto allowed = hwloc_topology_get_allowed_cpuset(topology_);
         for (hwloc_obj_t pu = nullptr; (pu = hwloc_get_next_obj_by_type(topology_, HWLOC_OBJ_PU, pu));) {
-            Core core;
+            LogicalCpu core;
             core.id = pu->os_index;
             core.allowed = hwloc_bitmap_isset(allowed, pu->os_index) != 0;
             if (const auto package = hwloc_get_ancestor_obj_by_type(topology_, HWLOC_OBJ_PACKAGE, pu)) {
@@ -83,7 +82,7 @@ class Topology {
             out.cores.push_back(core);
         }
         std::sort(out.cores.begin(), out.cores.end(),
-                  [](const Core& a, const Core& b) { return a.id < b.id; });
+                  [](const LogicalCpu& a, const LogicalCpu& b) { return a.id < b.id; });
         for (hwloc_obj_t node = nullptr;
              (node = hwloc_get_next_obj_by_type(topology_, HWLOC_OBJ_NUMANODE, node));) {
             out.numa_nodes.push_back(node->os_index);
@@ -105,7 +104,7 @@ class Topology {
     Topology() = default;
 
     void read_pci(Machine* out) const {
-        constexpr size_t kDevicesMax = 1024;  // with the virtual functions of a few NICs
+        constexpr size_t kDevicesMax = 1024;  // enough for the virtual functions of a few NICs
         for (hwloc_obj_t device = nullptr;
              (device = hwloc_get_next_pcidev(topology_, device)) && out->pci.size() < kDevicesMax;) {
             const auto kind = pci_kind(device->attr->pcidev.class_id);
@@ -115,7 +114,7 @@ class Topology {
             to.set_kind(std::string(kind));
             if (const auto child = device->io_first_child; child && child->name)
                 to.set_name(valid_utf8(child->name));
-            // A device of which the firmware says nothing hangs at the whole machine.
+            // hwloc attaches a device with unknown locality to the root object.
             const auto near = hwloc_get_non_io_ancestor_obj(topology_, device);
             if (out->numa_nodes.size() > 1 &&
                 !hwloc_bitmap_isequal(near->cpuset, hwloc_get_root_obj(topology_)->cpuset) &&
@@ -127,7 +126,7 @@ class Topology {
         }
     }
 
-    // Hybrid processors: hwloc ranks the kinds of cores, the last one is the strongest.
+    // Marks the efficiency cores of a hybrid processor. hwloc lists the fastest kind of core last.
     void mark_efficient(Machine* out) const {
         const int kinds = hwloc_cpukinds_get_nr(topology_, 0);
         for (int kind = 0; kind + 1 < kinds; ++kind) {

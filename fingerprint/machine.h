@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The machine as hwloc sees it. HWLOC_XMLFILE or HWLOC_SYNTHETIC in the environment make it see another.
+// Reads the hardware topology with hwloc. HWLOC_XMLFILE or HWLOC_SYNTHETIC substitutes another machine.
 #pragma once
 #include <optional>
 #include <vector>
@@ -9,24 +9,24 @@
 
 namespace drover::fingerprint {
 
-struct Core {
+struct LogicalCpu {
     uint32_t id = 0;
     uint32_t socket = 0;
     uint32_t numa = 0;
-    uint32_t physical = 0;       // the lowest id among the threads of its physical core
-    std::optional<uint32_t> l3;  // and among those that share its L3 cache
+    uint32_t physical = 0;       // the lowest CPU ID on the same physical core
+    std::optional<uint32_t> l3;  // the lowest CPU ID that shares the L3 cache
     bool efficient = false;      // an efficiency core of a hybrid processor
-    bool allowed = true;         // by the cpuset this machine (or container) has
+    bool allowed = true;         // included in the host's or container's cpuset
     uint64_t base_mhz = 0;
     uint64_t max_mhz = 0;
     uint64_t mhz() const { return max_mhz > base_mhz && base_mhz == 0 ? max_mhz : base_mhz; }
 };
 
 struct Machine {
-    std::vector<Core> cores;  // by id
+    std::vector<LogicalCpu> cores;  // sorted by ID
     std::vector<uint32_t> numa_nodes;
-    std::vector<std::vector<uint32_t>> distances;  // empty: the firmware does not tell
-    std::vector<int64_t> memory_mb;                // of each NUMA node; 0 where the cpuset forbids it
+    std::vector<std::vector<uint32_t>> distances;  // empty if the firmware reports no NUMA distances
+    std::vector<int64_t> memory_mb;                // per NUMA node; 0 if the cpuset excludes the node
     std::vector<model::NodePciDevice> pci;
 };
 

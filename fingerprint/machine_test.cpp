@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Machines that are not here, as hwloc makes them up or reads them from XML.
+// Tests topology detection on synthetic hwloc machines and XML files.
 #include "fingerprint/machine.h"
 
 #include <gtest/gtest.h>
@@ -25,8 +25,8 @@ model::Node machine_in(const char* file) {
                       fmt::format("{}/tests/gpu/machines/{}", ::getenv("DROVER_SOURCE_DIR"), file));
 }
 
-// "socket/NUMA node/L3/physical core"
-std::string place_of(const model::Node& node, int id) {
+// Returns "socket/NUMA node/L3/physical core" for a CPU.
+std::string location_of(const model::Node& node, int id) {
     const auto& core = node.node_resources().processors().topology().cores(id);
     return fmt::format("{}/{}/{}/{}", core.socket_id(), core.node_id(),
                        core.has_l3() ? std::to_string(core.l3()) : "-", core.physical());
@@ -35,20 +35,20 @@ std::string place_of(const model::Node& node, int id) {
 TEST(Machine, TwoSocketsWithTwoCachesEach) {
     const auto node = machine_of("HWLOC_SYNTHETIC", "pack:2 [numa(memory=64GiB)] l3:2 core:4 pu:2");
     EXPECT_EQ(node.attributes().at("numa.node1.cores"), "16-31");
-    EXPECT_EQ(place_of(node, 1), "0/0/0/0");
-    EXPECT_EQ(place_of(node, 27), "1/1/24/26");
+    EXPECT_EQ(location_of(node, 1), "0/0/0/0");
+    EXPECT_EQ(location_of(node, 27), "1/1/24/26");
     EXPECT_EQ(node.node_resources().processors().topology().memory_mb(1), 65536);
 }
 
 TEST(Machine, FourSocketsOfTwoNodes) {
     const auto node = machine_of("HWLOC_SYNTHETIC", "pack:4 l3:2 [numa] core:8 pu:2");
     EXPECT_EQ(node.attributes().at("numa.node.count"), "8");
-    EXPECT_EQ(place_of(node, 127), "3/7/112/126");
+    EXPECT_EQ(location_of(node, 127), "3/7/112/126");
 }
 
 TEST(Machine, ArmWithoutThreadsL3OrSpeeds) {
     const auto node = machine_of("HWLOC_SYNTHETIC", "pack:1 l2:40 core:2 pu:1");
-    EXPECT_EQ(place_of(node, 79), "0/0/-/79");
+    EXPECT_EQ(location_of(node, 79), "0/0/-/79");
     EXPECT_EQ(node.attributes().at("cpu.totalcompute"), "80000");
     EXPECT_TRUE(node.node_resources().processors().topology().memory_mb().empty());
 }
@@ -58,7 +58,7 @@ TEST(Machine, FastAndSlowCoresOfWhichOneIsForbidden) {
     EXPECT_EQ(node.attributes().at("cpu.numcores.performance"), "2");
     EXPECT_EQ(node.attributes().at("cpu.numcores.efficiency"), "2");
     EXPECT_EQ(node.attributes().at("cpu.reservablecores"), "3");
-    EXPECT_EQ(place_of(node, 1), "0/0/0/0");
+    EXPECT_EQ(location_of(node, 1), "0/0/0/0");
 }
 
 TEST(Machine, EightGpusOnTwoNodes) {

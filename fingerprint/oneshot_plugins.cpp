@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The plugins for secrets and host volumes that answer here. Jobs and volumes go where theirs is.
+// Records the installed secret and host volume plugins as node attributes, which placement depends on.
 #include "base/log.h"
 #include "fingerprint/detector.h"
 #include "oneshot/plugins.h"
@@ -14,9 +14,9 @@ void add_plugin_versions(oneshot::Kind kind, const std::string& folder, std::str
         if (version && !node.attributes().contains(key))
             set_attribute(node, key, *version);
         else
-            log::warn("client.fingerprint_mgr", "a plugin is left out",
+            log::warn("client.fingerprint_mgr", "skipping a plugin",
                       {{"file", folder + "/" + name},
-                       {"error", version ? "a built-in one has this name" : version.error().message()}});
+                       {"error", version ? "a built-in plugin has this name" : version.error().message()}});
     }
 }
 

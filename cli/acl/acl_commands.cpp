@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// acl bootstrap, policy, token and role.
+// The `acl bootstrap`, `acl policy`, `acl token` and `acl role` commands.
 #include "base/strings.h"
 #include "cli/acl/acl_common.h"
 #include "cli/framework/spec_file.h"
@@ -39,7 +39,7 @@ int list_policies(Invocation& in, std::string_view path) {
     return kExitOk;
 }
 
-// What the flags of `token create` and `token update` say of a token.
+// Applies the flags of `token create` and `token update` to a token.
 void apply_flags(const Invocation& in, model::ACLToken& token) {
     if (in.given("name")) token.set_name(in.text("name"));
     if (in.given("type") || token.type().empty()) token.set_type(in.text("type"));
@@ -53,11 +53,12 @@ void apply_flags(const Invocation& in, model::ACLToken& token) {
 
 }  // namespace
 
-std::string time_of(int64_t unix_ns) {
+std::string acl_time_text(int64_t unix_ns) {
     return unix_ns == 0 ? "<none>" : format_time(unix_ns);
 }
 
-int delete_access(Invocation& in, const std::string& path, std::string_view what, const std::string& done) {
+int delete_acl_object(Invocation& in, const std::string& path, std::string_view what,
+                      const std::string& done) {
     auto client = make_client(in);
     if (!client) return kExitError;
     if (auto reply = client->erase(path + api::escape_segment(in.args[0])); !reply)
@@ -75,8 +76,8 @@ int show_token(Invocation& in, const model::ACLToken& token) {
         {"Name", token.name()},
         {"Type", token.type()},
         {"Global", true_or_false(token.global())},
-        {"Create Time", time_of(token.create_time())},
-        {"Expiry Time", time_of(token.expiration_time())},
+        {"Create Time", acl_time_text(token.create_time())},
+        {"Expiry Time", acl_time_text(token.expiration_time())},
         {"Create Index", std::to_string(token.create_index())},
         {"Modify Index", std::to_string(token.modify_index())},
         {"Policies",
@@ -137,8 +138,8 @@ int acl_policy_apply(Invocation& in) {
 }
 
 int acl_policy_delete(Invocation& in) {
-    return delete_access(in, "/v1/acl/policy/", "ACL policy",
-                         fmt::format("Successfully deleted {} ACL policy!", in.args[0]));
+    return delete_acl_object(in, "/v1/acl/policy/", "ACL policy",
+                             fmt::format("Successfully deleted {} ACL policy!", in.args[0]));
 }
 
 int acl_policy_info(Invocation& in) {
@@ -180,9 +181,9 @@ int acl_token_create(Invocation& in) {
     if (in.given("ttl")) token.set_expiration_ttl(in.number("ttl"));
     auto client = make_client(in);
     if (!client) return kExitError;
-    const auto made = decoded<model::ACLToken>(client->put("/v1/acl/token", model::json::encode(token)));
-    if (!made) return fail(in, "Error creating token: {}", made.error().message());
-    return show_token(in, *made);
+    const auto stored = decoded<model::ACLToken>(client->put("/v1/acl/token", model::json::encode(token)));
+    if (!stored) return fail(in, "Error creating token: {}", stored.error().message());
+    return show_token(in, *stored);
 }
 
 int acl_token_update(Invocation& in) {
@@ -192,14 +193,14 @@ int acl_token_update(Invocation& in) {
     auto token = decoded<model::ACLToken>(client->get(path));
     if (!token) return fail(in, "Error fetching token: {}", token.error().message());
     apply_flags(in, *token);
-    const auto made = decoded<model::ACLToken>(client->put(path, model::json::encode(*token)));
-    if (!made) return fail(in, "Error updating token: {}", made.error().message());
-    return show_token(in, *made);
+    const auto stored = decoded<model::ACLToken>(client->put(path, model::json::encode(*token)));
+    if (!stored) return fail(in, "Error updating token: {}", stored.error().message());
+    return show_token(in, *stored);
 }
 
 int acl_token_delete(Invocation& in) {
-    return delete_access(in, "/v1/acl/token/", "token",
-                         fmt::format("Token {} successfully deleted", in.args[0]));
+    return delete_acl_object(in, "/v1/acl/token/", "token",
+                             fmt::format("Token {} successfully deleted", in.args[0]));
 }
 
 int acl_token_info(Invocation& in) {
@@ -243,9 +244,9 @@ int acl_role_create(Invocation& in) {
     for (const auto& policy : in.list("policy")) role.add_policies()->set_name(policy);
     auto client = make_client(in);
     if (!client) return kExitError;
-    const auto made = decoded<model::ACLRole>(client->put("/v1/acl/role", model::json::encode(role)));
-    if (!made) return fail(in, "Error creating ACL role: {}", made.error().message());
-    return show_role(in, *made);
+    const auto stored = decoded<model::ACLRole>(client->put("/v1/acl/role", model::json::encode(role)));
+    if (!stored) return fail(in, "Error creating ACL role: {}", stored.error().message());
+    return show_role(in, *stored);
 }
 
 int acl_role_update(Invocation& in) {
@@ -254,24 +255,24 @@ int acl_role_update(Invocation& in) {
     const auto path = "/v1/acl/role/" + api::escape_segment(in.args[0]);
     auto role = decoded<model::ACLRole>(client->get(path));
     if (!role) return fail(in, "Error reading ACL role: {}", role.error().message());
-    const bool whole = in.on("no-merge");
-    if (whole || in.given("name")) role->set_name(in.text("name"));
-    if (whole || in.given("description")) role->set_description(in.text("description"));
-    if (whole) role->clear_policies();
+    const bool replace = in.on("no-merge");
+    if (replace || in.given("name")) role->set_name(in.text("name"));
+    if (replace || in.given("description")) role->set_description(in.text("description"));
+    if (replace) role->clear_policies();
     for (const auto& name : in.list("policy")) {
         const auto& known = role->policies();
         if (std::none_of(known.begin(), known.end(),
                          [&](const auto& policy) { return policy.name() == name; }))
             role->add_policies()->set_name(name);
     }
-    const auto made = decoded<model::ACLRole>(client->put(path, model::json::encode(*role)));
-    if (!made) return fail(in, "Error updating ACL role: {}", made.error().message());
-    return show_role(in, *made);
+    const auto stored = decoded<model::ACLRole>(client->put(path, model::json::encode(*role)));
+    if (!stored) return fail(in, "Error updating ACL role: {}", stored.error().message());
+    return show_role(in, *stored);
 }
 
 int acl_role_delete(Invocation& in) {
-    return delete_access(in, "/v1/acl/role/", "ACL role",
-                         fmt::format("ACL role {} successfully deleted", in.args[0]));
+    return delete_acl_object(in, "/v1/acl/role/", "ACL role",
+                             fmt::format("ACL role {} successfully deleted", in.args[0]));
 }
 
 int acl_role_info(Invocation& in) {

@@ -1,16 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the verbs of access control share.
+// Helpers shared by the ACL commands.
 #pragma once
 #include "cli/framework/support.h"
 #include "proto/model/access.pb.h"
 
 namespace drover::cli {
 
-// "2026-11-21 08:16:39 +0000 UTC", as tokens have it.
-std::string time_of(int64_t unix_ns);
+// Formats a timestamp, or returns "<none>" for 0.
+std::string acl_time_text(int64_t unix_ns);
 int show_token(Invocation& in, const model::ACLToken& token);
-// Of `path` the row that the argument names; `done` is what its user is told.
-int delete_access(Invocation& in, const std::string& path, std::string_view what, const std::string& done);
+// Deletes the object that the first argument names under the API `path`. Prints `done` on success.
+int delete_acl_object(Invocation& in, const std::string& path, std::string_view what,
+                      const std::string& done);
 
 template <class Message>
 Result<Message> decoded(const Result<api::HttpReply>& reply) {

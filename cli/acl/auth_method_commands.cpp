@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// acl auth-method and binding-rule: who may log in, and what they get.
+// The `acl auth-method` and `acl binding-rule` commands.
 #include "base/strings.h"
 #include "cli/acl/acl_common.h"
 #include "cli/framework/spec_file.h"
@@ -51,7 +51,7 @@ int show_method(Invocation& in, const model::ACLAuthMethod& method) {
     return kExitOk;
 }
 
-// JSON, or "@" and the path of a file with it, or "-": standard input.
+// Reads -config, which is inline JSON, "@FILE", or "-" for standard input.
 Status read_config(const Invocation& in, model::ACLAuthMethod& method) {
     auto text = in.text("config");
     if (text == "-" || text.starts_with('@')) {
@@ -78,8 +78,8 @@ int show_rule(Invocation& in, const model::ACLBindingRule& rule) {
                            {"Selector", quoted(rule.selector())},
                            {"Bind Type", rule.bind_type()},
                            {"Bind Name", rule.bind_name()},
-                           {"Create Time", time_of(rule.create_time())},
-                           {"Modify Time", time_of(rule.modify_time())},
+                           {"Create Time", acl_time_text(rule.create_time())},
+                           {"Modify Time", acl_time_text(rule.modify_time())},
                            {"Create Index", std::to_string(rule.create_index())},
                            {"Modify Index", std::to_string(rule.modify_index())}}));
     return kExitOk;
@@ -98,10 +98,10 @@ int acl_auth_method_create(Invocation& in) {
     if (auto status = apply_flags(in, method); !status) return usage_error(in, status.error().message());
     auto client = make_client(in);
     if (!client) return kExitError;
-    const auto made =
+    const auto stored =
         decoded<model::ACLAuthMethod>(client->put("/v1/acl/auth-method", model::json::encode(method)));
-    if (!made) return fail(in, "Error creating ACL auth method: {}", made.error().message());
-    return show_method(in, *made);
+    if (!stored) return fail(in, "Error creating ACL auth method: {}", stored.error().message());
+    return show_method(in, *stored);
 }
 
 int acl_auth_method_update(Invocation& in) {
@@ -111,14 +111,14 @@ int acl_auth_method_update(Invocation& in) {
     auto method = decoded<model::ACLAuthMethod>(client->get(path));
     if (!method) return fail(in, "Error reading ACL auth method: {}", method.error().message());
     if (auto status = apply_flags(in, *method); !status) return usage_error(in, status.error().message());
-    const auto made = decoded<model::ACLAuthMethod>(client->put(path, model::json::encode(*method)));
-    if (!made) return fail(in, "Error updating ACL auth method: {}", made.error().message());
-    return show_method(in, *made);
+    const auto stored = decoded<model::ACLAuthMethod>(client->put(path, model::json::encode(*method)));
+    if (!stored) return fail(in, "Error updating ACL auth method: {}", stored.error().message());
+    return show_method(in, *stored);
 }
 
 int acl_auth_method_delete(Invocation& in) {
-    return delete_access(in, "/v1/acl/auth-method/", "ACL auth method",
-                         fmt::format("ACL auth method {} successfully deleted", in.args[0]));
+    return delete_acl_object(in, "/v1/acl/auth-method/", "ACL auth method",
+                             fmt::format("ACL auth method {} successfully deleted", in.args[0]));
 }
 
 int acl_auth_method_info(Invocation& in) {
@@ -151,10 +151,10 @@ int acl_binding_rule_create(Invocation& in) {
     rule.set_bind_name(in.text("bind-name"));
     auto client = make_client(in);
     if (!client) return kExitError;
-    const auto made =
+    const auto stored =
         decoded<model::ACLBindingRule>(client->put("/v1/acl/binding-rule", model::json::encode(rule)));
-    if (!made) return fail(in, "Error creating ACL binding rule: {}", made.error().message());
-    return show_rule(in, *made);
+    if (!stored) return fail(in, "Error creating ACL binding rule: {}", stored.error().message());
+    return show_rule(in, *stored);
 }
 
 int acl_binding_rule_update(Invocation& in) {
@@ -163,19 +163,19 @@ int acl_binding_rule_update(Invocation& in) {
     const auto path = path_of_rule(in.args[0]);
     auto rule = decoded<model::ACLBindingRule>(client->get(path));
     if (!rule) return fail(in, "Error reading ACL binding rule: {}", rule.error().message());
-    const bool whole = in.on("no-merge");
-    if (whole || in.given("description")) rule->set_description(in.text("description"));
-    if (whole || in.given("selector")) rule->set_selector(in.text("selector"));
-    if (whole || in.given("bind-type")) rule->set_bind_type(in.text("bind-type"));
-    if (whole || in.given("bind-name")) rule->set_bind_name(in.text("bind-name"));
-    const auto made = decoded<model::ACLBindingRule>(client->put(path, model::json::encode(*rule)));
-    if (!made) return fail(in, "Error updating ACL binding rule: {}", made.error().message());
-    return show_rule(in, *made);
+    const bool replace = in.on("no-merge");
+    if (replace || in.given("description")) rule->set_description(in.text("description"));
+    if (replace || in.given("selector")) rule->set_selector(in.text("selector"));
+    if (replace || in.given("bind-type")) rule->set_bind_type(in.text("bind-type"));
+    if (replace || in.given("bind-name")) rule->set_bind_name(in.text("bind-name"));
+    const auto stored = decoded<model::ACLBindingRule>(client->put(path, model::json::encode(*rule)));
+    if (!stored) return fail(in, "Error updating ACL binding rule: {}", stored.error().message());
+    return show_rule(in, *stored);
 }
 
 int acl_binding_rule_delete(Invocation& in) {
-    return delete_access(in, "/v1/acl/binding-rule/", "ACL binding rule",
-                         fmt::format("ACL binding rule {} successfully deleted", in.args[0]));
+    return delete_acl_object(in, "/v1/acl/binding-rule/", "ACL binding rule",
+                             fmt::format("ACL binding rule {} successfully deleted", in.args[0]));
 }
 
 int acl_binding_rule_info(Invocation& in) {

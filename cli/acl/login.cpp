@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// login: a token for who proves elsewhere who they are.
+// `login`: exchanges a JWT or an OIDC login for an ACL token.
 #include "api/request.h"
 #include "base/strings.h"
 #include "base/uuid.h"
@@ -12,7 +12,7 @@
 namespace drover::cli {
 namespace {
 
-// The one that is named, or the default one; and of the type that is asked for.
+// Returns the auth method named by -method, or the default one. It must match -type if that is given.
 Result<model::ACLAuthMethodListStub> choose_method(const Invocation& in, api::Client& client) {
     DROVER_TRY(const auto methods, get_list<model::ACLAuthMethodListStub>(client, "/v1/acl/auth-methods"));
     const auto name = in.text("method"), type = to_upper(in.text("type"));
@@ -52,11 +52,11 @@ Result<model::ACLToken> login_by_oidc(const Invocation& in, api::Client& client,
     in.io.err(fmt::format("To log in, open this address in a browser:\n\n    {}\n\n", where.url()));
 
     cluster::OidcCompleteRequest end;
-    api::Request asked;
+    api::Request auth_url;
     const auto query = where.url().find('?');
     DROVER_CHECK(
-        api::parse_target("/" + (query == std::string::npos ? "" : where.url().substr(query)), asked));
-    end.set_state(asked.param_or("state", ""));
+        api::parse_target("/" + (query == std::string::npos ? "" : where.url().substr(query)), auth_url));
+    end.set_state(auth_url.param_or("state", ""));
     DROVER_TRY(const auto code, callback.wait_for_code(end.state()));
     end.set_code(code);
     end.set_auth_method(method);

@@ -13,8 +13,8 @@
 namespace drover::cli {
 namespace {
 
-constexpr int64_t kLoginNs = 10 * kMinute;   // that a login may take
-constexpr int64_t kBrowserNs = 2 * kSecond;  // to ask: browsers open connections that they may never use
+constexpr int64_t kLoginTimeoutNs = 10 * kMinute;
+constexpr int64_t kBrowserTimeoutNs = 2 * kSecond;  // browsers open connections that they may never use
 constexpr size_t kHeadBytesMax = 64u << 10;
 
 bool readable(int fd, int64_t until) {
@@ -23,9 +23,9 @@ bool readable(int fd, int64_t until) {
     return ::poll(&wanted, 1, static_cast<int>(left / kMillisecond)) > 0;
 }
 
-// What its first line asks for; empty when there is none in time.
+// Returns the target of a GET request, or an empty string if none arrives in time.
 std::string read_target(int fd) {
-    const auto until = mono_now() + kBrowserNs;
+    const auto until = mono_now() + kBrowserTimeoutNs;
     std::string head;
     while (head.find("\r\n\r\n") == std::string::npos) {
         char bytes[4096];
@@ -40,7 +40,7 @@ std::string read_target(int fd) {
                                                               : "";
 }
 
-void answer(int fd, std::string_view status, std::string_view text) {
+void respond(int fd, std::string_view status, std::string_view text) {
     const auto reply = fmt::format(
         "HTTP/1.1 {}\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: {}\r\nConnection: "
         "close\r\n\r\n{}",
@@ -61,7 +61,7 @@ Result<LoginCallback> LoginCallback::listen(const std::string& address) {
         unknown != 0)
         return make_error(Code::InvalidArgument, "{}: {}", address, ::gai_strerror(unknown));
     const std::unique_ptr<addrinfo, decltype(&::freeaddrinfo)> all(found, ::freeaddrinfo);
-    // Browsers try the others when there is nobody at the first.
+    // Listening on the first address is enough, because browsers try all addresses of a host.
     UniqueFd listener(::socket(found->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
     const int on = 1;
     ::setsockopt(listener.get(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
@@ -72,7 +72,7 @@ Result<LoginCallback> LoginCallback::listen(const std::string& address) {
 }
 
 Result<std::string> LoginCallback::wait_for_code(const std::string& state) const {
-    const auto until = mono_now() + kLoginNs;
+    const auto until = mono_now() + kLoginTimeoutNs;
     while (readable(listener_.get(), until)) {
         const UniqueFd browser(::accept4(listener_.get(), nullptr, nullptr, SOCK_CLOEXEC));
         if (!browser) continue;
@@ -80,19 +80,20 @@ Result<std::string> LoginCallback::wait_for_code(const std::string& state) const
         const auto target = read_target(browser.get());
         if (target.empty()) continue;
         if (!api::parse_target(target, request) || request.param("state") != state) {
-            answer(browser.get(), "404 Not Found", "This is not the login that drover waits for.\n");
+            respond(browser.get(), "404 Not Found",
+                    "This request does not belong to the pending drover login.\n");
             continue;
         }
         if (const auto code = request.param_or("code", ""); !code.empty()) {
-            answer(browser.get(), "200 OK", "drover has what it needs: go back to the terminal.\n");
+            respond(browser.get(), "200 OK", "Login received. You can go back to the terminal.\n");
             return code;
         }
-        answer(browser.get(), "200 OK", "The login was refused: the terminal says more.\n");
+        respond(browser.get(), "200 OK", "The login was refused. See the terminal for details.\n");
         return make_error(Code::PermissionDenied, "the provider refuses the login: {} {}",
                           visible(request.param_or("error", "")),
                           visible(request.param_or("error_description", "")));
     }
-    return Error(Code::DeadlineExceeded, "nobody has logged in within 10 minutes");
+    return Error(Code::DeadlineExceeded, "the login timed out after 10 minutes");
 }
 
 }  // namespace drover::cli

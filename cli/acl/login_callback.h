@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Where a browser comes back to after a login elsewhere: an address of this machine that `drover login`
-// listens on for as long as that takes.
+// The local HTTP listener that receives the browser's OIDC redirect during `drover login`.
 #pragma once
 #include <string>
 
@@ -14,9 +13,8 @@ class LoginCallback {
     // `address`: HOST:PORT.
     static Result<LoginCallback> listen(const std::string& address);
 
-    // Blocks until the browser brings the code of the login with this `state`; whoever else asks something is
-    // sent away. DeadlineExceeded after some minutes; PermissionDenied with the provider's words when it
-    // refuses.
+    // Blocks until a redirect with this `state` arrives, and returns its authorization code. Other requests
+    // get a 404. Fails with DeadlineExceeded after 10 minutes, or PermissionDenied if the provider refuses.
     Result<std::string> wait_for_code(const std::string& state) const;
 
  private:

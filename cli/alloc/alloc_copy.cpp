@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// alloc cp: which way it goes, and the way into an allocation, with one call for each file and directory.
+// `alloc cp` and its upload direction, which makes one request per file or directory.
 #include <fcntl.h>
 #include <sys/stat.h>
 
@@ -14,29 +14,29 @@
 namespace drover::cli {
 namespace {
 
-// A file here with a colon in its name is written ./a:b.
+// A local file with a colon in its name must be written as ./a:b.
 bool is_in_alloc(const std::string& argument) {
     return argument.find(':') != std::string::npos && argument.find_first_of("/.:") != 0;
 }
 
-class Uploads {
+class Uploader {
  public:
-    Uploads(Invocation& in, api::Client& client, std::string alloc_id)
+    Uploader(Invocation& in, api::Client& client, std::string alloc_id)
         : in_(in), client_(client), alloc_id_(std::move(alloc_id)) {}
 
     Status copy(const std::string& source, std::string destination) {
-        struct stat about {};
-        if (::stat(source.c_str(), &about) != 0) return Error::from_errno(source);
-        if (!S_ISDIR(about.st_mode) && !S_ISREG(about.st_mode))
+        struct stat file_stat {};
+        if (::stat(source.c_str(), &file_stat) != 0) return Error::from_errno(source);
+        if (!S_ISDIR(file_stat.st_mode) && !S_ISREG(file_stat.st_mode))
             return Error(Code::InvalidArgument, "expected a file or a directory, found a pipe or a device");
-        if (destination.ends_with('/') || is_directory_there(destination))
+        if (destination.ends_with('/') || is_remote_directory(destination))
             destination = join_path(destination, copied_name(source));
-        return S_ISDIR(about.st_mode) ? directory(source, destination) : file(source, destination);
+        return S_ISDIR(file_stat.st_mode) ? directory(source, destination) : file(source, destination);
     }
 
  private:
-    // False too for who may not read there: they end a directory's name with a slash.
-    bool is_directory_there(const std::string& path) {
+    // Also returns false if the token may not read the path; a trailing slash then marks a directory.
+    bool is_remote_directory(const std::string& path) {
         model::AllocFileInfo info;
         return client_.get_message("/v1/client/fs/stat/" + alloc_id_, info, {{"path", path}}) &&
                info.is_dir();
@@ -47,11 +47,11 @@ class Uploads {
         DROVER_CHECK(make_directory(destination));
         for (const auto& name : names) {
             const auto from = join_path(source, name), to = join_path(destination, name);
-            struct stat about {};
-            if (::lstat(from.c_str(), &about) != 0) return Error::from_errno(from);
-            if (S_ISDIR(about.st_mode))
+            struct stat file_stat {};
+            if (::lstat(from.c_str(), &file_stat) != 0) return Error::from_errno(from);
+            if (S_ISDIR(file_stat.st_mode))
                 DROVER_CHECK(directory(from, to));
-            else if (S_ISREG(about.st_mode))
+            else if (S_ISREG(file_stat.st_mode))
                 DROVER_CHECK(file(from, to).context(name));
             else
                 in_.io.warn_line(fmt::format("Left out {}: neither a file nor a directory", quoted(from)));
@@ -68,26 +68,26 @@ class Uploads {
 
     Status file(const std::string& source, const std::string& destination) {
         const UniqueFd fd(::open(source.c_str(), O_RDONLY | O_CLOEXEC));
-        struct stat about {};
-        if (!fd || ::fstat(fd.get(), &about) != 0) return Error::from_errno(source);
+        struct stat file_stat {};
+        if (!fd || ::fstat(fd.get(), &file_stat) != 0) return Error::from_errno(source);
         const api::QueryParams query = {{"path", destination},
-                                        {"size", std::to_string(about.st_size)},
-                                        {"mode", fmt::format("{:03o}", about.st_mode & 0777u)}};
+                                        {"size", std::to_string(file_stat.st_size)},
+                                        {"mode", fmt::format("{:03o}", file_stat.st_mode & 0777u)}};
         boost::asio::io_context io;
         DROVER_TRY(const auto call, api::ExecCall::open(client_, alloc_id_, "upload", query, io));
         Status reading;
-        std::function<void()> send_piece = [&] {
-            std::string piece(api::kExecPieceBytes, '\0');
-            const ssize_t size = ::read(fd.get(), piece.data(), piece.size());
+        std::function<void()> send_chunk = [&] {
+            std::string chunk(api::kExecPieceBytes, '\0');
+            const ssize_t size = ::read(fd.get(), chunk.data(), chunk.size());
             if (size < 0) {
                 reading = Error::from_errno(source);
                 return io.stop();
             }
             if (size == 0) return call->send({.stdin_closed = true}, nullptr);
-            piece.resize(static_cast<size_t>(size));
-            call->send({.stdin_bytes = std::move(piece)}, send_piece);
+            chunk.resize(static_cast<size_t>(size));
+            call->send({.stdin_bytes = std::move(chunk)}, send_chunk);
         };
-        send_piece();
+        send_chunk();
         DROVER_CHECK(run_alloc_call(*call, io));
         return reading;
     }
@@ -101,9 +101,9 @@ int alloc_copy(Invocation& in) {
     const auto &source = in.args[0], &destination = in.args[1];
     const bool out = is_in_alloc(source);
     if (out == is_in_alloc(destination) || source.empty() || destination.empty())
-        return usage_error(
-            in, fmt::format("Expected one <allocation>:<path> and one path of this machine, found {} and {}",
-                            quoted(source), quoted(destination)));
+        return usage_error(in,
+                           fmt::format("Expected one <allocation>:<path> and one local path, found {} and {}",
+                                       quoted(source), quoted(destination)));
     const auto& remote = out ? source : destination;
     const auto name = remote.substr(0, remote.find(':'));
     const auto path = remote.size() > name.size() + 1 ? remote.substr(name.size() + 1) : "/";
@@ -112,7 +112,7 @@ int alloc_copy(Invocation& in) {
     const auto alloc = in.on("job") ? pick_alloc_of_job(in, *client, name) : pick_alloc(in, *client, name);
     if (!alloc) return kExitError;
     const auto copied = out ? download_from_alloc(in, *client, alloc->id(), path, destination)
-                            : Uploads(in, *client, alloc->id()).copy(source, path);
+                            : Uploader(in, *client, alloc->id()).copy(source, path);
     return copied ? kExitOk : fail(in, "Error copying {}: {}", quoted(source), copied.error().message());
 }
 

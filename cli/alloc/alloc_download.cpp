@@ -13,7 +13,7 @@ namespace {
 
 constexpr int kDownloadDepthMax = 100;
 
-// Modes come as "-rw-r--r--", with letters for the kind and the special bits in front.
+// The API returns modes like "-rw-r--r--", prefixed with letters for the file type and special bits.
 bool is_plain_file(const model::AllocFileInfo& info) {
     return !info.is_dir() && info.file_mode().find_first_of("LpSD") == std::string::npos;
 }
@@ -24,37 +24,37 @@ mode_t permissions_of(const model::AllocFileInfo& info) {
     return mode;
 }
 
-class Download {
+class Downloader {
  public:
-    Download(Invocation& in, api::Client& client, std::string alloc_id)
+    Downloader(Invocation& in, api::Client& client, std::string alloc_id)
         : in_(in), client_(client), alloc_id_(std::move(alloc_id)) {}
 
-    std::string route(std::string_view verb) const {
-        return fmt::format("/v1/client/fs/{}/{}", verb, alloc_id_);
+    std::string route(std::string_view operation) const {
+        return fmt::format("/v1/client/fs/{}/{}", operation, alloc_id_);
     }
 
-    Status file(const std::string& source, const model::AllocFileInfo& info, int folder,
+    Status file(const std::string& source, const model::AllocFileInfo& info, int dir_fd,
                 const std::string& name) {
-        const auto beside = ".download-" + new_uuid();
-        const UniqueFd out(
-            ::openat(folder, beside.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, permissions_of(info)));
+        const auto temporary = ".download-" + new_uuid();
+        const UniqueFd out(::openat(dir_fd, temporary.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
+                                    permissions_of(info)));
         if (!out) return Error::from_errno(fmt::format("create {}", quoted(name)));
         auto status = content(source, info.size(), out.get());
-        if (status && ::renameat(folder, beside.c_str(), folder, name.c_str()) != 0)
+        if (status && ::renameat(dir_fd, temporary.c_str(), dir_fd, name.c_str()) != 0)
             status = Error::from_errno(fmt::format("put {} in place", quoted(name)));
-        if (!status) ::unlinkat(folder, beside.c_str(), 0);
+        if (!status) ::unlinkat(dir_fd, temporary.c_str(), 0);
         return status;
     }
 
-    Status directory(const std::string& source, int folder, const std::string& name, int depth) {
+    Status directory(const std::string& source, int dir_fd, const std::string& name, int depth) {
         if (depth > kDownloadDepthMax)
             return make_error(Code::InvalidArgument, "{}: more than {} directories deep", source,
                               kDownloadDepthMax);
         DROVER_TRY(const auto entries,
                    get_list<model::AllocFileInfo>(client_, route("ls"), {{"path", source}}));
-        if (::mkdirat(folder, name.c_str(), 0777) != 0 && errno != EEXIST)
+        if (::mkdirat(dir_fd, name.c_str(), 0777) != 0 && errno != EEXIST)
             return Error::from_errno(fmt::format("make {}", quoted(name)));
-        const UniqueFd inside(::openat(folder, name.c_str(), O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+        const UniqueFd inside(::openat(dir_fd, name.c_str(), O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
         if (!inside) return Error::from_errno(fmt::format("enter {} in the destination", quoted(name)));
         for (const auto& entry : entries) {
             if (entry.name().empty() || copied_name(entry.name()) != entry.name() ||
@@ -69,7 +69,7 @@ class Download {
             }
             auto status = entry.is_dir() ? directory(path, inside.get(), entry.name(), depth + 1)
                                          : file(path, entry, inside.get(), entry.name());
-            if (!status && !is_withheld(status.error())) return status;
+            if (!status && !is_denied_by_agent(status.error())) return status;
             if (!status)
                 in_.io.warn_line(fmt::format("Left out {}: {}", quoted(path), status.error().message()));
         }
@@ -77,27 +77,28 @@ class Download {
     }
 
  private:
-    // Secrets and mounts, which the agent shows to nobody; not what this machine refuses.
-    static bool is_withheld(const Error& error) {
+    // Returns true if the agent denied access (to secrets or mounts), as opposed to a local permission error.
+    static bool is_denied_by_agent(const Error& error) {
         return error.code() == Code::PermissionDenied &&
                error.message().starts_with("Unexpected response code");
     }
 
-    // As much as there was when it was listed: a log may grow faster than it is read.
+    // Reads only the size from the directory listing, because a log may grow faster than it is downloaded.
     Status content(const std::string& source, int64_t size, int out) {
         if (size == 0) return {};
         int64_t got = 0;
         Status written;
         DROVER_CHECK(client_.stream(route("readat"),
                                     {{"path", source}, {"offset", "0"}, {"limit", std::to_string(size)}},
-                                    [&](std::string_view piece) {
-                                        got += static_cast<int64_t>(piece.size());
-                                        written = write_all(out, piece);
+                                    [&](std::string_view chunk) {
+                                        got += static_cast<int64_t>(chunk.size());
+                                        written = write_all(out, chunk);
                                         return written && got <= size;
                                     }));
         if (!written || got == size) return written;
-        return make_error(Code::Aborted, "{}: expected {} bytes, got {}; it has changed meanwhile", source,
-                          size, got);
+        return make_error(Code::Aborted,
+                          "{}: expected {} bytes, got {}; the file changed during the download", source, size,
+                          got);
     }
 
     Invocation& in_;
@@ -115,29 +116,29 @@ std::string copied_name(std::string_view path) {
 
 Status download_from_alloc(Invocation& in, api::Client& client, const std::string& alloc_id,
                            const std::string& source, const std::string& destination) {
-    Download download(in, client, alloc_id);
+    Downloader download(in, client, alloc_id);
     model::AllocFileInfo info;
     DROVER_CHECK(client.get_message(download.route("stat"), info, {{"path", source}}));
     if (!info.is_dir() && !is_plain_file(info))
         return make_error(Code::InvalidArgument, "expected a file or a directory, found {}",
                           info.file_mode());
-    struct stat there {};
-    const bool exists = ::stat(destination.c_str(), &there) == 0;
+    struct stat target_stat {};
+    const bool exists = ::stat(destination.c_str(), &target_stat) == 0;
     std::string parent = destination, name = copied_name(source);
     if (!exists && destination.ends_with('/')) {
         DROVER_CHECK(make_dirs(destination, 0755));
-    } else if (!exists || !S_ISDIR(there.st_mode)) {
+    } else if (!exists || !S_ISDIR(target_stat.st_mode)) {
         name = copied_name(destination);
         parent = destination.substr(0, destination.rfind('/') + 1) + ".";
-        // Never in the place of /dev/stdout or its like.
-        if (exists && (!S_ISREG(there.st_mode) || parent == "/dev/."))
+        // Never rename a file over a device such as /dev/stdout.
+        if (exists && (!S_ISREG(target_stat.st_mode) || parent == "/dev/."))
             return make_error(Code::InvalidArgument, "{} is a device or a pipe; 'alloc fs' prints a file",
                               quoted(destination));
     }
-    const UniqueFd folder(::open(parent.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
-    if (!folder) return Error::from_errno(parent);
-    if (info.is_dir()) return download.directory(source, folder.get(), name.empty() ? "." : name, 0);
-    return download.file(source, info, folder.get(), name);
+    const UniqueFd dir_fd(::open(parent.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
+    if (!dir_fd) return Error::from_errno(parent);
+    if (info.is_dir()) return download.directory(source, dir_fd.get(), name.empty() ? "." : name, 0);
+    return download.file(source, info, dir_fd.get(), name);
 }
 
 }  // namespace drover::cli

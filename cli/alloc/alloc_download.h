@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The way out of an allocation for `alloc cp`, by the API of `alloc fs`. The names come from a task and
-// another machine: below the destination no link is followed, and a name is never more than one step.
+// The download direction of `alloc cp`, using the file system API. File names come from a task and are
+// untrusted: each must be a single path component, and no symlink below the destination is followed.
 #pragma once
 #include <string>
 
@@ -8,10 +8,10 @@
 
 namespace drover::cli {
 
-// The last part of a path; empty when that is no name ("/", ".", "..").
+// Returns the last component of a path, or an empty string for "/", "." and "..".
 std::string copied_name(std::string_view path);
 
-// A file takes its name when it is complete. What is left out is said on stderr.
+// Renames each file into place once it is complete. Reports skipped entries on stderr.
 Status download_from_alloc(Invocation& in, api::Client& client, const std::string& alloc_id,
                            const std::string& source, const std::string& destination);
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// alloc port-forward: listens on the loopback, and gives each connection a thread and a WebSocket of its own,
-// so that one that is slow or fails is nothing to the others.
+// `alloc port-forward`. Each connection gets its own thread and WebSocket, so that a slow or failed one does
+// not affect the others.
 #include <poll.h>
 #include <sys/socket.h>
 
@@ -21,7 +21,7 @@
 namespace drover::cli {
 namespace {
 
-constexpr size_t kForwardedConnectionsMax = 128;  // each has five descriptors, and shells allow 1024
+constexpr size_t kForwardedConnectionsMax = 128;  // five descriptors each, within the usual limit of 1024
 
 struct ForwardedPort {
     uint16_t local = 0;
@@ -55,7 +55,7 @@ Status listen_for(ForwardedPort& port) {
     return {};
 }
 
-// So that a wrong label or a missing right is said now, and not at the first connection.
+// Reports a wrong port label or a missing capability at startup instead of on the first connection.
 Status check_forwarded_port(api::Client& client, const std::string& alloc_id, const std::string& port) {
     boost::asio::io_context io;
     DROVER_TRY(const auto call, api::ExecCall::open(client, alloc_id, "port-forward",
@@ -63,7 +63,7 @@ Status check_forwarded_port(api::Client& client, const std::string& alloc_id, co
     return run_alloc_call(*call, io);
 }
 
-// Each way has one piece under way at a time, and is closed by itself.
+// Relays one TCP connection. Each direction has one chunk in flight and is closed independently.
 class ForwardedConnection {
  public:
     Status run(UniqueFd accepted, const api::ClientOptions& options, const std::string& alloc_id,
@@ -73,31 +73,31 @@ class ForwardedConnection {
         if (error) return Error(Code::Internal, error.message());
         accepted.release();
         socket_.set_option(boost::asio::ip::tcp::no_delay(true), error);
-        // Until all has gone well, closing resets: nobody takes half an answer for a whole one.
+        // Close with a TCP reset on failure, so that a truncated response does not look complete.
         socket_.set_option(boost::asio::socket_base::linger(true, 0), error);
         DROVER_TRY(auto client, api::Client::create(options));
         DROVER_TRY(call_, api::ExecCall::open(client, alloc_id, "port-forward", {{"port", port}}, io_));
-        from_here();
+        read_local();
         DROVER_CHECK(
-            run_alloc_call(*call_, io_, [this](const ports::ExecOutput& output) { to_here(output); }));
+            run_alloc_call(*call_, io_, [this](const ports::ExecOutput& output) { write_local(output); }));
         socket_.set_option(boost::asio::socket_base::linger(false, 0), error);
         return {};
     }
     ~ForwardedConnection() {
         boost::system::error_code ignored;
-        socket_.close(ignored);  // its destructor would take the reset back
+        socket_.close(ignored);  // the socket's destructor would clear SO_LINGER and send no reset
     }
 
  private:
-    void from_here() {
+    void read_local() {
         socket_.async_read_some(
             boost::asio::buffer(up_), [this](boost::system::error_code error, size_t size) {
                 if (error == boost::asio::error::eof) return call_->send({.stdin_closed = true}, nullptr);
                 if (error) return io_.stop();
-                call_->send({.stdin_bytes = std::string(up_.data(), size)}, [this] { from_here(); });
+                call_->send({.stdin_bytes = std::string(up_.data(), size)}, [this] { read_local(); });
             });
     }
-    void to_here(const ports::ExecOutput& output) {
+    void write_local(const ports::ExecOutput& output) {
         boost::system::error_code ignored;
         if (output.stdout_closed) socket_.shutdown(boost::asio::socket_base::shutdown_send, ignored);
         if (output.stdout_bytes.empty()) return;
@@ -115,7 +115,7 @@ class ForwardedConnection {
     std::string down_;
 };
 
-// Until a signal ends the process.
+// Accepts connections until a signal terminates the process.
 [[noreturn]] void accept_forwarded(Invocation& in, const api::ClientOptions& options,
                                    const std::string& alloc_id, const std::vector<ForwardedPort>& all) {
     std::atomic<size_t> open = 0;
@@ -128,7 +128,7 @@ class ForwardedConnection {
                                   ? ::accept4(port.listener.get(), nullptr, nullptr, SOCK_CLOEXEC)
                                   : -1);
             if (!accepted) {
-                // Without room for more, they wait in the kernel.
+                // At the connection or descriptor limit, new connections wait in the listen backlog.
                 if (open >= kForwardedConnectionsMax || errno != EAGAIN)
                     std::this_thread::sleep_for(std::chrono::milliseconds(20));
                 continue;

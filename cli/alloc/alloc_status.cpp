@@ -236,7 +236,7 @@ void AllocView::show_resources(const std::string& name) {
     for (size_t i = 1; i < addresses.size(); ++i) rows.push_back({"", "", "", addresses[i]});
     in_.io.line("Task Resources:");
     in_.io.line(table(rows, Empty::Keep));
-    if (const auto hardware = given_hardware_text(given); !hardware.empty())
+    if (const auto hardware = assigned_hardware_text(given); !hardware.empty())
         in_.io.line("\nGiven Hardware\n" + hardware);
     if (used && used->device_stats_size() > 0)
         in_.io.line(fmt::format("\nDevice Stats\n{}", devices_table(used->device_stats(), {})));

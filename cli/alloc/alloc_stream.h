@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A call of `alloc port-forward` or `alloc cp` from its start to its end. The agent answers as a program
-// would: exit code 0, or 1 and on stderr why not.
+// Runs a streaming request for `alloc port-forward` or `alloc cp`. The agent reports the result through the
+// exec protocol: exit code 0, or 1 with the reason on stderr.
 #pragma once
 #include <functional>
 #include <string>
@@ -11,20 +11,20 @@
 
 namespace drover::cli {
 
-// Runs `io` until the call ends, or until somebody stops `io` (that is no error of the call).
+// Runs `io` until the request finishes. Stopping `io` earlier is not an error.
 inline Status run_alloc_call(api::ExecCall& call, boost::asio::io_context& io,
                              const std::function<void(const ports::ExecOutput&)>& on_output = nullptr) {
-    std::string said;
+    std::string error_output;
     Status status;
     call.start({[&](const ports::ExecOutput& output) {
-                    said += output.stderr_bytes;
+                    error_output += output.stderr_bytes;
                     if (on_output) on_output(output);
                 },
                 [&](Result<int> code) {
                     if (!code)
                         status = std::move(code).error();
                     else if (*code != 0)
-                        status = Error(Code::Unknown, said);
+                        status = Error(Code::Unknown, error_output);
                     io.stop();
                 }});
     io.run();

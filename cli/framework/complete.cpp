@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// __complete: gets the words of a command line, of which the last is being typed, and prints what that may
-// become, one a line: the word, and maybe a tab and what it is. The line ":files" leaves it to the shell.
-// What an argument is, is read from the verb's usage. Somebody is typing: the cluster gets little time, and
-// no error is ever shown.
+// `__complete`: prints completions for the last word of a command line, one per line, each optionally
+// followed by a tab and a description. The line ":files" tells the shell to complete file names. Argument
+// types are derived from the command's usage string. API requests have short timeouts and fail silently.
 #include <set>
 
 #include "base/strings.h"
@@ -13,11 +12,11 @@
 namespace drover::cli {
 namespace {
 
-// Something that the cluster has a list of.
+// An object type whose names can be listed through the API.
 struct Listing {
-    std::string_view word;  // how it is called in usages and as a flag
+    std::string_view word;  // the type's name in usage strings and flags
     std::string_view path;
-    std::string_view name, about;  // fields of an entry
+    std::string_view name, description;  // the JSON fields with the candidate and its description
     bool uuid = false;
 };
 
@@ -31,8 +30,8 @@ constexpr Listing kListed[] = {
     {"quota", "/v1/quotas", "Name", "Description"},
 };
 
-// "[options] <job id> [<group>]" -> "job id", "group"; what may be repeated is there as often as anybody
-// types it.
+// Returns the placeholder at `position`: "<job id> [<group>]" has "job id" and "group". If the usage contains
+// "...", the last placeholder repeats.
 std::string usage_argument(std::string_view usage, size_t position) {
     std::vector<std::string> names;
     for (size_t at = usage.find('<'); at != usage.npos; at = usage.find('<', at + 1))
@@ -47,23 +46,23 @@ class Completer {
         silent_.out = silent_.err = [](std::string_view) {};
     }
 
-    void after(std::vector<std::string> words) {
+    void complete_after(std::vector<std::string> words) {
         size_t used = 0;
         const Command* found = find_verb(words, used);
         if (!found || (!found->run && !found->run_raw)) {
-            if (used == words.size()) verbs(found ? fmt::format("{} ", found->name) : "");
+            if (used == words.size()) subcommands(found ? fmt::format("{} ", found->name) : "");
             return;
         }
         if (found->hidden) return;
-        if (used == words.size()) verbs(fmt::format("{} ", found->name));
+        if (used == words.size()) subcommands(fmt::format("{} ", found->name));
         words.erase(words.begin(), words.begin() + static_cast<ptrdiff_t>(used));
-        rest_of(*found, std::move(words));
+        complete_arguments(*found, std::move(words));
     }
 
  private:
-    void rest_of(const Command& verb, std::vector<std::string> words) {
-        auto flags = verb.flags;
-        if (verb.general == General::Api)
+    void complete_arguments(const Command& command, std::vector<std::string> words) {
+        auto flags = command.flags;
+        if (command.general == General::Api)
             flags.insert(flags.end(), general_flags().begin(), general_flags().end());
         const auto with_value = [&](std::string_view word) -> std::string_view {
             for (const auto& flag : flags)
@@ -74,33 +73,33 @@ class Completer {
         };
         auto open_flag = words.empty() ? "" : with_value(words.back());
         if (!open_flag.empty()) words.pop_back();
-        Invocation in(verb, silent_);
+        Invocation in(command, silent_);
         bool help = false;
         if (!FlagParser::parse(words, in, help)) return;
-        if (verb.own_args >= 0 && in.args.size() > static_cast<size_t>(verb.own_args))
-            return;  // another program's
+        if (command.own_args >= 0 && in.args.size() > static_cast<size_t>(command.own_args))
+            return;  // these arguments belong to the program being run
         if (const size_t equals = typed_.find('='); open_flag.empty() && typed_.starts_with('-')) {
             if (equals == std::string::npos) {
                 for (const auto& flag : flags)
                     offer(fmt::format("-{}", flag.name), flag.help.substr(0, flag.help.find(". ")));
-                return offer("-help", "How this is used");
+                return offer("-help", "Show help");
             }
             open_flag = with_value(typed_.substr(0, equals));
             if (open_flag.empty()) return;
-            lead_ = typed_.substr(0, equals + 1);
+            flag_prefix_ = typed_.substr(0, equals + 1);
             typed_.erase(0, equals + 1);
         }
         open_flag.empty() ? argument(in) : flag_value(in, open_flag);
     }
 
-    void verbs(const std::string& group) {
+    void subcommands(const std::string& group) {
         for (const auto& row : commands()) {
             if (row.hidden || !row.name.starts_with(group)) continue;
             const auto word = row.name.substr(group.size());
             if (word.find(' ') != word.npos) continue;
             if (row.alias_of.empty())
                 offer(word, row.synopsis);
-            else if (word.find('-') == word.npos)  // `run`, but not the old `node-status`
+            else if (word.find('-') == word.npos)  // offer the alias `run`, but not the legacy `node-status`
                 offer(word, row.alias_of);
         }
     }
@@ -115,22 +114,23 @@ class Completer {
     }
 
     void argument(Invocation& in) {
-        const auto& verb = in.command();
-        const auto name = usage_argument(verb.usage, in.args.size());
+        const auto& command = in.command();
+        const auto name = usage_argument(command.usage, in.args.size());
         const auto has = [&](std::string_view part) { return name.find(part) != std::string::npos; };
         if (name == "task") return tasks(in);
         if (name == "allocation") return list(in, names_job(in) ? "job" : "alloc");
         if (name == "identifier")
             for (const char* word : {"job", "node", "alloc"}) list(in, word);
-        if (verb.general == General::None && has("|"))
+        if (command.general == General::None && has("|"))
             for (const auto& choice : split(name, '|')) offer(choice, "");
-        if (verb.general == General::Api && !verb.name.starts_with("server "))  // its nodes are servers
+        // In the `server` commands, <node> names a server and not a client node.
+        if (command.general == General::Api && !command.name.starts_with("server "))
             for (const auto& listed : kListed)
                 if (has(listed.word)) return list(in, listed.word);
         const bool elsewhere =
-            verb.name.starts_with("var ") || verb.name == "alloc fs" || verb.name == "operator api";
-        if (has("file") || has("input") || has("binary") || has("specification") || verb.name == "alloc cp" ||
-            (has("path") && !elsewhere))
+            command.name.starts_with("var ") || command.name == "alloc fs" || command.name == "operator api";
+        if (has("file") || has("input") || has("binary") || has("specification") ||
+            command.name == "alloc cp" || (has("path") && !elsewhere))
             streams_.out(":files\n");
     }
 
@@ -144,20 +144,20 @@ class Completer {
     void list(Invocation& in, std::string_view word) {
         const auto& listed = *std::find_if(std::begin(kListed), std::end(kListed),
                                            [&](const Listing& one) { return one.word == word; });
-        const auto entries = ask(in, listed.path, listed.uuid ? even_prefix(typed_) : typed_);
+        const auto entries = query(in, listed.path, listed.uuid ? even_prefix(typed_) : typed_);
         for (const auto& entry : entries.list_value().values()) {
             const auto name = text_of(field(entry, listed.name));
             offer(listed.uuid && typed_.size() <= kShortId ? name.substr(0, kShortId) : name,
-                  text_of(field(entry, listed.about)));
+                  text_of(field(entry, listed.description)));
         }
     }
 
-    // Of the allocation, or the job, that is the first argument.
+    // Completes the task names of the allocation or job in the first argument.
     void tasks(Invocation& in) {
         if (in.args.empty()) return;
         const bool of_job = names_job(in) || in.command().name.starts_with("job ");
-        const auto allocs = of_job ? ask(in, job_path(in.args[0], "/allocations"), "")
-                                   : ask(in, "/v1/allocations", even_prefix(in.args[0]));
+        const auto allocs = of_job ? query(in, job_path(in.args[0], "/allocations"), "")
+                                   : query(in, "/v1/allocations", even_prefix(in.args[0]));
         std::set<std::string> names;
         for (const auto& alloc : allocs.list_value().values())
             if (of_job || id_begins_with(text_of(field(alloc, "ID")), in.args[0]))
@@ -170,41 +170,42 @@ class Completer {
         return id.substr(0, std::min(id.size(), kShortId) / 2 * 2);
     }
 
-    // Null when anything goes wrong.
-    model::Value ask(Invocation& in, std::string_view path, const std::string& prefix) {
-        const auto usual = unanswered_ ? std::nullopt : make_client(in);
-        if (!usual) return {};
-        auto options = usual->options();
+    // Queries the API. Returns a null value on any error.
+    model::Value query(Invocation& in, std::string_view path, const std::string& prefix) {
+        const auto default_client = unreachable_ ? std::nullopt : make_client(in);
+        if (!default_client) return {};
+        auto options = default_client->options();
         options.connect_timeout_ms = 1'000;
         options.read_timeout_ms = 2'000;
         auto client = api::Client::create(std::move(options));
         if (!client) return {};
         const auto reply = client->get(path, {{"prefix", prefix}, {"per_page", "500"}, {"stale", "true"}});
-        unanswered_ = !reply && (reply.error().code() == Code::Unavailable ||
-                                 reply.error().code() == Code::DeadlineExceeded);
+        unreachable_ = !reply && (reply.error().code() == Code::Unavailable ||
+                                  reply.error().code() == Code::DeadlineExceeded);
         if (!reply) return {};
         auto value = model::json::parse_value(reply->body);
         return value ? std::move(*value) : model::Value();
     }
 
-    void offer(std::string_view word, std::string_view about) {
+    void offer(std::string_view word, std::string_view description) {
         const auto plain = [](std::string_view text) {
             return text.find_first_of("\t\n") == text.npos && for_terminal(text) == text;
         };
         if (word.empty() || word == ":files" || !word.starts_with(typed_) || !plain(word)) return;
-        streams_.out(fmt::format("{}{}{}\n", lead_, word,
-                                 about.empty() || !plain(about) ? "" : fmt::format("\t{}", about)));
+        streams_.out(
+            fmt::format("{}{}{}\n", flag_prefix_, word,
+                        description.empty() || !plain(description) ? "" : fmt::format("\t{}", description)));
     }
 
     Streams& streams_;
     Streams silent_;
-    std::string lead_;  // "-job=" of "-job=we"
+    std::string flag_prefix_;  // the "-job=" prefix when completing "-job=we"
     std::string typed_;
-    bool unanswered_ = false;  // nobody waits for the agent twice
+    bool unreachable_ = false;  // skips further requests after a timeout
 };
 
 int complete(const std::vector<std::string>& words, Streams& streams) {
-    if (!words.empty()) Completer(streams, words.back()).after({words.begin(), words.end() - 1});
+    if (!words.empty()) Completer(streams, words.back()).complete_after({words.begin(), words.end() - 1});
     return kExitOk;
 }
 

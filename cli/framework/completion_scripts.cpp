@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// completion: the scripts for the shells. They know nothing but how to ask `drover __complete`
-// (complete.cpp), so they never grow old. Names of jobs are other people's text: no script lets the shell
-// evaluate an answer.
+// `completion`: the shell scripts. They only call `drover __complete`, so they need no update when commands
+// change. Job names are untrusted, so no script lets the shell evaluate a candidate.
 #include "cli/framework/support.h"
 
 namespace drover::cli {

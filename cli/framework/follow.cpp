@@ -5,8 +5,8 @@
 
 namespace drover::cli {
 
-void BlockPrinter::print(std::string_view of_users) {
-    const std::string block = for_terminal(of_users);
+void BlockPrinter::print(std::string_view untrusted_text) {
+    const std::string block = for_terminal(untrusted_text);
     if (!io_.columns) return io_.out(fmt::format("{}{}\n", separator_, block));
     std::string text;
     // Counted now: since the last block was drawn the window may have become narrower.

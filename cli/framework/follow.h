@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// For verbs that follow something until it ends: questions that outlast a restart of the server, and text
-// that renews itself on a terminal.
+// Helpers for monitoring commands: requests that survive a server restart, and output that is redrawn in
+// place.
 #pragma once
 #include <string>
 #include <string_view>
@@ -12,28 +12,27 @@
 
 namespace drover::cli {
 
-// A restart of the server ends nothing of what is followed: it is asked again until it is back, for a minute
-// at most.
-template <class Ask>
-auto outlast_restart(Ask ask) {
+// Retries a request for up to a minute while the server is unavailable, for example during a restart.
+template <class Request>
+auto retry_while_unavailable(Request request) {
     const int64_t end = mono_now() + kMinute;
     for (int64_t pause = 100 * kMillisecond;; pause = std::min(2 * pause, 2 * kSecond)) {
-        auto answer = ask();
-        if (answer || mono_now() > end) return answer;
-        // Internal: an agent answers that it reaches no server.
-        if (const Code code = answer.error().code(); code != Code::Unavailable && code != Code::Internal)
-            return answer;
+        auto response = request();
+        if (response || mono_now() > end) return response;
+        // An agent that cannot reach any server responds with Code::Internal.
+        if (const Code code = response.error().code(); code != Code::Unavailable && code != Code::Internal)
+            return response;
         std::this_thread::sleep_for(std::chrono::nanoseconds(pause));
     }
 }
 
-// Redraws where the cursor can be moved; else every block stands below the last one, behind `separator`.
+// Redraws a block of text in place on a terminal. Elsewhere, appends each block after `separator`.
 class BlockPrinter {
  public:
     BlockPrinter(Streams& io, std::string separator) : io_(io), separator_(std::move(separator)) {}
 
-    void print(std::string_view of_users);
-    // Stays: the next block stands below it.
+    void print(std::string_view untrusted_text);
+    // Prints text that is not overwritten by the next block.
     void note(std::string_view text);
 
  private:

@@ -23,7 +23,7 @@ Result<std::string> read_input(const Invocation& in, const std::string& path, ui
 
 Status parse_spec_hcl(const std::string& text, const std::string& name, google::protobuf::Message& out) {
     hcl::Diagnostics diagnostics;
-    // As in agents' configurations there are no expressions: a secret with "${" in it is just text.
+    // Expressions are not evaluated, so a secret that contains "${" stays literal.
     const hcl::File file = hcl::parse_hcl1(text, name, diagnostics);
     if (!diagnostics.has_errors()) {
         hcl::EvalContext context;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Specifications that verbs take as files: HCL without expressions, or what the HTTP API takes as JSON.
+// Reads specification files, which are HCL without expressions or API JSON.
 #pragma once
 #include <string>
 
@@ -7,13 +7,13 @@
 
 namespace drover::cli {
 
-// A file, or with "-" the standard input.
+// Reads a file, or standard input if `path` is "-".
 Result<std::string> read_input(const Invocation& in, const std::string& path, uint64_t bytes_max);
 
-// `name` is for errors.
+// `name` is the file name to use in error messages.
 Status parse_spec_hcl(const std::string& text, const std::string& name, google::protobuf::Message& out);
 
-// Reads the file of a verb with -json.
+// Reads a specification as HCL, or as JSON if -json is set.
 Status read_spec_file(const Invocation& in, const std::string& path, google::protobuf::Message& out);
 
 }  // namespace drover::cli

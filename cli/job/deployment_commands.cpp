@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// deployment list, status, promote, pause, resume, fail, unblock; job promote.
+// The `deployment` commands and `job promote`.
 #include "cli/framework/verb_flags.h"
 #include "cli/job/monitor.h"
 #include "cli/output/show.h"
@@ -10,7 +10,7 @@
 namespace drover::cli {
 namespace {
 
-// The one that a prefix names.
+// Resolves the ID prefix in the first argument. Prints an error unless it matches exactly one deployment.
 std::optional<model::Deployment> find_deployment(Invocation& in, api::Client& client) {
     auto found = find_by_id<model::Deployment>(in, client, "/v1/deployments", in.args[0],
                                                "Error retrieving deployment");
@@ -23,12 +23,12 @@ std::optional<model::Deployment> find_deployment(Invocation& in, api::Client& cl
     return std::nullopt;
 }
 
-std::string deployment_path(std::string_view verb, const model::Deployment& deployment) {
-    return fmt::format("/v1/deployment/{}/{}", verb, deployment.id());
+std::string deployment_path(std::string_view action, const model::Deployment& deployment) {
+    return fmt::format("/v1/deployment/{}/{}", action, deployment.id());
 }
 
 int promote_one(Invocation& in, api::Client& client, const model::Deployment& deployment,
-                std::string_view of_job) {
+                std::string_view job_suffix) {
     cluster::DeploymentPromoteRequest request;
     request.set_deployment_id(deployment.id());
     const auto groups = in.list("group");
@@ -37,7 +37,7 @@ int promote_one(Invocation& in, api::Client& client, const model::Deployment& de
     cluster::DeploymentUpdateResponse response;
     const auto sent = client.put_message(deployment_path("promote", deployment), request, response);
     if (!sent)
-        return fail(in, "Error promoting deployment {}{}: {}", quoted(deployment.id()), of_job,
+        return fail(in, "Error promoting deployment {}{}: {}", quoted(deployment.id()), job_suffix,
                     sent.error().message());
     return follow(in, client, response.eval_id());
 }
@@ -136,7 +136,8 @@ int deployment_fail(Invocation& in) {
         text += fmt::format("; its job goes back to version {}", response.reverted_job_version());
     in.io.line(text);
     const int code = follow(in, *client, response.eval_id());
-    return in.on("detach") || code != kExitError ? code : kExitOk;  // that it failed is what was asked for
+    // The monitor reports a failed deployment as an error, but here it is the intended result.
+    return in.on("detach") || code != kExitError ? code : kExitOk;
 }
 
 int deployment_unblock(Invocation& in) {

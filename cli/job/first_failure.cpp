@@ -17,18 +17,17 @@ struct Failure {
     const model::AllocationListStub* alloc = nullptr;
     std::string task;
     const model::TaskState* state = nullptr;
-    int event = 0;  // of the state
+    int event = 0;  // index into state->events()
 
     const model::TaskEvent& what() const { return state->events(event); }
-    // The allocation's tasks all hear that it is unhealthy: one that does not run is to blame before the
-    // others.
+    // Every task gets the allocation's unhealthy event, so on a tie prefer a task that is not running.
     auto order() const {
         return std::tuple(what().time(), state->state() == model::kTaskStateRunning, std::string_view(task));
     }
 };
 
-// What the client answered with a restart, or gave up after, or why the allocation is unhealthy; -1: nothing.
-// A task that ends as it should has none of these events.
+// Returns the index of the event that caused the first restart decision or marked the allocation unhealthy,
+// or -1 if there is none.
 int failure_of(const model::TaskState& state) {
     for (int i = 0; i < state.events_size(); ++i) {
         const auto& type = state.events(i).type();
@@ -52,7 +51,7 @@ std::string event_text(const model::TaskEvent& event) {
     return fmt::format("{}: {}", event.type(), replace_all(event.display_message(), "\n", " "));
 }
 
-// The checks that keep it from being healthy, a line each.
+// Returns one line for each failing health check of the allocation.
 std::string failing_checks(api::Client& agent, const std::string& alloc_id, std::string_view prefix) {
     model::AllocChecks checks;
     if (!agent.get_message(fmt::format("/v1/client/allocation/{}/checks", alloc_id), checks)) return "";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Why a deployment or job that is followed does not get on: the first task that has failed, or that is part
-// of an allocation that did not become healthy, with its event and the end of its log.
+// Explains why a monitored deployment or job is stuck, by showing the first failed or unhealthy task with its
+// event and the end of its log.
 #pragma once
 #include <string>
 #include <vector>
@@ -9,7 +9,7 @@
 
 namespace drover::cli {
 
-// Lines to show, each behind `prefix`; empty as long as no task has failed.
+// Returns the report with `prefix` on each line, or an empty string if no task has failed.
 std::string first_failure(Invocation& in, api::Client& client,
                           const std::vector<model::AllocationListStub>& allocs, std::string_view prefix);
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What verbs show that follow evaluations, deployments and jobs until they are done.
+// Tests the output of commands that monitor evaluations, deployments and jobs.
 #include <gtest/gtest.h>
 
 #include <thread>
@@ -28,13 +28,13 @@ TEST_F(FollowTest, TheFirstFailureOfADeploymentIsShownOnceWithTheEndOfItsLog) {
     cluster::DeploymentListResponse list;
     list.add_deployments()->set_id(kId);
     answer<cluster::ListRequest>("Deployment.List", list);
-    int asked = 0;
+    int polls = 0;
     cluster_.on<cluster::DeploymentGetRequest, cluster::DeploymentGetResponse>(
         "Deployment.Get", [&](const auto&) -> Result<cluster::DeploymentGetResponse> {
             cluster::DeploymentGetResponse response;
-            response.mutable_meta()->set_index(static_cast<uint64_t>(++asked));
+            response.mutable_meta()->set_index(static_cast<uint64_t>(++polls));
             response.mutable_deployment()->set_id(kId);
-            response.mutable_deployment()->set_status(asked < 3 ? "running" : "failed");
+            response.mutable_deployment()->set_status(polls < 3 ? "running" : "failed");
             return response;
         });
     cluster::AllocListResponse allocs;
@@ -43,9 +43,10 @@ TEST_F(FollowTest, TheFirstFailureOfADeploymentIsShownOnceWithTheEndOfItsLog) {
         alloc.set_id(i == 0 ? "0fa00000-0000-0000-0000-000000000000" : node_.alloc);
         auto& state = (*alloc.mutable_task_states())["server"];
         *state.add_events() = event("Started", "Task started by client", 10 - i);
-        *state.add_events() = event("Terminated", "Exit Code: 3", 20 - i);  // the second one's is the first
+        // The second allocation fails first.
+        *state.add_events() = event("Terminated", "Exit Code: 3", 20 - i);
         *state.add_events() = event("Restarting", "Task restarting in 15s", 20);
-        (*alloc.mutable_task_states())["setup"].add_events()->set_type("Terminated");  // as it should
+        (*alloc.mutable_task_states())["setup"].add_events()->set_type("Terminated");  // a normal exit
     }
     answer<cluster::DeploymentGetRequest>("Deployment.Allocations", allocs);
     for (int i = 1; i <= 12; ++i) node_.log_pieces.push_back(fmt::format("line {}\n", i));
@@ -60,7 +61,7 @@ TEST_F(FollowTest, TheFirstFailureOfADeploymentIsShownOnceWithTheEndOfItsLog) {
           "  line 4\n");
     shows(console.out, "  line 12\n  port 80 is taken\\u001b[2J\n");
     EXPECT_EQ(console.out.find("Exit Code"), console.out.rfind("Exit Code"));
-    shows(console.out, "= failed\n");  // it was watched to its end
+    shows(console.out, "= failed\n");  // monitoring continued until the deployment ended
 }
 
 TEST_F(FollowTest, ManyAllocationsAreCountedInOneLine) {
@@ -86,7 +87,7 @@ TEST_F(FollowTest, ManyAllocationsAreCountedInOneLine) {
     EXPECT_TRUE(ends_with(text, "finished with status \"complete\"\n")) << text;
 }
 
-TEST_F(FollowTest, ADeploymentIsFollowedOverARestartOfTheServer) {
+TEST_F(FollowTest, MonitoringSurvivesAServerRestart) {
     cluster::DeploymentListResponse list;
     list.add_deployments()->set_id(kId);
     answer<cluster::ListRequest>("Deployment.List", list);
@@ -107,7 +108,7 @@ TEST_F(FollowTest, ADeploymentIsFollowedOverARestartOfTheServer) {
     restart.join();
 }
 
-TEST_F(FollowTest, AnAllocationThatDoesNotBecomeHealthyTellsWhichCheckFails) {
+TEST_F(FollowTest, AnUnhealthyAllocationShowsItsFailingCheck) {
     cluster::DeploymentListResponse list;
     list.add_deployments()->set_id(kId);
     answer<cluster::ListRequest>("Deployment.List", list);
@@ -141,7 +142,7 @@ TEST_F(FollowTest, AnAllocationThatDoesNotBecomeHealthyTellsWhichCheckFails) {
           "healthy_deadline of 5m0s\n"
           "Check \"alive\" of service \"web\" fails: GET http://127.0.0.1:80/: 503\n");
 
-    // One that never ran is to blame before those that do.
+    // A task that never started is reported in preference to running tasks.
     (*allocs.mutable_allocs(0)->mutable_task_states())["server"].set_state("pending");
     answer<cluster::DeploymentGetRequest>("Deployment.Allocations", allocs);
     testing::Console waiting;
@@ -180,7 +181,7 @@ class WaitTest : public testing::FakeAgent {
             "Job.Allocations",
             [this](const auto&) -> Result<cluster::AllocListResponse> { return steps_[step_]; });
     }
-    // What is there next: "0 failed", by name and status, each newer than those before it.
+    // Adds the allocations for the next poll, oldest first, each as a name and status such as "0 failed".
     void then(const std::vector<std::string>& allocs) {
         if (steps_.empty()) steps_.emplace_back();
         auto& step = steps_.emplace_back();
@@ -219,12 +220,13 @@ TEST_F(WaitTest, ABatchJobIsFollowedToItsEnd) {
           "    2026-11-21T08:15:00Z: 2 of 2 complete\n");
 }
 
-TEST_F(WaitTest, ATaskThatFailsForGoodIsAnExitStatusOfItsOwn) {
+TEST_F(WaitTest, APermanentTaskFailureHasItsOwnExitCode) {
     then({"0 complete", "1 failed"});
     testing::Console console;
     EXPECT_EQ(run(console), 3) << console.both;
     shows(console.out, ": 1 of 2 complete, 1 failed\n");
-    shows(console.err, "1 of 2 allocations failed for good. The last: drover alloc status 9709b689\n");
+    shows(console.err,
+          "1 of 2 allocations failed permanently. For the last one, see: drover alloc status 9709b689\n");
 }
 
 TEST_F(WaitTest, AJobThatWasChangedOrNeverEndsIsNotWaitedFor) {
@@ -232,9 +234,9 @@ TEST_F(WaitTest, AJobThatWasChangedOrNeverEndsIsNotWaitedFor) {
     job_.set_job_modify_index(8);
     testing::Console changed, service;
     EXPECT_EQ(run(changed), 1);
-    shows(changed.err, "Job \"j\" has been changed meanwhile");
+    shows(changed.err, "Job \"j\" was changed after it was submitted");
     EXPECT_EQ(run(service, "service"), 1);
-    shows(service.err, "-wait is for jobs that end, of type batch or sysbatch: this one is of type service");
+    shows(service.err, "-wait requires a batch or sysbatch job, found type service");
 }
 
 }  // namespace

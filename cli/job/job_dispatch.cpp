@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// job dispatch, job periodic force: run a job that others are made of.
+// `job dispatch` and `job periodic force`, which launch child jobs.
 #include "base/clock.h"
 #include "cli/framework/spec_file.h"
 #include "cli/framework/verb_flags.h"
@@ -20,7 +20,7 @@ int job_dispatch(Invocation& in) {
     if (in.given("payload") && in.args.size() > 1)
         return fail_text(in, "The payload is given twice: as an argument and with -payload");
     if (!source.empty()) {
-        constexpr uint64_t kPayloadBytesRead = 1 << 20;  // the servers say how much they take
+        constexpr uint64_t kPayloadBytesRead = 1 << 20;  // the servers enforce the actual limit
         auto payload = read_input(in, source, kPayloadBytesRead);
         if (!payload) return fail(in, "Error reading input data: {}", payload.error().message());
         request.set_payload(std::move(*payload));

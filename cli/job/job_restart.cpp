@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// job restart: the running allocations of a job, some at a time. The steps are taken here, not by a server:
-// when the command is ended, those that have not had their turn stay as they are.
+// `job restart`: restarts a job's allocations in batches. The CLI drives the process, so interrupting it
+// leaves the remaining allocations untouched.
 #include <thread>
 
 #include "base/strings.h"
@@ -37,7 +37,7 @@ class JobRestart {
                 restart_batch(std::span(*allocs).subspan(first, std::min(size, allocs->size() - first)));
             failed += now;
             if (now == 0 || first + size >= allocs->size()) continue;
-            if (in_.text("on-error") == "fail" || (!in_.on("yes") && !agrees("Go on with the others?")))
+            if (in_.text("on-error") == "fail" || (!in_.on("yes") && !confirm("Go on with the others?")))
                 return fail(in_, "Job restart stopped: {} allocations are left",
                             allocs->size() - first - size);
         }
@@ -52,10 +52,10 @@ class JobRestart {
     void output(std::string_view text) { in_.io.line(fmt::format("    {}: {}", now(), text)); }
     std::string now() const { return format_time(in_.io.clock()); }
     std::string id(const std::string& text) const { return quoted(limit_id(text, id_length(in_))); }
-    bool agrees(std::string_view question) { return !refusal(in_, question, "Cancelling job restart"); }
+    bool confirm(std::string_view question) { return !refusal(in_, question, "Cancelling job restart"); }
 
     bool pause(std::optional<int64_t> wait_ns) {
-        if (!wait_ns) return in_.on("yes") || agrees("Go on with the next batch?");
+        if (!wait_ns) return in_.on("yes") || confirm("Go on with the next batch?");
         if (*wait_ns > 0)
             output(fmt::format("Waiting {} before restarting the next batch", format_duration(*wait_ns)));
         std::this_thread::sleep_for(std::chrono::nanoseconds(*wait_ns));
@@ -72,12 +72,12 @@ class JobRestart {
             if (!model::find_group(job, name))
                 return make_error(Code::NotFound, "Group {} not found in job {}", quoted(name),
                                   quoted(job_.id));
-        const auto meant = [&](const std::string& group) {
+        const auto selected = [&](const std::string& group) {
             return groups.empty() || std::ranges::count(groups, group) > 0;
         };
         for (const auto& name : tasks_)
             if (std::none_of(job.task_groups().begin(), job.task_groups().end(), [&](const auto& group) {
-                    return meant(group.name()) && model::find_task(group, name);
+                    return selected(group.name()) && model::find_task(group, name);
                 }))
                 return make_error(Code::NotFound, "Task {} not found in job {}", quoted(name),
                                   quoted(job_.id));
@@ -85,7 +85,7 @@ class JobRestart {
         std::erase_if(allocs, [&](const Stub& alloc) {
             const auto has = [&](const std::string& task) { return alloc.task_states().contains(task); };
             return alloc.client_status() != model::kAllocClientRunning ||
-                   alloc.desired_status() != model::kAllocDesiredRun || !meant(alloc.task_group()) ||
+                   alloc.desired_status() != model::kAllocDesiredRun || !selected(alloc.task_group()) ||
                    (!tasks_.empty() && std::ranges::none_of(tasks_, has));
         });
         std::ranges::sort(allocs, {}, [](const Stub& one) {
@@ -94,14 +94,14 @@ class JobRestart {
         return allocs;
     }
 
-    // Answers how many failed.
+    // Returns the number of allocations that failed to restart.
     size_t restart_batch(std::span<const Stub> batch) {
         std::vector<Status> results;
         for (const auto& alloc : batch)
             results.push_back(in_.on("reschedule") ? stop(alloc) : restart(alloc));
         size_t failed = 0;
         for (size_t i = 0; i < batch.size(); ++i) {
-            if (results[i]) results[i] = wait_until_it_runs(batch[i]);
+            if (results[i]) results[i] = wait_until_running(batch[i]);
             if (results[i]) continue;
             ++failed;
             in_.io.error_line(
@@ -137,7 +137,7 @@ class JobRestart {
         return sent ? Status() : Status(sent.error());
     }
 
-    // Whether each task that ran and was meant has started anew, or has done its work.
+    // Returns true if every selected task that was running has restarted or finished.
     bool has_restarted(const Stub& before, const model::Allocation& alloc) const {
         return std::all_of(before.task_states().begin(), before.task_states().end(), [&](const auto& task) {
             const auto& [name, then] = task;
@@ -151,11 +151,11 @@ class JobRestart {
         });
     }
 
-    // It, or the one in its place. Otherwise the next batch would go down while this one is not up yet.
-    Status wait_until_it_runs(const Stub& before) {
+    // Waits until the allocation or its replacement is running, so that two batches are never down at once.
+    Status wait_until_running(const Stub& before) {
         std::string followed = before.id();
         for (uint64_t index = 0;;) {
-            DROVER_TRY(const auto reply, outlast_restart([&] {
+            DROVER_TRY(const auto reply, retry_while_unavailable([&] {
                            return client_.get(
                                "/v1/allocation/" + followed,
                                {scope_[0], {"index", std::to_string(index)}, {"wait", "2000ms"}});
@@ -169,12 +169,12 @@ class JobRestart {
                 index = 0;
                 output(fmt::format("Allocation {} replaced by {}", id(before.id()), id(followed)));
             } else if (leaves) {
-                if (model::terminal(alloc)) DROVER_CHECK(may_be_replaced());
+                if (model::terminal(alloc)) DROVER_CHECK(check_replacement_pending());
             } else if (alloc.client_status() == model::kAllocClientComplete &&
                        !model::server_terminal(alloc)) {
                 return {};
             } else if (model::terminal(alloc) || alloc.client_status() == model::kAllocClientUnknown) {
-                return make_error(Code::Aborted, "{} does not run: it is {}", id(followed),
+                return make_error(Code::Aborted, "{} is not running: its status is {}", id(followed),
                                   alloc.client_status());
             } else if (alloc.client_status() == model::kAllocClientRunning &&
                        (followed != before.id() || has_restarted(before, alloc))) {
@@ -183,14 +183,13 @@ class JobRestart {
         }
     }
 
-    Status may_be_replaced() {
+    Status check_replacement_pending() {
         DROVER_TRY(const auto evals,
                    get_list<model::Evaluation>(client_, job_path(job_.id, "/evaluations"), scope_));
         if (std::ranges::any_of(evals,
                                 [](const auto& eval) { return eval.status() == model::kEvalStatusPending; }))
             return {};
-        return make_error(Code::Aborted,
-                          "it has stopped and nothing took its place; drover job status {} says why",
+        return make_error(Code::Aborted, "it stopped and was not replaced; see drover job status {}",
                           job_.id);
     }
 
@@ -216,7 +215,7 @@ int job_restart(Invocation& in) {
     if (in.text("on-error") != "ask" && in.text("on-error") != "fail")
         return fail(in, "-on-error is {}: \"ask\" or \"fail\" is expected", quoted(in.text("on-error")));
     if (in.given("task") && (in.on("all-tasks") || in.on("reschedule")))
-        return fail_text(in, "-task goes with neither -all-tasks nor -reschedule");
+        return fail_text(in, "-task cannot be combined with -all-tasks or -reschedule");
     auto client = make_client(in);
     if (!client) return kExitError;
     const auto job = resolve_job(in, *client, in.args[0], "Error querying job prefix");

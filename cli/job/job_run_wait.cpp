@@ -14,10 +14,10 @@ namespace {
 
 constexpr int kExitTaskFailed = 3;
 
-// Where each allocation that the job is to have stands: of those that replaced one another, the last.
+// Allocation counts by status. A rescheduled allocation is represented by its latest replacement.
 struct Progress {
     int64_t wanted = 0;
-    int64_t complete = 0, running = 0, failed = 0, again = 0;
+    int64_t complete = 0, running = 0, failed = 0, retrying = 0;
     std::string last_failed;
 
     std::string text() const {
@@ -26,8 +26,8 @@ struct Progress {
             if (count > 0) parts.push_back(fmt::format("{} {}", count, what));
         };
         add(running, "running");
-        add(wanted - complete - running - failed - again, "waiting");
-        add(again, "to be tried again");
+        add(wanted - complete - running - failed - retrying, "waiting");
+        add(retrying, "to be tried again");
         add(failed, "failed");
         return join(parts, ", ");
     }
@@ -50,8 +50,8 @@ Progress progress_of(const model::Job& job, const std::vector<model::AllocationL
         if (status == model::kAllocClientComplete) {
             ++out.complete;
         } else if (status == model::kAllocClientFailed || status == model::kAllocClientLost) {
-            // Only the end of the job tells for sure that there is no further attempt.
-            ++(dead ? out.failed : out.again);
+            // Until the job is dead, a failed allocation may still be rescheduled.
+            ++(dead ? out.failed : out.retrying);
             out.last_failed = alloc->id();
         } else if (status == model::kAllocClientRunning) {
             ++out.running;
@@ -65,10 +65,9 @@ Progress progress_of(const model::Job& job, const std::vector<model::AllocationL
 
 std::string cannot_wait_for(const model::Job& job) {
     if (model::is_periodic(job) || model::is_parameterized(job))
-        return "-wait is for jobs that run at once: this one is only launched later, by its schedule or job "
-               "dispatch";
+        return "-wait cannot be used with a periodic or parameterized job";
     if (!model::runs_to_completion(job.type()))
-        return fmt::format("-wait is for jobs that end, of type batch or sysbatch: this one is of type {}",
+        return fmt::format("-wait requires a batch or sysbatch job, found type {}",
                            job.type().empty() ? model::kJobTypeService : std::string_view(job.type()));
     return "";
 }
@@ -82,17 +81,18 @@ int wait_for_job(Invocation& in, api::Client& client, const std::string& id, uin
     bool failure_shown = false;
     while (true) {
         model::Job job;
-        if (auto got = outlast_restart([&] { return job.Clear(), client.get_message(job_path(id), job); });
+        if (auto got =
+                retry_while_unavailable([&] { return job.Clear(), client.get_message(job_path(id), job); });
             !got)
             return fail(in, "Error reading job {}: {}", quoted(id), got.error().message());
         if (job.stop() || job.job_modify_index() != modify_index)
-            return fail(in, "Job {} has been {} meanwhile: this is no longer the one that was submitted",
-                        quoted(id), job.stop() ? "stopped" : "changed");
-        // What is read after the job's end is final.
+            return fail(in, "Job {} was {} after it was submitted", quoted(id),
+                        job.stop() ? "stopped" : "changed");
+        // Allocations that are read after the job is dead have their final status.
         const bool ended = job.status() == model::kJobStatusDead;
         api::QueryParams query;
         if (index > 0 && !ended) query = {{"index", std::to_string(index)}, {"wait", "2000ms"}};
-        auto reply = outlast_restart([&] { return client.get(job_path(id, "/allocations"), query); });
+        auto reply = retry_while_unavailable([&] { return client.get(job_path(id, "/allocations"), query); });
         auto allocs = reply ? read_list<model::AllocationListStub>(reply->body)
                             : Result<std::vector<model::AllocationListStub>>(reply.error());
         if (!allocs) return fail(in, "Error reading allocations: {}", allocs.error().message());
@@ -107,16 +107,16 @@ int wait_for_job(Invocation& in, api::Client& client, const std::string& id, uin
         if (text != shown) printer.print(fmt::format("    {}: {}", format_time(in.io.clock()), text));
         shown = text;
         if (!ended) {
-            std::this_thread::sleep_for(std::chrono::milliseconds(200));  // many tasks may end in a moment
+            std::this_thread::sleep_for(std::chrono::milliseconds(200));  // limits the polling rate
             continue;
         }
         if (progress.complete == progress.wanted) return kExitOk;
         if (progress.failed > 0)
-            in.io.error_line(
-                fmt::format("{} of {} allocations failed for good. The last: drover alloc status {}",
-                            progress.failed, progress.wanted, limit_id(progress.last_failed, id_length(in))));
+            in.io.error_line(fmt::format(
+                "{} of {} allocations failed permanently. For the last one, see: drover alloc status {}",
+                progress.failed, progress.wanted, limit_id(progress.last_failed, id_length(in))));
         else
-            in.io.error_line("The job has ended before all of it had run");
+            in.io.error_line("The job ended before all of its allocations ran");
         return kExitTaskFailed;
     }
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// job run -wait: follows a job that ends by itself until it has.
+// `job run -wait`: monitors a batch job until it finishes.
 #pragma once
 #include <cstdint>
 #include <string>
@@ -8,11 +8,11 @@
 
 namespace drover::cli {
 
-// Why there is no end to wait for; empty when there is.
+// Returns the reason why -wait cannot be used with this job, or an empty string.
 std::string cannot_wait_for(const model::Job& job);
 
-// Shows a line of progress and the first failure. 0: all has run and succeeded; 3: a task failed for good; 1:
-// nobody knows, as the job was changed or the cluster cannot be asked.
+// Prints progress and the first failure. Returns 0 if all tasks succeeded, 3 if one failed permanently, and 1
+// if the job was changed or the cluster is unreachable.
 int wait_for_job(Invocation& in, api::Client& client, const std::string& id, uint64_t modify_index);
 
 }  // namespace drover::cli

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// job scale, job scaling-events, scaling policy: the counts of a job's groups.
+// The `job scale`, `job scaling-events` and `scaling policy` commands.
 #include "base/strings.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/job/monitor.h"

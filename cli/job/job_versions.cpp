@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// job start, job tag apply, job tag unset.
+// The `job start` and `job tag` commands.
 #include "cli/framework/verb_flags.h"
 #include "cli/job/monitor.h"
 #include "proto/cluster/job_versions.pb.h"
@@ -27,7 +27,7 @@ int job_start(Invocation& in) {
     job.clear_version_tag();
     request.set_enforce_index(true);
     request.set_job_modify_index(job.job_modify_index());
-    // Stopping made a version of its own: the file is that of the one before.
+    // Stopping the job created a new version, so the job file is stored with the previous one.
     model::JobSubmission submission;
     if (job.version() > 0 && client->get_message(job_path(name->id, "/submission"), submission,
                                                  {scope[0], {"version", std::to_string(job.version() - 1)}}))

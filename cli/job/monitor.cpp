@@ -59,7 +59,7 @@ class EvalMonitor {
 // One look at the evaluation and its allocations; waits for a change of the evaluation.
 bool EvalMonitor::poll(const std::string& eval_id, model::Evaluation& eval) {
     api::QueryParams query = {{"index", std::to_string(seen_.index)}, {"wait", std::string(kPollWait)}};
-    auto reply = outlast_restart([&] {
+    auto reply = retry_while_unavailable([&] {
         return client_.get("/v1/evaluation/" + api::escape_segment(eval_id),
                            seen_.index > 0 ? query : api::QueryParams());
     });
@@ -67,7 +67,7 @@ bool EvalMonitor::poll(const std::string& eval_id, model::Evaluation& eval) {
     if (!read) return fail(in_, "Error reading evaluation: {}", read.error().message()), false;
     bool same = reply->index() == seen_.index;
     seen_.index = reply->index();
-    auto allocs = outlast_restart([&] {
+    auto allocs = retry_while_unavailable([&] {
         return get_list<model::AllocationListStub>(client_, fmt::format("/v1/evaluation/{}/allocations", eval_id));
     });
     if (!allocs) return fail(in_, "Error reading allocations: {}", allocs.error().message()), false;
@@ -155,8 +155,9 @@ void EvalMonitor::show_end(const model::Evaluation& eval) {
 bool EvalMonitor::goes_on(const model::Evaluation& eval) {
     if (seen_.deployment.empty() || eval.triggered_by() == model::kTriggerJobDeregister) return false;
     model::Deployment deployment;
-    const auto read = outlast_restart(
-        [&] { return client_.get_message("/v1/deployment/" + api::escape_segment(seen_.deployment), deployment); });
+    const auto read = retry_while_unavailable([&] {
+        return client_.get_message("/v1/deployment/" + api::escape_segment(seen_.deployment), deployment);
+    });
     return !read || model::deployment_active(deployment.status()) || deployment.modify_index() >= eval.create_index();
 }
 
@@ -242,7 +243,7 @@ Result<std::string> monitor_deployment(Invocation& in, api::Client& client, cons
     while (true) {
         api::QueryParams query;
         if (index > 0) query = {{"index", std::to_string(index)}, {"wait", "2000ms"}};
-        DROVER_TRY(auto reply, outlast_restart([&] {
+        DROVER_TRY(auto reply, retry_while_unavailable([&] {
                        return client.get("/v1/deployment/" + api::escape_segment(deployment_id), query);
                    }));
         model::Deployment deployment;
@@ -251,7 +252,7 @@ Result<std::string> monitor_deployment(Invocation& in, api::Client& client, cons
         index = reply.index();
         auto block = deployment_text(deployment, {verbose, in.io.clock()}, in.io.bold("Deployed"));
         if (verbose) {
-            DROVER_TRY(auto allocs, outlast_restart(allocs_of));
+            DROVER_TRY(auto allocs, retry_while_unavailable(allocs_of));
             block += fmt::format("\n\n{}\n{}", in.io.bold("Allocations"),
                                  allocs_table(allocs, {verbose, in.io.clock()}));
         }

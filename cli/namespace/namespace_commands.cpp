@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// namespace apply, delete, inspect, list, status.
+// The `namespace` commands.
 #include "base/files.h"
 #include "base/strings.h"
 #include "cli/framework/spec_file.h"
@@ -18,7 +18,7 @@ std::string namespaces_table(const std::vector<model::Namespace>& namespaces) {
     return table(rows);
 }
 
-// The one whose name begins with what was typed; none: it was said why.
+// Resolves a name or a unique prefix. Prints an error and returns nullopt otherwise.
 std::optional<model::Namespace> find_namespace(Invocation& in, api::Client& client,
                                                const std::string& typed) {
     auto namespaces = get_list<model::Namespace>(client, "/v1/namespaces", {{"prefix", typed}});
@@ -33,11 +33,12 @@ std::optional<model::Namespace> find_namespace(Invocation& in, api::Client& clie
     return std::nullopt;
 }
 
-std::string listed(const google::protobuf::RepeatedPtrField<std::string>& names, std::string_view none = "") {
+std::string comma_list(const google::protobuf::RepeatedPtrField<std::string>& names,
+                       std::string_view none = "") {
     return names.empty() ? std::string(none) : join({names.begin(), names.end()}, ",");
 }
 
-// A file's, or the one that exists with what the flags say.
+// Reads the namespace from a file, or fetches the named one and applies the flags to it.
 Status read_namespace(Invocation& in, api::Client& client, model::Namespace& out) {
     const auto& input = in.args[0];
     if (input == "-" || path_exists(input)) {
@@ -102,14 +103,14 @@ int namespace_status(Invocation& in) {
     const auto one = find_namespace(in, *client, in.args[0]);
     if (!one) return kExitError;
     if (wants_data(in)) return print_data(in, model::json::encode(*one));
-    const auto& may = one->capabilities();
+    const auto& capabilities = one->capabilities();
     in.io.line(key_values({{"Name", one->name()},
                            {"Description", one->description()},
                            {"Quota", one->quota()},
-                           {"Enabled Drivers", listed(may.enabled_task_drivers(), "*")},
-                           {"Disabled Drivers", listed(may.disabled_task_drivers())},
-                           {"Enabled Network Modes", listed(may.enabled_network_modes(), "*")},
-                           {"Disabled Network Modes", listed(may.disabled_network_modes())}}));
+                           {"Enabled Drivers", comma_list(capabilities.enabled_task_drivers(), "*")},
+                           {"Disabled Drivers", comma_list(capabilities.disabled_task_drivers())},
+                           {"Enabled Network Modes", comma_list(capabilities.enabled_network_modes(), "*")},
+                           {"Disabled Network Modes", comma_list(capabilities.disabled_network_modes())}}));
     if (!one->meta().empty()) {
         const std::map<std::string, std::string> sorted(one->meta().begin(), one->meta().end());
         in.io.line("\n" + in.io.bold("Metadata"));
@@ -119,8 +120,8 @@ int namespace_status(Invocation& in) {
         const auto& pools = one->node_pool_configuration();
         in.io.line("\n" + in.io.bold("Node Pool Configuration"));
         in.io.line(key_values({{"Default", pools.default_()},
-                               {"Allowed", listed(pools.allowed())},
-                               {"Denied", listed(pools.denied())}}));
+                               {"Allowed", comma_list(pools.allowed())},
+                               {"Denied", comma_list(pools.denied())}}));
     }
     if (one->quota().empty()) return kExitOk;
     model::QuotaSpec quota;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// quota apply, delete, init, inspect, list, status.
+// The `quota` commands.
 #include "base/files.h"
 #include "cli/framework/spec_file.h"
 #include "cli/framework/support.h"
@@ -10,12 +10,12 @@ namespace drover::cli {
 namespace {
 
 constexpr std::string_view kQuotaHcl =
-    R"(# What the jobs of some namespaces may use together, for `drover quota apply`. A namespace gets it by
+    R"(# A resource quota, for `drover quota apply`. Attach it to a namespace with
 # `drover namespace apply -quota small NAME`.
 name        = "small"
 description = "For a team's experiments"
 
-# One for each region that is to have limits. What is left out, or 0, is not limited.
+# One block per region. An omitted value or 0 means unlimited.
 limit {
   region = "global"
 
@@ -55,7 +55,7 @@ std::string quotas_table(const std::vector<model::QuotaSpec>& quotas) {
     return table(rows);
 }
 
-// The one whose name begins with what was typed; none: it was said why.
+// Resolves a name or a unique prefix. Prints an error and returns nullopt otherwise.
 std::optional<model::QuotaSpec> find_quota(Invocation& in, api::Client& client, const std::string& typed) {
     auto quotas = get_list<model::QuotaSpec>(client, "/v1/quotas", {{"prefix", typed}});
     if (!quotas) return fail(in, "Error retrieving quota: {}", quotas.error().message()), std::nullopt;

@@ -6,15 +6,15 @@
 namespace drover::cli {
 namespace {
 
-// "250 / 1000"; "-" for what is not known.
-std::string used_of(const std::string& used, int64_t allowed) {
+// Formats usage and limit as "250 / 1000". A limit of 0 means unlimited.
+std::string usage_cell(const std::string& used, int64_t allowed) {
     return fmt::format("{} / {}", used, allowed == 0 ? "inf" : std::to_string(std::max<int64_t>(0, allowed)));
 }
 
 Row limit_row(const model::QuotaLimit& limit, const model::QuotaResources* used) {
     const auto& allowed = limit.region_limit();
     const auto cell = [&](int64_t (model::QuotaResources::*of)() const) {
-        return used_of(used ? std::to_string((used->*of)()) : "-", (allowed.*of)());
+        return usage_cell(used ? std::to_string((used->*of)()) : "-", (allowed.*of)());
     };
     std::vector<std::string> devices;
     for (int i = 0; i < allowed.devices_size(); ++i) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What quotas allow and what is used of them, as `quota status` and `namespace status` show it.
+// Formats quota limits and usage for `quota status` and `namespace status`.
 #pragma once
 #include <map>
 #include <string>
@@ -9,14 +9,14 @@
 
 namespace drover::cli {
 
-// By region; each is asked for its own.
+// A quota's usage by region. Each region is queried separately.
 struct QuotaUsages {
     std::map<std::string, model::QuotaUsage> found;
     std::map<std::string, std::string> failures;
 };
 QuotaUsages usages_of(api::Client& client, const model::QuotaSpec& quota);
 
-// The section "Quota Limits". Returns the exit code: that of an error when a region did not answer.
+// Prints the "Quota Limits" section. Returns kExitError if a region did not respond.
 int show_limits(Invocation& in, api::Client& client, const model::QuotaSpec& quota);
 
 }  // namespace drover::cli

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// node intro create, node identity get and renew, node pool apply and delete.
+// The `node intro`, `node identity`, `node pool apply` and `node pool delete` commands.
 #include "cli/framework/spec_file.h"
 #include "cli/framework/verb_flags.h"
 #include "model/json/json.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// node shutdown.
+// The `node shutdown` command.
 #include <thread>
 
 #include "cli/framework/support.h"
@@ -19,9 +19,9 @@ int node_shutdown(Invocation& in) {
                     "Cancelling node shutdown");
         if (refused) return *refused;
     }
-    if (auto asked = client->put("/v1/agent/shutdown", ""); !asked)
-        return fail(in, "Error shutting the node down: {}", asked.error().message());
-    // The agent listens until everything else has ended.
+    if (auto sent = client->put("/v1/agent/shutdown", ""); !sent)
+        return fail(in, "Error shutting the node down: {}", sent.error().message());
+    // The agent closes its HTTP listener last, so a refused connection means that the shutdown is complete.
     while (client->dial()) std::this_thread::sleep_for(std::chrono::milliseconds(100));
     in.io.line("The node is shut down: its tasks start again with its next agent");
     return kExitOk;

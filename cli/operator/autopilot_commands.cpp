@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// operator autopilot: what the leader does about servers, and how they are.
+// The `operator autopilot` commands.
 #include "base/clock.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
@@ -10,7 +10,7 @@ namespace {
 
 constexpr std::string_view kAutopilot = "/v1/operator/autopilot/configuration";
 
-// As Go prints a time; scripts know it here.
+// Uses Go's default time format, which scripts expect in this output.
 std::string format_go_time(int64_t unix_ns) {
     if (unix_ns <= 0) return "";
     const auto seconds = static_cast<std::time_t>(unix_ns / kSecond);
@@ -41,7 +41,6 @@ int autopilot_get(Invocation& in) {
     return kExitOk;
 }
 
-// What no flag names stays as it is.
 int autopilot_set(Invocation& in) {
     for (const char* name : {"max-trailing-logs", "min-quorum"})
         if (in.given(name) && in.number(name) < 0) return fail(in, "-{} takes 0 or more", name);
@@ -76,7 +75,7 @@ int autopilot_set(Invocation& in) {
 int autopilot_health(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
-    // An unhealthy cluster is an answer too (429).
+    // An unhealthy cluster responds with status 429 and a normal body.
     auto reply = client->raw({"GET", client->target("/v1/operator/autopilot/health", {}), {}, ""});
     if (reply && reply->status != 200 && reply->status != 429)
         return fail(in, "Error querying Autopilot health: Unexpected response code: {} ({})", reply->status,

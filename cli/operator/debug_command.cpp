@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// operator debug: asks the API for what a report needs and writes it into one archive. It never asks for
-// variables, tokens, the text of job files or the files and output of tasks; all else but the metrics, which
-// hold only names and numbers, goes through debug_redact.h.
+// `operator debug`: collects API responses into an archive. It never requests variables, tokens, job sources,
+// or task files and logs. Everything is redacted (debug_redact.h) except metrics, which hold only names and
+// numbers.
 #include <archive.h>
 #include <archive_entry.h>
 #include <fcntl.h>
@@ -20,10 +20,10 @@
 namespace drover::cli {
 namespace {
 
-constexpr int64_t kDebugAnswerMs = 20'000;
+constexpr int64_t kDebugTimeoutMs = 20'000;
 constexpr size_t kDebugLogBytesMax = 64u << 20;
 
-constexpr std::pair<std::string_view, std::string_view> kDebugAnswers[] = {
+constexpr std::pair<std::string_view, std::string_view> kDebugEndpoints[] = {
     {"cluster/members", "/v1/agent/members"},
     {"cluster/leader", "/v1/status/leader"},
     {"cluster/regions", "/v1/regions"},
@@ -40,26 +40,27 @@ class DebugReport {
  public:
     DebugReport(api::Client& client, ErrorTexts errors) : client_(client), errors_(errors) {}
 
-    // Gives the answer as it came. One that cannot be had is noted: a cluster in trouble is what this is for.
+    // Stores the redacted response and returns the original. A failure is recorded but not fatal, because the
+    // cluster is likely to be unhealthy.
     Result<std::string> add(const std::string& name, std::string_view path, api::QueryParams query = {}) {
         query.emplace_back("stale", "true");
         auto reply = client_.get(path, query);
-        auto text = reply ? redacted_answer(reply->body, errors_) : Result<std::string>(reply.error());
-        keep(name + ".json", text);
+        auto text = reply ? redacted_response(reply->body, errors_) : Result<std::string>(reply.error());
+        store(name + ".json", text);
         if (!text) return text;
         return std::move(reply->body);
     }
 
     void add_metrics(const std::string& name) {
         const auto reply = client_.get("/v1/metrics");
-        keep(name, reply ? Result<std::string>(reply->body) : Result<std::string>(reply.error()));
+        store(name, reply ? Result<std::string>(reply->body) : Result<std::string>(reply.error()));
     }
 
-    // Those that are not well come first.
-    void add_nodes(size_t most) {
+    // Collects up to `limit` nodes, preferring those that are not ready.
+    void add_nodes(size_t limit) {
         auto nodes = listed<model::NodeListStub>("nodes", "/v1/nodes");
         std::ranges::stable_partition(nodes, [](const auto& node) { return node.status() != "ready"; });
-        cut(nodes, most, "nodes");
+        truncate(nodes, limit, "nodes");
         for (const auto& node : nodes) {
             const auto id = api::escape_segment(node.id());
             (void)add("nodes/" + id + "/node", "/v1/node/" + id);
@@ -69,18 +70,18 @@ class DebugReport {
         }
     }
 
-    // Those that changed last come first.
-    void add_jobs(size_t most) {
+    // Collects up to `limit` jobs, preferring the most recently modified.
+    void add_jobs(size_t limit) {
         auto jobs = listed<model::JobListStub>("jobs", "/v1/jobs");
         std::ranges::stable_sort(jobs, std::greater<>(), &model::JobListStub::modify_index);
-        cut(jobs, most, "jobs");
+        truncate(jobs, limit, "jobs");
         for (const auto& job : jobs)
             (void)add(fmt::format("jobs/{}/{}", api::escape_segment(job.namespace_()),
                                   api::escape_segment(job.id())),
                       job_path(job.id()), {{"namespace", job.namespace_()}});
     }
 
-    // The stream is of frames, {"Data":"<base64>"}, with an empty one each second.
+    // The log is a stream of {"Data":"<base64>"} frames, with an empty heartbeat frame every second.
     void add_log(const std::string& level, int64_t duration) {
         const int64_t end = mono_now() + duration;
         std::string frames, lines;
@@ -91,15 +92,15 @@ class DebugReport {
             });
         for (const auto& text : split(frames, '}'))
             if (model::StreamFrame frame; model::json::decode(text + "}", frame)) lines += frame.data();
-        if (!followed) keep("agent/log.jsonl", followed.error());
-        if (followed || !lines.empty()) keep("agent/log.jsonl", redacted_log(lines, errors_));
+        if (!followed) store("agent/log.jsonl", followed.error());
+        if (followed || !lines.empty()) store("agent/log.jsonl", redacted_log(lines, errors_));
     }
 
     std::map<std::string, std::string> files;
     std::vector<std::string> missing;
 
  private:
-    void keep(const std::string& name, const Result<std::string>& text) {
+    void store(const std::string& name, const Result<std::string>& text) {
         if (text)
             files[name] = *text;
         else
@@ -113,11 +114,11 @@ class DebugReport {
     }
 
     template <class Stub>
-    void cut(std::vector<Stub>& stubs, size_t most, std::string_view what) {
-        if (stubs.size() <= most) return;
+    void truncate(std::vector<Stub>& stubs, size_t limit, std::string_view what) {
+        if (stubs.size() <= limit) return;
         missing.push_back(
-            fmt::format("{0}/: {1} of {2} are beyond -max-{0}", what, stubs.size() - most, stubs.size()));
-        stubs.resize(most);
+            fmt::format("{0}/: {1} of {2} are beyond -max-{0}", what, stubs.size() - limit, stubs.size()));
+        stubs.resize(limit);
     }
 
     api::Client& client_;
@@ -150,16 +151,16 @@ Status write_debug_archive(int fd, const std::map<std::string, std::string>& fil
 
 Status collect_debug(Invocation& in, api::Client& client, int fd) {
     const bool texts = in.on("error-texts");
-    DebugReport report(client, texts ? ErrorTexts::Kept : ErrorTexts::LeftOut);
+    DebugReport report(client, texts ? ErrorTexts::Kept : ErrorTexts::Redacted);
     DROVER_CHECK(
-        report.add("agent/self", "/v1/agent/self"));  // without this the address or the token is wrong
+        report.add("agent/self", "/v1/agent/self"));  // a failure here means a wrong address or token
     report.add_metrics("agent/metrics-before.json");
     if (const int64_t duration = in.number("duration"); duration > 0) {
         in.io.line(fmt::format("Following the agent's log for {}", format_duration(duration)));
         report.add_log(in.text("log-level"), duration);
     }
     report.add_metrics("agent/metrics-after.json");
-    for (const auto& [name, path] : kDebugAnswers)
+    for (const auto& [name, path] : kDebugEndpoints)
         (void)report.add(std::string(name), path, {{"namespace", "*"}});
     report.add_nodes(static_cast<size_t>(in.number("max-nodes")));
     report.add_jobs(static_cast<size_t>(in.number("max-jobs")));
@@ -177,10 +178,10 @@ Status collect_debug(Invocation& in, api::Client& client, int fd) {
 int operator_debug(Invocation& in) {
     if (in.number("max-nodes") < 0 || in.number("max-jobs") < 0 || in.number("duration") < 0)
         return usage_error(in, "-duration, -max-nodes and -max-jobs cannot be negative");
-    const auto usual = make_client(in);
-    if (!usual) return kExitError;
-    auto options = usual->options();
-    options.read_timeout_ms = kDebugAnswerMs;
+    const auto default_client = make_client(in);
+    if (!default_client) return kExitError;
+    auto options = default_client->options();
+    options.read_timeout_ms = kDebugTimeoutMs;
     auto client = api::Client::create(std::move(options));
     if (!client) return fail_text(in, client.error().message());
     const auto name = in.given("output") ? in.text("output")

@@ -11,15 +11,15 @@ namespace drover::cli {
 namespace {
 
 using Document = nlohmann::json;
-constexpr std::string_view kLeftOut = "(left out)";
+constexpr std::string_view kRedacted = "(left out)";
 
 std::set<std::string> name_set(std::string_view names) {
     const auto all = split(names, ' ');
     return {all.begin(), all.end()};
 }
 
-bool is_harmless(const std::string& name, ErrorTexts errors) {
-    static const auto kHarmless = name_set(
+bool is_allowlisted(const std::string& name, ErrorTexts errors) {
+    static const auto kAllowlist = name_set(
         "ID AllocID DeploymentID EvalID FollowupEvalID JobID NodeID ParentID PrevAllocID PrevNodeID "
         "DeviceIDs BlockedEval NextEval PreviousEval NextAllocation PreviousAllocation "
         "PreemptedAllocations PreemptedByAllocation PlacedCanaries Name NodeName Node Namespace Region "
@@ -39,43 +39,44 @@ bool is_harmless(const std::string& name, ErrorTexts errors) {
     static const auto kErrors = name_set(
         "DisplayMessage Message Reason HealthDescription DriverError DriverMessage SetupError "
         "DownloadError ValidationError KillError KillReason RestartReason VaultError error reason");
-    return kHarmless.contains(name) || (errors == ErrorTexts::Kept && kErrors.contains(name));
+    return kAllowlist.contains(name) || (errors == ErrorTexts::Kept && kErrors.contains(name));
 }
 
-// Only the names stay, whatever they are.
+// Redacts all values recursively and keeps the keys.
 void hide_values(Document& value) {
     if (value.is_structured())
         for (auto& inner : value) hide_values(inner);
     else if (!value.is_null())
-        value = kLeftOut;
+        value = kRedacted;
 }
 
 void redact_field(const std::string& name, Document& value, ErrorTexts errors) {
-    // People choose the names in these, so a name says nothing about its value; and a number may be a PIN.
+    // These objects have user-defined keys, so the allowlist does not apply. Even a number may be a PIN.
     static const auto kFreeForm = name_set(
         "Config Env Meta CanaryMeta Options GetterOptions GetterHeaders Header Headers "
         "HTTPAPIResponseHeaders Policy Parameters Details Connect Secrets TaggedAddresses");
-    // What fingerprints have found and servers say of themselves.
-    static const auto kFacts = name_set("Attributes Tags");
+    // Fingerprinted node attributes and server tags hold no secrets.
+    static const auto kPublicMaps = name_set("Attributes Tags");
     if (kFreeForm.contains(name)) return hide_values(value);
     if (value.is_array())
         for (auto& item : value) redact_field(name, item, errors);
     else if (value.is_object())
         for (auto field = value.begin(); field != value.end(); ++field) {
-            if (!field->is_string() || !kFacts.contains(name)) redact_field(field.key(), *field, errors);
+            if (!field->is_string() || !kPublicMaps.contains(name)) redact_field(field.key(), *field, errors);
         }
-    else if (value.is_string() && !value.get_ref<const std::string&>().empty() && !is_harmless(name, errors))
-        value = kLeftOut;
+    else if (value.is_string() && !value.get_ref<const std::string&>().empty() &&
+             !is_allowlisted(name, errors))
+        value = kRedacted;
 }
 
 }  // namespace
 
-Result<std::string> redacted_answer(std::string_view json, ErrorTexts errors) {
+Result<std::string> redacted_response(std::string_view json, ErrorTexts errors) {
     auto document = Document::parse(json, nullptr, false);
-    if (document.is_discarded()) return Error(Code::DataLoss, "the answer is no JSON");
-    // An agent's figures about itself are texts.
+    if (document.is_discarded()) return Error(Code::DataLoss, "the response is not valid JSON");
+    // Keep the agent's statistics, which are numbers encoded as strings.
     const auto stats = document.is_object() ? document.value("stats", Document()) : Document();
-    redact_field("Name", document, errors);  // a text by itself is the name of a server or region
+    redact_field("Name", document, errors);  // a top-level string is a server or region name
     if (!stats.is_null()) document["stats"] = stats;
     return document.dump(2, ' ', false, Document::error_handler_t::replace) + "\n";
 }
@@ -85,9 +86,9 @@ std::string redacted_log(std::string_view json_lines, ErrorTexts errors) {
     for (const auto& text : split(json_lines, '\n')) {
         auto line = Document::parse(text, nullptr, false);
         if (!line.is_object()) continue;
-        // What a plugin prints is passed on as the message.
-        if (errors == ErrorTexts::LeftOut && line["@module"].dump().starts_with("\"client.driver_mgr."))
-            line["@message"] = kLeftOut;
+        // These log messages contain raw plugin output.
+        if (errors == ErrorTexts::Redacted && line["@module"].dump().starts_with("\"client.driver_mgr."))
+            line["@message"] = kRedacted;
         redact_field("", line, errors);
         out += line.dump(-1, ' ', false, Document::error_handler_t::replace) + "\n";
     }

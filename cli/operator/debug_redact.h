@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Takes the secrets out of the API's answers, for `operator debug`. Nobody can tell a password by its looks,
-// so it goes the other way: a text stays only under a name that is known to hold none. A new field is left
-// out until somebody adds it here. Pure.
+// Redacts API responses for `operator debug`. Secrets cannot be recognized by their value, so a string is
+// kept only if its field is on an allowlist. New fields are redacted until they are added to it.
 #pragma once
 #include <string>
 #include <string_view>
@@ -10,10 +9,10 @@
 
 namespace drover::cli {
 
-// What drivers, templates and downloads said went wrong. They may quote a command, an address or a variable.
-enum class ErrorTexts { LeftOut, Kept };
+// Whether to keep error messages from drivers, templates and downloads, which may quote secrets.
+enum class ErrorTexts { Redacted, Kept };
 
-Result<std::string> redacted_answer(std::string_view json, ErrorTexts errors);  // indented
+Result<std::string> redacted_response(std::string_view json, ErrorTexts errors);  // returns indented JSON
 std::string redacted_log(std::string_view json_lines, ErrorTexts errors);
 
 }  // namespace drover::cli

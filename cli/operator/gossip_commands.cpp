@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// server join, server force-leave, operator gossip keyring.
+// The `server join`, `server force-leave` and `operator gossip keyring` commands.
 #include <sys/random.h>
 
 #include "base/strings.h"
@@ -55,7 +55,7 @@ int server_force_leave(Invocation& in) {
 int gossip_generate(Invocation& in) {
     std::string key(32, '\0');
     if (::getrandom(key.data(), key.size(), 0) != static_cast<ssize_t>(key.size()))
-        return fail(in, "The system gives no random bytes");
+        return fail(in, "Error reading random bytes");
     in.io.line(base64_encode(key));
     return kExitOk;
 }

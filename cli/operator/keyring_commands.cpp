@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// operator root keyring list, rotate, remove.
+// The `operator root keyring` commands.
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "proto/model/model.pb.h"

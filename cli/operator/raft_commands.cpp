@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// operator raft: who keeps the state of a region together, and what a server has on its disk.
+// The `operator raft` commands: peer management and offline inspection of the log.
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "proto/cluster/operator.pb.h"

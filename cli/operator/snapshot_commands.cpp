@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// operator snapshot: copies of the state of all servers.
+// The `operator snapshot` commands.
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -105,7 +105,7 @@ Status upload_snapshot(const Invocation& in, api::Client& client, int fd) {
     return {};
 }
 
-// Opened for reading; what is wrong is said.
+// Opens the snapshot for reading, and prints an error on failure.
 UniqueFd open_snapshot(Invocation& in) {
     UniqueFd file(::open(in.args[0].c_str(), O_RDONLY | O_CLOEXEC));
     if (!file) fail(in, "Error opening snapshot file: {}", Error::from_errno("open " + in.args[0]).message());

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// tls ca create and info, tls cert create and info: files in the current directory, with Nomad's names. No
-// file is ever overwritten.
+// The `tls ca` and `tls cert` commands. They use Nomad's file names and never overwrite a file.
 #include <fcntl.h>
 #include <unistd.h>
 
@@ -19,7 +18,7 @@ constexpr int64_t kDaysMax = 36'500;
 Status write_new(const std::string& path, const std::string& text, mode_t mode) {
     const UniqueFd fd(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode));
     if (!fd && errno == EEXIST)
-        return make_error(Code::AlreadyExists, "{} exists already, and stays as it is", path);
+        return make_error(Code::AlreadyExists, "{} already exists and was not overwritten", path);
     if (!fd) return Error::from_errno(fmt::format("create {}", path));
     auto written = write_all(fd.get(), text);
     if (written && ::fsync(fd.get()) != 0) written = Error::from_errno("sync");
@@ -27,7 +26,7 @@ Status write_new(const std::string& path, const std::string& text, mode_t mode) 
     return std::move(written).context(path);
 }
 
-// NAME.pem and NAME-key.pem: both, or none.
+// Writes NAME.pem and NAME-key.pem, or neither if one fails.
 int write_pair(Invocation& in, const std::string& name, const tls::Certificate& pair, std::string_view what) {
     const auto file = name + ".pem", key_file = name + "-key.pem";
     auto written = write_new(key_file, pair.key_pem, 0600);
@@ -41,19 +40,19 @@ int write_pair(Invocation& in, const std::string& name, const tls::Certificate& 
     return kExitOk;
 }
 
-bool days_are_good(Invocation& in) {
+bool check_days(Invocation& in) {
     const auto days = in.number("days");
     if (days >= 1 && days <= kDaysMax) return true;
     usage_error(in, fmt::format("-days is {}; expected 1 to {}", days, kDaysMax));
     return false;
 }
 
-// As Go prints a list, which scripts may cut apart.
+// Uses Go's list format, which scripts may parse.
 std::string list_text(const std::vector<std::string>& list) {
     return "[" + join(list, " ") + "]";
 }
 
-int show(Invocation& in, bool authority) {
+int show_certificate(Invocation& in, bool authority) {
     const auto pem = read_file(in.args[0], kPemBytesMax);
     const auto read = pem ? tls::read_certificates(*pem) : Result<std::vector<tls::X509Ptr>>(pem.error());
     if (!read) return fail(in, "Error reading the certificate: {}: {}", in.args[0], read.error().message());
@@ -73,13 +72,13 @@ int show(Invocation& in, bool authority) {
 }
 
 int tls_ca_create(Invocation& in) {
-    const bool narrow = in.on("name-constraint");
+    const bool constrained = in.on("name-constraint");
     const auto domain = in.text("domain");
-    if (!narrow && (domain != "nomad" || in.given("additional-domain")))
+    if (!constrained && (domain != "nomad" || in.given("additional-domain")))
         return usage_error(in, "-domain and -additional-domain need -name-constraint");
     if (domain.empty() || domain.find('/') != domain.npos)
         return usage_error(in, fmt::format("-domain is {}; expected the name of a domain", quoted(domain)));
-    if (!days_are_good(in)) return kExitError;
+    if (!check_days(in)) return kExitError;
     tls::AuthorityOptions options;
     options.subject = {{"C", in.text("country")},
                        {"postalCode", in.text("postal-code")},
@@ -90,18 +89,19 @@ int tls_ca_create(Invocation& in) {
                        {"OU", in.text("organizational-unit")},
                        {"CN", in.text("common-name")}};
     options.days = static_cast<int>(in.number("days"));
-    if (narrow) {
+    if (constrained) {
         options.domains = {domain, "localhost"};
-        if (domain != "nomad") options.domains.emplace_back("nomad");  // the names of roles are there
+        // Agents identify themselves as <role>.<region>.nomad, so that domain must be permitted.
+        if (domain != "nomad") options.domains.emplace_back("nomad");
         for (const auto& more : in.list("additional-domain")) options.domains.push_back(more);
     }
-    const auto made = tls::Authority::create(options);
-    if (!made) return fail(in, "Error creating the CA: {}", made.error().message());
-    return write_pair(in, domain + "-agent-ca", made->pems(), "CA certificate");
+    const auto created = tls::Authority::create(options);
+    if (!created) return fail(in, "Error creating the CA: {}", created.error().message());
+    return write_pair(in, domain + "-agent-ca", created->pems(), "CA certificate");
 }
 
 int tls_ca_info(Invocation& in) {
-    return show(in, true);
+    return show_certificate(in, true);
 }
 
 int tls_cert_create(Invocation& in) {
@@ -112,10 +112,10 @@ int tls_cert_create(Invocation& in) {
         role = each;
     }
     if (role.empty()) return usage_error(in, "Please provide either -server, -client, or -cli");
-    if (!days_are_good(in)) return kExitError;
+    if (!check_days(in)) return kExitError;
     const auto domain = in.text("domain"), region = in.text("region");
     const auto name = fmt::format("{}.{}.{}", role, region, domain);
-    if (name.find('/') != name.npos) return usage_error(in, "-region and -domain have no slashes");
+    if (name.find('/') != name.npos) return usage_error(in, "-region and -domain must not contain slashes");
     const auto ca = in.given("ca") ? in.text("ca") : domain + "-agent-ca.pem";
     const auto key = in.given("key") ? in.text("key") : domain + "-agent-ca-key.pem";
     const auto ca_pem = read_file(ca, kPemBytesMax);
@@ -130,19 +130,19 @@ int tls_cert_create(Invocation& in) {
     for (const auto& more : in.list("additional-dnsname")) hosts.push_back(more);
     if (role != "cli") hosts.emplace_back("127.0.0.1");
     for (const auto& more : in.list("additional-ipaddress")) hosts.push_back(more);
-    const auto made = authority->issue(name, hosts, static_cast<int>(in.number("days")));
-    if (!made) return fail(in, "Error creating the certificate: {}", made.error().message());
+    const auto created = authority->issue(name, hosts, static_cast<int>(in.number("days")));
+    if (!created) return fail(in, "Error creating the certificate: {}", created.error().message());
     if (role == "server")
         in.io.line(
             "==> WARNING: whoever has this certificate and its key can become a server, and read all that\n"
             "    the cluster has. Let no machine have it that is no server.");
     const auto what = role == "cli" ? "Cli" : role == "client" ? "Client" : "Server";
-    return write_pair(in, fmt::format("{}-{}-{}", region, role, domain), *made,
+    return write_pair(in, fmt::format("{}-{}-{}", region, role, domain), *created,
                       fmt::format("{} certificate", what));
 }
 
 int tls_cert_info(Invocation& in) {
-    return show(in, false);
+    return show_certificate(in, false);
 }
 
 }  // namespace

@@ -24,15 +24,15 @@ std::string holder_text(const std::string& job, const std::string& task, const s
 
 struct Branch {
     std::string text;
-    std::vector<Branch> below = {};
+    std::vector<Branch> children = {};
 
     Branch& named(const std::string& name) {
-        const auto found = std::ranges::find(below, name, &Branch::text);
-        return found != below.end() ? *found : below.emplace_back(Branch{name});
+        const auto found = std::ranges::find(children, name, &Branch::text);
+        return found != children.end() ? *found : children.emplace_back(Branch{name});
     }
     void draw(const std::string& indent, std::string& out) const {
-        for (const auto& one : below) {
-            const bool last = &one == &below.back();
+        for (const auto& one : children) {
+            const bool last = &one == &children.back();
             out += fmt::format("\n{}{} {}", indent, last ? "└─" : "├─", one.text);
             one.draw(indent + (last ? "   " : "│  "), out);
         }
@@ -47,8 +47,8 @@ class TopologyTree {
             "{}: {} threads, {}", node.name(), topology_.cores_size(),
             format_bytes(static_cast<uint64_t>(node.node_resources().memory().memory_mb()) << 20));
         for (const auto& alloc : allocs)
-            for (const auto& [task, given] : alloc.allocated_resources().tasks())
-                for (const auto core : given.cpu().reserved_cores())
+            for (const auto& [task, assigned] : alloc.allocated_resources().tasks())
+                for (const auto core : assigned.cpu().reserved_cores())
                     if (!model::client_terminal(alloc))
                         core_holders_[core] = holder_text(alloc.job_id(), task, alloc.id());
     }
@@ -76,29 +76,30 @@ class TopologyTree {
             .named(text);
     }
 
-    // Cores that are alike and are had by the same task stand in one line.
+    // Cores of the same kind that belong to the same task share a line.
     void add_cores() {
-        using Line = std::tuple<uint64_t, int64_t, std::string>;  // NUMA node, L3, what is said of them
+        using Line = std::tuple<uint64_t, int64_t, std::string>;  // NUMA node, L3 cache, annotation
         std::map<Line, std::pair<std::vector<uint32_t>, std::set<uint64_t>>> lines;
         const bool hybrid = !std::ranges::all_of(topology_.cores(), &model::NodeCore::grade);
         for (const auto& core : topology_.cores()) {
-            std::string about = !hybrid ? "" : core.grade() ? ", fast" : ", slow";
-            if (core.disable()) about += ", not for tasks to reserve";
+            std::string annotation = !hybrid ? "" : core.grade() ? ", fast" : ", slow";
+            if (core.disable()) annotation += ", not for tasks to reserve";
             if (const auto holder = core_holders_.find(core.id()); holder != core_holders_.end())
-                about += "  ← " + holder->second;
-            auto& [ids, physical] = lines[{core.node_id(), core.has_l3() ? int64_t{core.l3()} : -1, about}];
+                annotation += "  ← " + holder->second;
+            auto& [ids, physical] =
+                lines[{core.node_id(), core.has_l3() ? int64_t{core.l3()} : -1, annotation}];
             ids.push_back(static_cast<uint32_t>(core.id()));
             physical.insert(core.has_physical() ? core.physical() : core.id());
         }
         std::map<int64_t, size_t> caches;
         for (const auto& [line, cores] : lines) {
-            const auto& [numa, l3, about] = line;
-            auto& above = l3 < 0 ? numa_branch(numa)
-                                 : numa_branch(numa).named(fmt::format(
-                                       "L3 cache {}", caches.try_emplace(l3, caches.size()).first->second));
-            above.named(fmt::format("{} {}, threads {}{}", cores.second.size(),
-                                    cores.second.size() == 1 ? "core" : "cores",
-                                    fingerprint::format_id_list(cores.first), about));
+            const auto& [numa, l3, annotation] = line;
+            auto& parent = l3 < 0 ? numa_branch(numa)
+                                  : numa_branch(numa).named(fmt::format(
+                                        "L3 cache {}", caches.try_emplace(l3, caches.size()).first->second));
+            parent.named(fmt::format("{} {}, threads {}{}", cores.second.size(),
+                                     cores.second.size() == 1 ? "core" : "cores",
+                                     fingerprint::format_id_list(cores.first), annotation));
         }
     }
 
@@ -122,10 +123,10 @@ class TopologyTree {
         for (const auto& pci : topology_.pci()) {
             const auto [first, last] = by_address.equal_range(pci.bus_id());
             if (pci.kind() == "other" && first == last) continue;
-            Branch* above = pci.has_numa_node() ? &numa_branch(pci.numa_node()) : &root_;
+            Branch* parent = pci.has_numa_node() ? &numa_branch(pci.numa_node()) : &root_;
             if (!pci.pci_switch().empty() && below_switch[pci.pci_switch()] > 1)
-                above = &above->named("PCI switch " + pci.pci_switch());
-            auto& card = above->named(
+                parent = &parent->named("PCI switch " + pci.pci_switch());
+            auto& card = parent->named(
                 std::string(trim(fmt::format("{} {} {}", pci.kind(), pci.bus_id(), pci.name()))));
             for (auto one = first; one != last; ++one)
                 if (std::next(first) == last)
@@ -165,12 +166,12 @@ std::string device_holders_table(const model::Node& node, const std::vector<mode
     return rows.size() > 1 ? table(rows, Empty::Keep) : "";
 }
 
-std::string given_hardware_text(const model::AllocatedTaskResources& given) {
+std::string assigned_hardware_text(const model::AllocatedTaskResources& assigned) {
     KeyValues pairs;
-    if (const auto& cpu = given.cpu(); cpu.has_memory_node())
+    if (const auto& cpu = assigned.cpu(); cpu.has_memory_node())
         pairs.emplace_back("NUMA Node", fmt::format("{}, cores {}", cpu.memory_node(),
                                                     fmt::join(cpu.reserved_cores(), ",")));
-    for (const auto& devices : given.devices())
+    for (const auto& devices : assigned.devices())
         for (const auto& id : devices.device_ids())
             pairs.emplace_back(
                 fmt::format("{}/{}/{}[{}]", devices.vendor(), devices.type(), devices.name(), id),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A node's topology, and who has its devices and cores, as text. Pure.
+// Formats a node's topology and the assignment of its devices and cores.
 #pragma once
 #include <string>
 #include <vector>
@@ -8,13 +8,13 @@
 
 namespace drover::cli {
 
-// A tree from sockets down to cores and PCI devices, with the tasks of `allocs` that hold them.
+// Returns a tree of sockets, cores and PCI devices, annotated with the tasks that use them.
 std::string topology_text(const model::Node& node, const std::vector<model::Allocation>& allocs);
 
-// A line for each device of the node, and one more for each further task that shares it. Empty: it has none.
+// Returns a table with a row for each device and task using it, or an empty string without devices.
 std::string device_holders_table(const model::Node& node, const std::vector<model::Allocation>& allocs);
 
-// What one task was given beyond plain amounts. Empty: nothing.
-std::string given_hardware_text(const model::AllocatedTaskResources& given);
+// Returns the NUMA node, cores and devices assigned to a task, or an empty string.
+std::string assigned_hardware_text(const model::AllocatedTaskResources& assigned);
 
 }  // namespace drover::cli

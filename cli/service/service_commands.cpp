@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// service list, service info, service delete.
+// The `service` commands.
 #include "base/host_port.h"
 #include "base/strings.h"
 #include "cli/framework/support.h"
@@ -10,7 +10,7 @@ namespace drover::cli {
 namespace {
 
 using model::ServiceRegistration;
-using Listed = std::vector<model::ServiceRegistrationListStub>;
+using ServiceList = std::vector<model::ServiceRegistrationListStub>;
 
 template <class Tags>
 std::string tags_text(const Tags& tags) {
@@ -21,7 +21,7 @@ std::string address_of(const ServiceRegistration& service) {
     return service.port() == 0 ? service.address() : join_host_port(service.address(), service.port());
 }
 
-std::string list_text(Invocation& in, const Listed& listed) {
+std::string list_text(Invocation& in, const ServiceList& listed) {
     const bool all = in.text("namespace") == "*";
     std::vector<Row> rows = {all ? Row{"Service Name", "Namespace", "Tags"} : Row{"Service Name", "Tags"}};
     for (const auto& of : listed)
@@ -34,23 +34,23 @@ std::string list_text(Invocation& in, const Listed& listed) {
     return table(rows);
 }
 
-struct Named {
+struct ServiceName {
     std::string namespace_name, name;
 };
 
-// The one service that is meant: it has this very name, or alone begins with it.
-std::optional<Named> resolve(Invocation& in, api::Client& client, const std::string& typed) {
+// Resolves a service name or a unique prefix. Prints an error and returns nullopt otherwise.
+std::optional<ServiceName> resolve_service(Invocation& in, api::Client& client, const std::string& typed) {
     auto listed = get_list<model::ServiceRegistrationListStub>(client, "/v1/services", {{"prefix", typed}});
     if (!listed) {
         fail(in, "Error listing service registrations: {}", listed.error().message());
         return std::nullopt;
     }
-    std::vector<Named> exact, begun;
+    std::vector<ServiceName> exact, prefixed;
     for (const auto& of : *listed)
         for (const auto& service : of.services())
-            (service.service_name() == typed ? exact : begun)
+            (service.service_name() == typed ? exact : prefixed)
                 .push_back({of.namespace_(), service.service_name()});
-    const auto& found = exact.empty() ? begun : exact;
+    const auto& found = exact.empty() ? prefixed : exact;
     if (found.size() == 1) return found[0];
     if (found.empty())
         fail(in, "No service with prefix or name {} found", quoted(typed));
@@ -59,7 +59,7 @@ std::optional<Named> resolve(Invocation& in, api::Client& client, const std::str
     return std::nullopt;
 }
 
-void show_whole(Invocation& in, const ServiceRegistration& service) {
+void show_instance(Invocation& in, const ServiceRegistration& service) {
     KeyValues pairs = {{"ID", service.id()},
                        {"Service Name", service.service_name()},
                        {"Namespace", service.namespace_()},
@@ -96,7 +96,7 @@ int service_list(Invocation& in) {
 int service_info(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
-    const auto service = resolve(in, *client, in.args[0]);
+    const auto service = resolve_service(in, *client, in.args[0]);
     if (!service) return kExitError;
     auto query = page_query(in);
     query.emplace_back("namespace", service->namespace_name);
@@ -113,7 +113,7 @@ int service_info(Invocation& in) {
     std::stable_sort(instances->begin(), instances->end(),
                      [](const auto& a, const auto& b) { return a.job_id() < b.job_id(); });
     if (in.on("verbose")) {
-        for (const auto& instance : *instances) show_whole(in, instance);
+        for (const auto& instance : *instances) show_instance(in, instance);
     } else {
         std::vector<Row> rows = {{"Job ID", "Address", "Tags", "Node ID", "Alloc ID"}};
         for (const auto& instance : *instances)

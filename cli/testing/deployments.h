@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A deployment whose canary waits for a promotion, and what the cluster answers to those who decide about it.
+// A fake deployment that awaits promotion, and handlers for the RPCs that change it.
 #pragma once
 #include "api/testing/fake_ports.h"
 #include "proto/cluster/rollouts.pb.h"
@@ -23,9 +23,10 @@ inline model::Deployment waiting_deployment() {
     return deployment;
 }
 
-inline void fake_rollouts(api::testing::FakeCluster& fake) {
+inline void fake_deployments(api::testing::FakeCluster& fake) {
     using cluster::DeploymentUpdateResponse;
-    const auto answer = [](const std::string& id, std::string_view what) -> Result<DeploymentUpdateResponse> {
+    const auto respond = [](const std::string& id,
+                            std::string_view what) -> Result<DeploymentUpdateResponse> {
         if (id != waiting_deployment().id())
             return make_error(Code::FailedPrecondition, "can't {} terminal deployment", what);
         DeploymentUpdateResponse response;
@@ -33,25 +34,25 @@ inline void fake_rollouts(api::testing::FakeCluster& fake) {
         return response;
     };
     fake.on<cluster::DeploymentPromoteRequest, DeploymentUpdateResponse>(
-        "Rollouts.Promote", [answer](const auto& request) -> Result<DeploymentUpdateResponse> {
+        "Rollouts.Promote", [respond](const auto& request) -> Result<DeploymentUpdateResponse> {
             for (const auto& group : request.groups())
                 if (group != "g")
                     return make_error(Code::InvalidArgument, "the deployment has no task group {:?}", group);
-            return answer(request.deployment_id(), "promote");
+            return respond(request.deployment_id(), "promote");
         });
     fake.on<cluster::DeploymentPauseRequest, DeploymentUpdateResponse>(
-        "Rollouts.Pause", [answer](const auto& request) {
-            return answer(request.deployment_id(), request.pause() ? "pause" : "resume");
+        "Rollouts.Pause", [respond](const auto& request) {
+            return respond(request.deployment_id(), request.pause() ? "pause" : "resume");
         });
     fake.on<cluster::DeploymentFailRequest, DeploymentUpdateResponse>(
-        "Rollouts.Fail", [answer](const auto& request) {
-            auto response = answer(request.deployment_id(), "fail");
+        "Rollouts.Fail", [respond](const auto& request) {
+            auto response = respond(request.deployment_id(), "fail");
             if (response) response->set_reverted_job_version(0);
             return response;
         });
     fake.on<cluster::DeploymentFailRequest, DeploymentUpdateResponse>(
         "Rollouts.Unblock",
-        [answer](const auto& request) { return answer(request.deployment_id(), "unblock"); });
+        [respond](const auto& request) { return respond(request.deployment_id(), "unblock"); });
 }
 
 }  // namespace drover::cli::testing

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The HTTP server over a cluster and a node that answer what a test says, for verbs that are run in process.
+// A fixture for running commands in process: the real HTTP server over a scripted cluster and node.
 #pragma once
 #include <gtest/gtest.h>
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The HTTP server over a cluster that answers with what was recorded from Nomad (tests/golden/nomad/api), for
-// tests of what verbs print.
+// The real HTTP server over a fake cluster that serves responses recorded from Nomad
+// (tests/golden/nomad/api), for testing command output.
 #pragma once
 #include <gtest/gtest.h>
 
@@ -20,9 +20,9 @@ namespace drover::cli::testing {
 using api::testing::FakeCluster;
 using api::testing::FakeNode;
 
-class World {
+class RecordedCluster {
  public:
-    World() {
+    RecordedCluster() {
         log::configure({.level = log::Level::Off});
         fake_jobs();
         fake_evals();
@@ -30,10 +30,11 @@ class World {
         fake_rest();
         fake_servers();
         fake_namespaces(cluster);
-        fake_rollouts(cluster);
+        fake_deployments(cluster);
         node.usage = one<model::AllocResourceUsage>("alloc-stats.json");
         auto& server_usage = *node.usage.mutable_tasks()->at("server").mutable_resource_usage();
-        server_usage.mutable_pressure_stats()->mutable_memory()->set_some(12.5);  // as on cgroup v2
+        // Nodes with cgroup v2 also report pressure.
+        server_usage.mutable_pressure_stats()->mutable_memory()->set_some(12.5);
         node.host = one<model::HostStats>("client-stats.json");
         auto& check = (*node.checks.mutable_by_id())["9f4e18fd0867cebb"];
         check.set_id("9f4e18fd0867cebb");
@@ -82,7 +83,7 @@ class World {
     int deployment_polls_ = 0;
 };
 
-inline void World::fake_jobs() {
+inline void RecordedCluster::fake_jobs() {
     cluster.on<cluster::ListRequest, cluster::JobListResponse>(
         "Job.List", [](const auto& request) -> Result<cluster::JobListResponse> {
             cluster::JobListResponse response;
@@ -128,7 +129,7 @@ inline void World::fake_jobs() {
     cluster.on<cluster::JobGetRequest, cluster::DeploymentGetResponse>(
         "Job.LatestDeployment", [](const auto& request) -> Result<cluster::DeploymentGetResponse> {
             cluster::DeploymentGetResponse response;
-            if (request.job_id() == "can") return response;  // it has none
+            if (request.job_id() == "can") return response;  // this job has no deployment
             *response.mutable_deployment() = one<model::Deployment>("deployment.json");
             return response;
         });
@@ -212,7 +213,7 @@ inline void World::fake_jobs() {
             response.set_job_modify_index(plan.job_modify_index());
             response.set_index(plan.job_modify_index());
             response.set_warnings(plan.warnings());
-            add_numbers(*response.mutable_failed_tg_allocs());
+            add_shortages(*response.mutable_failed_tg_allocs());
             if (request.explain() && !big) {
                 auto& alloc = *response.add_explained();
                 alloc = one<model::Allocation>("allocation.json");
@@ -230,7 +231,7 @@ inline void World::fake_jobs() {
         });
 }
 
-inline void World::fake_evals() {
+inline void RecordedCluster::fake_evals() {
     cluster.on<cluster::EvalListRequest, cluster::EvalListResponse>(
         "Eval.List", [](const auto& request) -> Result<cluster::EvalListResponse> {
             cluster::EvalListResponse response;
@@ -241,7 +242,7 @@ inline void World::fake_evals() {
             if (request.query().per_page() > 0) response.mutable_meta()->set_next_token("12.c9");
             return response;
         });
-    // Pending when first asked without an index, then complete: as a monitor sees it.
+    // The evaluation is pending on the first request and complete on the following blocking query.
     cluster.on<cluster::EvalGetRequest, cluster::EvalGetResponse>(
         "Eval.Get", [this](const auto& request) -> Result<cluster::EvalGetResponse> {
             cluster::EvalGetResponse response;
@@ -294,7 +295,7 @@ inline void World::fake_evals() {
         });
 }
 
-inline void World::fake_nodes() {
+inline void RecordedCluster::fake_nodes() {
     cluster.on<cluster::NodeListRequest, cluster::NodeListResponse>(
         "Node.List", [](const auto& request) -> Result<cluster::NodeListResponse> {
             if (request.query().prefix().find_first_not_of("0123456789abcdef-") != std::string::npos)
@@ -327,7 +328,7 @@ inline void World::fake_nodes() {
         [](const auto&) -> Result<cluster::NodeUpdateResponse> { return cluster::NodeUpdateResponse(); });
 }
 
-inline void World::fake_servers() {
+inline void RecordedCluster::fake_servers() {
     cluster.on<cluster::ListRequest, cluster::RaftConfiguration>(
         "Operator.Peers", [](const auto&) -> Result<cluster::RaftConfiguration> {
             return one<cluster::RaftConfiguration>("raft-config.json");
@@ -359,14 +360,15 @@ inline void World::fake_servers() {
         });
     cluster.on<cluster::SetAutopilotRequest, cluster::SetAutopilotResponse>(
         "Operator.SetAutopilot", [](const auto& request) -> Result<cluster::SetAutopilotResponse> {
-            cluster::SetAutopilotResponse response;  // somebody else is faster when it is about the quorum
+            // Simulate a check-and-set conflict when the request changes min_quorum.
+            cluster::SetAutopilotResponse response;
             response.set_updated(request.autopilot().min_quorum() == 0 && request.cas_index() == 4 &&
                                  request.autopilot().max_trailing_logs() == 250);
             return response;
         });
 }
 
-inline void World::fake_rest() {
+inline void RecordedCluster::fake_rest() {
     node.id = one<model::Node>("node.json").id();
     node.alloc = one<model::Allocation>("allocation.json").id();
     cluster.on<cluster::AllocListRequest, cluster::AllocListResponse>(

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Namespaces, quotas and node pools of the World, for tests of what verbs print.
+// Fake namespaces, quotas and node pools for testing command output.
 #pragma once
 #include "api/testing/fake_ports.h"
 #include "proto/cluster/namespaces.pb.h"
@@ -33,7 +33,7 @@ inline model::Namespace team_namespace() {
     return team;
 }
 
-// Writes are answered with what was understood, as an error.
+// Most writes fail with the parsed request as the error message, so that transcripts show what was sent.
 inline void fake_namespaces(api::testing::FakeCluster& cluster) {
     using namespace cluster;
     cluster.on<PutNamespaceRequest, WriteMeta>("Namespaces.Put", [](const auto& r) -> Result<WriteMeta> {

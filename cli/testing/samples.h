@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What was recorded from Nomad (tests/golden/nomad/api), as messages; and the numbers that drover adds to it.
+// Loads the responses recorded from Nomad (tests/golden/nomad/api) as protobuf messages.
 #pragma once
 #include <gtest/gtest.h>
 
@@ -36,15 +36,15 @@ inline bool has_prefix(const std::string& id, const std::string& prefix) {
     return id.compare(0, prefix.size(), prefix) == 0;
 }
 
-// Keeps what an id prefix selects, as the servers do.
+// Filters by ID prefix, as the servers do.
 template <class T>
 void select(google::protobuf::RepeatedPtrField<T>& items, const std::string& prefix) {
     for (int i = items.size() - 1; i >= 0; --i)
         if (!has_prefix(items[i].id(), prefix)) items.DeleteSubrange(i, 1);
 }
 
-// What drover's servers tell on top of Nomad's.
-inline void add_numbers(google::protobuf::Map<std::string, model::AllocationMetric>& failed) {
+// Adds the resource shortages that drover reports and Nomad does not.
+inline void add_shortages(google::protobuf::Map<std::string, model::AllocationMetric>& failed) {
     for (auto& [group, metric] : failed) {
         auto& shortage = *metric.add_shortages();
         if (group == "g") {
@@ -66,7 +66,7 @@ inline model::Evaluation blocked_eval(const std::string& id, bool blocked) {
     for (auto& eval : evals)
         if ((eval.status() == "blocked") == blocked) {
             if (!id.empty()) eval.set_id(id);
-            add_numbers(*eval.mutable_failed_tg_allocs());
+            add_shortages(*eval.mutable_failed_tg_allocs());
             return eval;
         }
     return {};

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// fmt: finds the files, and replaces those whose layout (hcl/layout.h) differs.
+// `fmt`: finds HCL files and rewrites those that hcl/layout.h would change.
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -15,7 +15,7 @@
 namespace drover::cli {
 namespace {
 
-// In one step, with its mode and owner. A link stays one: what it leads to is replaced.
+// Replaces a file atomically, keeping its mode and owner. For a symlink, replaces the target.
 Status replace_source(const std::string& path, const std::string& text) {
     char real[PATH_MAX];
     struct stat before {};
@@ -26,19 +26,19 @@ Status replace_source(const std::string& path, const std::string& text) {
     return {};
 }
 
-// Goes on after a file that fails, so that one run tells of all.
+// Continues after an error, so that one run reports all invalid files.
 class FmtRun {
  public:
     explicit FmtRun(Invocation& in) : in_(in) {}
 
     void argument(const std::string& path) {
-        if (path == "-") return note(standard_input());
-        struct stat about {};
-        if (::stat(path.c_str(), &about) != 0) return note(Error::from_errno(path));
-        if (S_ISDIR(about.st_mode)) return note(directory(path));
-        if (S_ISREG(about.st_mode)) return note(file(path));
-        note(make_error(Code::InvalidArgument, "{}: expected a file or a directory, found a pipe or a device",
-                        path));
+        if (path == "-") return report(standard_input());
+        struct stat file_stat {};
+        if (::stat(path.c_str(), &file_stat) != 0) return report(Error::from_errno(path));
+        if (S_ISDIR(file_stat.st_mode)) return report(directory(path));
+        if (S_ISREG(file_stat.st_mode)) return report(file(path));
+        report(make_error(Code::InvalidArgument,
+                          "{}: expected a file or a directory, found a pipe or a device", path));
     }
     int exit_code() const { return failed_ || (differs_ && in_.on("check")) ? kExitError : kExitOk; }
 
@@ -47,35 +47,36 @@ class FmtRun {
         DROVER_TRY(const auto names, list_dir(path));
         for (const auto& name : names) {
             const auto inner = path == "." ? name : join_path(path, name);
-            struct stat about {};
-            // No links: they may lead out of what was named, or in circles.
-            if (name.starts_with('.') || ::lstat(inner.c_str(), &about) != 0) continue;
-            if (S_ISDIR(about.st_mode) && in_.on("recursive")) note(directory(inner));
-            if (S_ISREG(about.st_mode) && (name.ends_with(".hcl") || name.ends_with(".nomad")))
-                note(file(inner));
+            struct stat file_stat {};
+            // Skip symlinks, which may leave the directory or form a cycle.
+            if (name.starts_with('.') || ::lstat(inner.c_str(), &file_stat) != 0) continue;
+            if (S_ISDIR(file_stat.st_mode) && in_.on("recursive")) report(directory(inner));
+            if (S_ISREG(file_stat.st_mode) && (name.ends_with(".hcl") || name.ends_with(".nomad")))
+                report(file(inner));
         }
         return {};
     }
     Status file(const std::string& path) {
         DROVER_TRY(const auto text, read_file(path, hcl::kSourceBytesMax));
-        DROVER_TRY(const auto laid, hcl::lay_out(text, path));
-        if (!in_.on("check") && !in_.on("write") && !in_.on("list")) in_.io.out(laid);
-        if (laid == text) return {};
+        DROVER_TRY(const auto formatted, hcl::lay_out(text, path));
+        if (!in_.on("check") && !in_.on("write") && !in_.on("list")) in_.io.out(formatted);
+        if (formatted == text) return {};
         differs_ = true;
-        if (in_.on("write") && !in_.on("check")) DROVER_CHECK(replace_source(path, laid));
+        if (in_.on("write") && !in_.on("check")) DROVER_CHECK(replace_source(path, formatted));
         if (in_.on("list")) in_.io.data_line(path);
         return {};
     }
     Status standard_input() {
-        std::string text(hcl::kSourceBytesMax + 1, '\0');  // one more, which the parser refuses
+        // one extra byte lets the parser detect oversized input
+        std::string text(hcl::kSourceBytesMax + 1, '\0');
         in_.io.in->read(text.data(), static_cast<std::streamsize>(text.size()));
         text.resize(static_cast<size_t>(in_.io.in->gcount()));
-        DROVER_TRY(const auto laid, hcl::lay_out(text, "<stdin>"));
-        differs_ = differs_ || laid != text;
-        if (!in_.on("check")) in_.io.out(laid);
+        DROVER_TRY(const auto formatted, hcl::lay_out(text, "<stdin>"));
+        differs_ = differs_ || formatted != text;
+        if (!in_.on("check")) in_.io.out(formatted);
         return {};
     }
-    void note(const Status& status) {
+    void report(const Status& status) {
         if (status) return;
         failed_ = true;
         in_.io.error_line(status.error().message());

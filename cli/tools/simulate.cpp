@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// `drover sim`: job files on a cluster that does not exist, with the real servers on simulated time.
+// `sim`: runs job files on the real server with simulated nodes and time.
 #include <deque>
 
 #include "base/files.h"
@@ -64,7 +64,7 @@ Result<std::vector<model::Job>> read_sim_jobs(Invocation& in) {
     return jobs;
 }
 
-// Every node has all drivers that the jobs name, and their datacenters get the nodes in turn.
+// Gives every node all drivers that the jobs use, and assigns nodes to the jobs' datacenters round-robin.
 std::vector<model::Node> nodes_for(const Invocation& in, server::Runtime& runtime,
                                    const std::vector<model::Job>& jobs) {
     std::set<std::string> drivers, named;
@@ -97,15 +97,16 @@ Status submit_sim_job(sim::Servers& servers, const model::Job& job) {
     cluster::JobRegisterRequest request;
     *request.mutable_job() = job;
     request.mutable_write()->set_namespace_(job.namespace_());
-    const auto answer = servers.ask<cluster::JobRegisterResponse>("Job.Register", std::move(request));
-    if (!answer) return make_error(answer.error().code(), "job {:?}: {}", job.id(), answer.error().message());
+    const auto response = servers.ask<cluster::JobRegisterResponse>("Job.Register", std::move(request));
+    if (!response)
+        return make_error(response.error().code(), "job {:?}: {}", job.id(), response.error().message());
     return {};
 }
 
-// What is seen of the cluster while time passes. The runs of a periodic job count as that job.
-class SimTally {
+// Samples job and resource statistics during the simulation. Child jobs count towards their parent.
+class SimulationStats {
  public:
-    void look(const server::State& state, int64_t time, int64_t step) {
+    void sample(const server::State& state, int64_t time, int64_t step) {
         for (auto& [id, job] : jobs_) job.running = job.waiting = 0;
         state.summaries.each([&](std::string_view, const server::SummaryPtr& summary) {
             const auto stored = state.job(summary->namespace_(), summary->job_id());
@@ -177,8 +178,8 @@ class SimTally {
     Use now_, peak_;
 };
 
-// False: nothing waits for room.
-bool show_what_waits(const Invocation& in, const server::State& state) {
+// Prints the jobs that are blocked on capacity. Returns false if there are none.
+bool show_blocked_jobs(const Invocation& in, const server::State& state) {
     bool any = false;
     state.evals.each([&](std::string_view, const server::EvalPtr& eval) {
         if (eval->status() != model::kEvalStatusBlocked) return;
@@ -195,32 +196,32 @@ Result<int> run_simulation(Invocation& in) {
     DROVER_CHECK(check_sim_flags(in));
     DROVER_TRY(const auto jobs, read_sim_jobs(in));
     log::set_level(log::Level::Error);
-    server::SimulatedRuntime world(static_cast<uint64_t>(in.number("seed")));
-    const auto timers = world.timers();
+    server::SimulatedRuntime runtime(static_cast<uint64_t>(in.number("seed")));
+    const auto timers = runtime.timers();
     server::ServerOptions options;
     options.config = std::make_shared<agentconfig::AgentConfig>(jobspec::default_agent_config());
-    DROVER_TRY(const auto servers, sim::Servers::start(world, std::move(options), 1));
+    DROVER_TRY(const auto servers, sim::Servers::start(runtime, std::move(options), 1));
     const sim::Site site{
-        .runtime = world, .timers = *timers, .cluster = *servers, .batch_time = in.number("batch-time")};
+        .runtime = runtime, .timers = *timers, .cluster = *servers, .batch_time = in.number("batch-time")};
     std::deque<sim::Machine> machines;
-    for (auto& node : nodes_for(in, world, jobs)) machines.emplace_back(site, std::move(node)).switch_on();
-    while (servers->state()->nodes.size() < machines.size()) world.run_for(kSecond);
+    for (auto& node : nodes_for(in, runtime, jobs)) machines.emplace_back(site, std::move(node)).switch_on();
+    while (servers->state()->nodes.size() < machines.size()) runtime.run_for(kSecond);
     for (const auto& job : jobs) DROVER_CHECK(submit_sim_job(*servers, job));
 
     const int64_t length = in.number("for"),
                   failures = length / kSecond * in.number("failures") / (kSimulatedDay / kSecond);
     for (int64_t i = 0; i < failures; ++i) {
-        auto& machine = machines[world.random() % machines.size()];
-        const auto at = static_cast<int64_t>(world.random() % static_cast<uint64_t>(length));
-        world.after(at, [&machine] { machine.switch_off(); });
-        world.after(at + kSimulatedRepair, [&machine] { machine.switch_on(); });
+        auto& machine = machines[runtime.random() % machines.size()];
+        const auto at = static_cast<int64_t>(runtime.random() % static_cast<uint64_t>(length));
+        runtime.after(at, [&machine] { machine.switch_off(); });
+        runtime.after(at + kSimulatedRepair, [&machine] { machine.switch_on(); });
     }
-    SimTally tally;
+    SimulationStats stats;
     for (int64_t time = 0; time < length;) {
         const int64_t step = std::min(time < kMinute ? kSecond : 10 * kSecond, length - time);
-        world.run_for(step);
+        runtime.run_for(step);
         time += step;
-        tally.look(*servers->state(), time, step);
+        stats.sample(*servers->state(), time, step);
         if (in.io.err_is_terminal && time % kMinute == 0)
             in.io.err(
                 fmt::format("\r\033[KSimulated {} of {}", format_duration(time), format_duration(length)));
@@ -228,9 +229,9 @@ Result<int> run_simulation(Invocation& in) {
     if (in.io.err_is_terminal) in.io.err("\r\033[K");
     in.io.line(in.io.bold(fmt::format("After {} on {} nodes, with {} failures of a node",
                                       format_duration(length), machines.size(), failures)));
-    in.io.line(tally.jobs_table() + "\n\n" + tally.use_table(in));
-    constexpr int kExitLacksRoom = 2;  // as of `job run`
-    return show_what_waits(in, *servers->state()) ? kExitLacksRoom : kExitOk;
+    in.io.line(stats.jobs_table() + "\n\n" + stats.use_table(in));
+    constexpr int kExitNoCapacity = 2;  // the same exit code as `job run`
+    return show_blocked_jobs(in, *servers->state()) ? kExitNoCapacity : kExitOk;
 }
 
 int simulate(Invocation& in) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// top: what the running tasks of the cluster use. Servers do not know that, so the node of each allocation is
-// asked.
+// `top`: shows the resource usage of running tasks. Servers do not track usage, so it queries each
+// allocation's node.
 #include <unistd.h>
 
 #include <atomic>
@@ -18,7 +18,7 @@ namespace drover::cli {
 namespace {
 
 constexpr size_t kTopThreads = 8;
-constexpr int64_t kTopAnswerMs = 5'000;
+constexpr int64_t kTopTimeoutMs = 5'000;
 
 struct TopTask {
     const model::AllocationListStub* alloc = nullptr;
@@ -27,12 +27,12 @@ struct TopTask {
     uint64_t bytes = 0;
 };
 
-// One round of questions.
-class TopRound {
+// Fetches the usage of all allocations once, in parallel.
+class UsagePoll {
  public:
-    TopRound(const std::vector<model::AllocationListStub>& allocs, api::ClientOptions options)
+    UsagePoll(const std::vector<model::AllocationListStub>& allocs, api::ClientOptions options)
         : allocs_(allocs) {
-        options.connect_timeout_ms = options.read_timeout_ms = kTopAnswerMs;
+        options.connect_timeout_ms = options.read_timeout_ms = kTopTimeoutMs;
         std::vector<std::thread> threads;
         for (size_t i = 0; i < std::min(kTopThreads, allocs.size()); ++i)
             threads.emplace_back([&] { work(options); });
@@ -40,7 +40,7 @@ class TopRound {
     }
 
     std::vector<TopTask> tasks;
-    size_t unanswered = 0;
+    size_t failed = 0;
     std::string first_error;
 
  private:
@@ -50,7 +50,7 @@ class TopRound {
             const auto& alloc = allocs_[i];
             std::unique_lock lock(mutex_);
             if (!client || slow_nodes_.contains(alloc.node_id())) {
-                ++unanswered;
+                ++failed;
                 continue;
             }
             lock.unlock();
@@ -63,16 +63,16 @@ class TopRound {
                 for (const auto& [name, used] : usage.tasks()) add(alloc, name, used.resource_usage());
                 continue;
             }
-            ++unanswered;
+            ++failed;
             if (first_error.empty())
                 first_error = fmt::format("node {}: {}", alloc.node_name(), got.error().message());
-            // A node that is gone is not waited for once for each of its allocations.
+            // Skip an unresponsive node instead of timing out once per allocation.
             if (mono_now() - began > kSecond) slow_nodes_.insert(alloc.node_id());
         }
     }
     void add(const model::AllocationListStub& alloc, const std::string& name,
              const model::ResourceUsage& used) {
-        const auto& memory = used.memory_stats();  // as `alloc status` shows it
+        const auto& memory = used.memory_stats();  // prefer RSS, as `alloc status` does
         const bool has_rss = std::count(memory.measured().begin(), memory.measured().end(), "RSS") > 0;
         tasks.push_back({&alloc, name, used.cpu_stats().percent(), used.cpu_stats().total_ticks(),
                          has_rss ? memory.rss() : memory.usage()});
@@ -118,19 +118,20 @@ std::string top_text(const Invocation& in, const std::vector<TopTask>& tasks, si
         nodes.insert(alloc.node_id());
         if (rows.size() > shown) continue;
         const auto& all = alloc.allocated_resources().tasks();
-        const auto& given =
+        const auto& reserved =
             all.contains(task.name) ? all.at(task.name) : model::AllocatedTaskResources::default_instance();
-        rows.push_back({limit_id(alloc.id(), id_length(in)), alloc.namespace_(), alloc.job_id(), task.name,
-                        alloc.node_name(), fmt::format("{:.1f}", task.percent),
-                        fmt::format("{:.0f}/{} MHz", task.mhz, given.cpu().cpu_shares()),
-                        fmt::format("{}/{}", format_bytes(task.bytes),
-                                    format_bytes(static_cast<uint64_t>(given.memory().memory_mb()) << 20))});
+        rows.push_back(
+            {limit_id(alloc.id(), id_length(in)), alloc.namespace_(), alloc.job_id(), task.name,
+             alloc.node_name(), fmt::format("{:.1f}", task.percent),
+             fmt::format("{:.0f}/{} MHz", task.mhz, reserved.cpu().cpu_shares()),
+             fmt::format("{}/{}", format_bytes(task.bytes),
+                         format_bytes(static_cast<uint64_t>(reserved.memory().memory_mb()) << 20))});
     }
     return fmt::format("Tasks: {}, nodes: {}, CPU: {:.0f} MHz, memory: {}\n\n{}", tasks.size(), nodes.size(),
                        mhz, format_bytes(bytes), table(rows));
 }
 
-// What has left the top of the window could not be drawn anew.
+// Fits the table to the window, because lines that scroll off the top cannot be redrawn.
 std::string top_screen(const Invocation& in, const std::vector<TopTask>& tasks, size_t shown,
                        const std::string& note) {
     const auto window = window_size(STDOUT_FILENO);
@@ -145,23 +146,22 @@ int top(Invocation& in) {
     const auto by = in.text("sort");
     if (by != "cpu" && by != "memory" && by != "name")
         return fail(in, "-sort takes cpu, memory or name, found {}", quoted(by));
-    if (in.given("n") && in.number("n") < 1) return fail(in, "-n takes 1 or more, found {}", in.text("n"));
+    if (in.reserved("n") && in.number("n") < 1) return fail(in, "-n takes 1 or more, found {}", in.text("n"));
     if (in.number("interval") < 100 * kMillisecond)
         return fail(in, "-interval takes 100ms or more, found {}", in.text("interval"));
     auto client = make_client(in);
     if (!client) return kExitError;
-    const size_t shown = in.given("n") ? static_cast<size_t>(in.number("n")) : SIZE_MAX;
+    const size_t shown = in.reserved("n") ? static_cast<size_t>(in.number("n")) : SIZE_MAX;
     BlockPrinter screen(in.io, "");
     for (bool first = true;; first = false) {
-        const auto ask = [&] { return top_allocs(in, *client); };
-        const auto allocs = first ? ask() : outlast_restart(ask);
+        const auto fetch = [&] { return top_allocs(in, *client); };
+        const auto allocs = first ? fetch() : retry_while_unavailable(fetch);
         if (!allocs) return fail(in, "Error querying allocations: {}", allocs.error().message());
-        TopRound round(*allocs, client->options());
+        UsagePoll round(*allocs, client->options());
         sort_top(round.tasks, by);
-        const auto note = round.unanswered == 0
-                              ? ""
-                              : fmt::format("No figures of {} of {} allocations; {}", round.unanswered,
-                                            allocs->size(), round.first_error);
+        const auto note = round.failed == 0 ? ""
+                                            : fmt::format("No usage data for {} of {} allocations; {}",
+                                                          round.failed, allocs->size(), round.first_error);
         if (in.on("once") || !in.io.columns) {
             in.io.line(top_text(in, round.tasks, shown));
             if (!note.empty()) in.io.warn_line(note);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// var put, get, list, purge, init.
+// The `var put`, `var get`, `var list`, `var purge` and `var init` commands.
 #include "base/files.h"
 #include "base/strings.h"
 #include "cli/framework/verb_flags.h"
@@ -16,8 +16,8 @@ std::string clean_path(std::string_view path) {
     return first == std::string_view::npos ? "" : std::string(path.substr(first, last - first + 1));
 }
 
-// What the arguments of `var put` say; nothing after an error, which is said.
-std::optional<model::Variable> written_variable(Invocation& in) {
+// Builds a variable from the arguments of `var put`. Prints an error and returns nullopt on failure.
+std::optional<model::Variable> variable_from_args(Invocation& in) {
     const auto format = in.text("in");
     if (format != "hcl" && format != "json") {
         usage_error(in, fmt::format("-in is hcl or json, found {}", quoted(format)));
@@ -44,13 +44,13 @@ std::optional<model::Variable> written_variable(Invocation& in) {
     return std::nullopt;
 }
 
-// The namespace of a specification counts where none is asked for otherwise.
+// Uses the specification's namespace unless a flag or the environment selects one.
 api::QueryParams scope_of(const model::Variable& variable, const api::Client& client) {
     if (variable.namespace_().empty() || !client.options().namespace_name.empty()) return {};
     return {{"namespace", variable.namespace_()}};
 }
 
-// A page with the token of the next: a program needs nothing else to go on.
+// Wraps a page of results together with the token for the next page.
 model::Value page_of(const model::Value& list, const api::HttpReply& reply) {
     model::Value page;
     auto& fields = *page.mutable_map_value()->mutable_fields();
@@ -63,7 +63,7 @@ model::Value page_of(const model::Value& list, const api::HttpReply& reply) {
 
 int var_put(Invocation& in) {
     const auto format = output_format(in, "none", "go-template hcl json none table");
-    auto variable = format.empty() ? std::nullopt : written_variable(in);
+    auto variable = format.empty() ? std::nullopt : variable_from_args(in);
     if (!variable) return kExitError;
     auto client = make_client(in);
     if (!client) return kExitError;
@@ -71,11 +71,11 @@ int var_put(Invocation& in) {
     auto query = scope_of(*variable, *client);
     if (!in.on("force")) query.emplace_back("cas", std::to_string(index));
     switch (write_variable(in, *client, "PUT", *variable, query, "Error creating variable")) {
-        case Written::No:
+        case WriteOutcome::Failed:
             return kExitError;
-        case Written::InTheWay:
-            return say_conflict(in, *variable, index);
-        case Written::Yes:
+        case WriteOutcome::Conflict:
+            return report_conflict(in, *variable, index);
+        case WriteOutcome::Written:
             break;
     }
     if (in.on("verbose"))
@@ -98,7 +98,7 @@ int var_get(Invocation& in) {
     const auto item = variable.items().find(in.text("item"));
     if (item == variable.items().end())
         return fail(in, "The variable {} has no item {}", quoted(variable.path()), quoted(in.text("item")));
-    in.io.out(item->second);  // as it is, for programs: no newline
+    in.io.out(item->second);  // the raw value, without a trailing newline
     return kExitOk;
 }
 
@@ -147,11 +147,11 @@ int var_purge(Invocation& in) {
     api::QueryParams query;
     if (in.given("check-index")) query.emplace_back("cas", in.text("check-index"));
     switch (write_variable(in, *client, "DELETE", variable, query, "Error purging variable")) {
-        case Written::No:
+        case WriteOutcome::Failed:
             return kExitError;
-        case Written::InTheWay:
-            return say_conflict(in, variable, static_cast<uint64_t>(in.number("check-index")));
-        case Written::Yes:
+        case WriteOutcome::Conflict:
+            return report_conflict(in, variable, static_cast<uint64_t>(in.number("check-index")));
+        case WriteOutcome::Written:
             break;
     }
     in.io.line(fmt::format("Successfully purged variable {}!", quoted(path)));
@@ -165,7 +165,8 @@ int var_init(Invocation& in) {
     const auto path = in.args.empty() ? "spec.nv." + format : in.args[0];
     if (path_exists(path)) return fail(in, "File {} already exists", quoted(path));
     auto written =
-        write_file(path, format == "hcl" ? kExampleHcl : kExampleJson, 0600);  // secrets will follow
+        // Only the owner may read the file, because the user will add secrets to it.
+        write_file(path, format == "hcl" ? kExampleHcl : kExampleJson, 0600);
     if (!written) return fail(in, "Failed to write {}: {}", quoted(path), written.error().message());
     if (!in.on("quiet")) in.io.line(fmt::format("Example variable specification written to {}", path));
     return kExitOk;

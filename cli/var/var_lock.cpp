@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// var lock: runs a command while it holds the lock of a variable, so that of many who try only one runs at a
-// time. Who loses the lock ends its command before the lock's delay is over and another one starts.
+// `var lock`: runs a command while holding a variable's lock. A holder that loses the lock terminates its
+// command before the lock delay expires and another holder can start.
 #include <poll.h>
 #include <signal.h>
 #include <sys/signalfd.h>
@@ -18,10 +18,10 @@
 namespace drover::cli {
 namespace {
 
-constexpr int64_t kKillAfter = 5 * kSecond;  // half of the shortest delay
-constexpr int64_t kAnswerTimeoutMs = 2'000;
+constexpr int64_t kKillAfter = 5 * kSecond;  // half of the minimum lock delay
+constexpr int64_t kRenewTimeoutMs = 2'000;
 
-void say(Invocation& in, std::string_view text) {
+void log_verbose(Invocation& in, std::string_view text) {
     if (in.on("verbose")) in.io.err(fmt::format("{}\n", text));
 }
 
@@ -37,13 +37,13 @@ bool pause_for_retry(Invocation& in, const Error& error) {
     for (const Code code :
          {Code::InvalidArgument, Code::Unauthenticated, Code::PermissionDenied, Code::FailedPrecondition})
         if (error.code() == code) return false;
-    say(in, fmt::format("The servers are unavailable, trying again: {}", error.message()));
+    log_verbose(in, fmt::format("The servers are unavailable, trying again: {}", error.message()));
     std::this_thread::sleep_for(std::chrono::seconds(1));
     return true;
 }
 
-// Returns when the successful request was sent, or nothing after printing an error. The first request is not
-// retried, so that a wrong address is reported.
+// Acquires the lock and returns the time at which the successful request was sent, or nullopt after printing
+// an error. The first request is not retried, so that a wrong address is reported.
 std::optional<int64_t> acquire(Invocation& in, const api::Client& base, model::Variable& variable) {
     const auto wanted = variable;
     const int64_t wait = in.number("backoff") > 0 ? in.number("backoff") : kMinute;
@@ -57,13 +57,13 @@ std::optional<int64_t> acquire(Invocation& in, const api::Client& base, model::V
             fail(in, "Error locking the variable: {}", written.error().message());
             return std::nullopt;
         }
-        if (*written == Written::Yes) return sent;
+        if (*written == WriteOutcome::Written) return sent;
         if (in.on("early-return")) {
-            say_conflict(in, variable, 0);
+            report_conflict(in, variable, 0);
             return std::nullopt;
         }
-        say(in, fmt::format("The variable {} is locked: waiting", quoted(wanted.path())));
-        // Until it changes, which it does when the lock ends.
+        log_verbose(in, fmt::format("The variable {} is locked: waiting", quoted(wanted.path())));
+        // Block until the variable changes, as it does when the lock is released or expires.
         auto changed =
             client.get(variable_path(wanted.path()),
                        {{"index", std::to_string(variable.modify_index())}, {"wait", format_duration(wait)}});
@@ -79,18 +79,18 @@ std::optional<int64_t> acquire(Invocation& in, const api::Client& base, model::V
 int64_t renewal_interval(const model::Variable& variable) {
     constexpr int64_t kMargin = 2 * kSecond;
     const int64_t spare =
-        variable.lock().lock_delay() - kAnswerTimeoutMs * kMillisecond - kKillAfter - kMargin;
+        variable.lock().lock_delay() - kRenewTimeoutMs * kMillisecond - kKillAfter - kMargin;
     return std::max(kSecond, std::min(variable.lock().ttl() / 3, spare));
 }
 
-// The command, from its start to its end or that of the lock.
-class Guarded {
+// Runs the command and renews the lock, until the command exits or the lock is lost.
+class LockedProcess {
  public:
-    Guarded(Invocation& in, api::Client client, model::Variable variable, int64_t acquired)
+    LockedProcess(Invocation& in, api::Client client, model::Variable variable, int64_t acquired)
         : in_(in), client_(std::move(client)), variable_(std::move(variable)), renewed_(acquired) {}
 
     int run(const std::vector<std::string>& command) {
-        // From here on they are for the command, and the lock must be released after it.
+        // Forward these signals to the command; this process must survive them to release the lock.
         sigset_t signals;
         ::sigemptyset(&signals);
         for (const int signal : {SIGHUP, SIGINT, SIGQUIT, SIGTERM}) ::sigaddset(&signals, signal);
@@ -109,14 +109,14 @@ class Guarded {
         for (;;) {
             pollfd entries[] = {{child->pidfd.get(), POLLIN, 0}, {received.get(), POLLIN, 0}};
             ::poll(entries, 2, static_cast<int>(std::max<int64_t>(0, next_ - mono_now()) / kMillisecond + 1));
-            if (entries[1].revents != 0) pass_on(received.get());
+            if (entries[1].revents != 0) forward_signals(received.get());
             if (entries[0].revents != 0) break;
             if (mono_now() >= next_) lost_ ? signal(SIGKILL) : renew();
         }
         int status = 0;
         while (::waitpid(pid_, &status, 0) < 0 && errno == EINTR) {
         }
-        // A shell ends at once, and what it was running may take its time.
+        // A shell exits immediately on SIGTERM, so also wait for the rest of its process group.
         while (lost_ && ::kill(-pid_, 0) == 0) {
             if (mono_now() >= next_) signal(SIGKILL);
             std::this_thread::sleep_for(std::chrono::milliseconds(20));
@@ -127,28 +127,28 @@ class Guarded {
     }
 
  private:
-    // To all of it: the command leads a session of its own.
+    // Signals the command's whole process group.
     void signal(int number) { ::kill(-pid_, number); }
 
-    void pass_on(int received) {
+    void forward_signals(int received) {
         signalfd_siginfo info{};
         while (::read(received, &info, sizeof info) == sizeof info) signal(static_cast<int>(info.ssi_signo));
     }
 
-    Result<api::HttpReply> ask(std::string_view operation) {
-        model::Variable about;
-        about.mutable_lock()->set_id(variable_.lock().id());
-        return client_.put(variable_path(variable_.path()), model::json::encode(about),
+    Result<api::HttpReply> lock_request(std::string_view operation) {
+        model::Variable request;
+        request.mutable_lock()->set_id(variable_.lock().id());
+        return client_.put(variable_path(variable_.path()), model::json::encode(request),
                            {{std::string(operation), ""}, {"namespace", variable_.namespace_()}});
     }
 
     void renew() {
-        const int64_t ttl = variable_.lock().ttl(), asked = mono_now();
-        const auto reply = ask("lock-renew");
+        const int64_t ttl = variable_.lock().ttl(), sent = mono_now();
+        const auto reply = lock_request("lock-renew");
         if (reply) {
-            renewed_ = asked;
+            renewed_ = sent;
             failures_ = 0;
-            next_ = asked + renewal_interval(variable_);
+            next_ = sent + renewal_interval(variable_);
             return;
         }
         ++failures_;
@@ -156,28 +156,29 @@ class Guarded {
         const bool exhausted = in_.given("max-retry") && failures_ > in_.number("max-retry");
         const int64_t deadline = renewed_ + ttl + renewal_interval(variable_);
         if (!conflict && !exhausted && mono_now() < deadline) {
-            say(in_, fmt::format("The lock could not be renewed, trying again: {}", reply.error().message()));
+            log_verbose(
+                in_, fmt::format("The lock could not be renewed, trying again: {}", reply.error().message()));
             next_ = std::min(deadline, mono_now() + ttl / 10);
             return;
         }
         lost_ = true;
         next_ = mono_now() + kKillAfter;
-        in_.io.error_line(fmt::format("The lock of {} is lost, the command is ended: {}",
+        in_.io.error_line(fmt::format("The lock of {} is lost; terminating the command: {}",
                                       quoted(variable_.path()),
                                       conflict ? "it was not renewed in time" : reply.error().message()));
         signal(SIGTERM);
     }
 
     void release() {
-        if (const auto reply = ask("lock-release"); !reply)
-            in_.io.warn_line(fmt::format("The lock of {} was not released, and ends by itself: {}",
+        if (const auto reply = lock_request("lock-release"); !reply)
+            in_.io.warn_line(fmt::format("The lock of {} was not released and will expire: {}",
                                          quoted(variable_.path()), reply.error().message()));
     }
 
     Invocation& in_;
     api::Client client_;
     const model::Variable variable_;
-    int64_t renewed_;  // since then the lock is ours for its TTL
+    int64_t renewed_;  // the start of the lock's current TTL
     int64_t next_ = renewed_ + renewal_interval(variable_);
     int64_t failures_ = 0;
     bool lost_ = false;
@@ -214,10 +215,11 @@ int var_lock(Invocation& in) {
     auto client = make_client(in);
     const auto acquired = client ? acquire(in, *client, variable) : std::nullopt;
     if (!acquired) return kExitError;
-    say(in, fmt::format("The lock of {} is held", quoted(variable.path())));
+    log_verbose(in, fmt::format("The lock of {} is held", quoted(variable.path())));
     print_variable(in, *client, variable, format);
-    // Whoever waits too long for an answer does not notice that the lock is over.
-    return Guarded(in, with_timeout(*client, kAnswerTimeoutMs), std::move(variable), *acquired).run(command);
+    // Use a short timeout, so that a hanging renewal cannot hide the loss of the lock.
+    return LockedProcess(in, with_timeout(*client, kRenewTimeoutMs), std::move(variable), *acquired)
+        .run(command);
 }
 
 }  // namespace

@@ -18,7 +18,7 @@ std::string sorted_items(const model::Variable& variable,
     return out;
 }
 
-// A string of the specification's HCL, which has no expressions: "${" would only have to be closed.
+// Quotes an HCL string. Escapes "${", because the parser would expect a closing brace.
 std::string hcl_text(std::string_view text) {
     std::string out = "\"";
     for (size_t i = 0; i < text.size(); ++i) {
@@ -67,8 +67,8 @@ std::string variable_path(std::string_view path) {
     return out;
 }
 
-Result<Written> try_write_variable(api::Client& client, std::string_view method, model::Variable& variable,
-                                   const api::QueryParams& query) {
+Result<WriteOutcome> try_write_variable(api::Client& client, std::string_view method,
+                                        model::Variable& variable, const api::QueryParams& query) {
     const auto body = method == "PUT" ? model::json::encode(variable) : "";
     auto reply =
         client.raw({std::string(method), client.target(variable_path(variable.path()), query), {}, body});
@@ -82,23 +82,23 @@ Result<Written> try_write_variable(api::Client& client, std::string_view method,
         status = make_error(
             reply->status >= 500 || reply->status == 429 ? Code::Unavailable : Code::InvalidArgument,
             "Unexpected response code: {} ({})", reply->status, trim(reply->body));
-    if (status) return conflict ? Written::InTheWay : Written::Yes;
+    if (status) return conflict ? WriteOutcome::Conflict : WriteOutcome::Written;
     return std::move(status).error();
 }
 
-Written write_variable(Invocation& in, api::Client& client, std::string_view method,
-                       model::Variable& variable, const api::QueryParams& query, std::string_view lead) {
+WriteOutcome write_variable(Invocation& in, api::Client& client, std::string_view method,
+                            model::Variable& variable, const api::QueryParams& query, std::string_view lead) {
     const auto written = try_write_variable(client, method, variable, query);
     if (written) return *written;
     fail(in, "{}: {}", lead, written.error().message());
-    return Written::No;
+    return WriteOutcome::Failed;
 }
 
-int say_conflict(Invocation& in, const model::Variable& current, uint64_t index) {
+int report_conflict(Invocation& in, const model::Variable& current, uint64_t index) {
     if (current.has_lock())
         return fail(
             in,
-            "The variable {} is locked, and only who holds the lock can change it. The lock ends when it is "
+            "The variable {} is locked, and only the lock holder can change it. The lock ends when it is "
             "released, or not renewed for {}",
             quoted(current.path()), format_duration(current.lock().ttl() + current.lock().lock_delay()));
     if (current.modify_index() == 0)
@@ -108,7 +108,7 @@ int say_conflict(Invocation& in, const model::Variable& current, uint64_t index)
     return fail(in,
                 "Check-and-Set conflict\n\nThe variable {} has the index {}, written {}, and the check-index "
                 "was {}.\n"
-                "To write over it use -check-index={}, or -force whatever its index is",
+                "To overwrite it, use -check-index={} or -force",
                 quoted(current.path()), current.modify_index(), format_time(current.modify_time()), index,
                 current.modify_index());
 }
@@ -122,7 +122,7 @@ std::string output_format(Invocation& in, std::string_view on_terminal, std::str
     if (std::find(known.begin(), known.end(), format) == known.end())
         wrong = fmt::format("-out is one of {}, found {}", join(known, ", "), quoted(format));
     else if ((format == "go-template") != in.given("template"))
-        wrong = "-out go-template and -template belong together";
+        wrong = "-out go-template and -template must be used together";
     if (wrong.empty()) return format;
     usage_error(in, wrong);
     return "";

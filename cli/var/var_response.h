@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Writes of variables, what becomes of them, and variables in the formats of -out. For the verbs of `var`.
+// Helpers for the `var` commands: writes, conflict messages and output formats.
 #pragma once
 #include <string>
 #include <string_view>
@@ -12,20 +12,20 @@ class Variable;
 
 namespace drover::cli {
 
-std::string variable_path(std::string_view path);  // of the API
+std::string variable_path(std::string_view path);  // returns the variable's API path
 
-enum class Written { Yes, No, InTheWay };
-// `variable` becomes what the API answered. A failure is said, `lead` first; InTheWay is not.
-Written write_variable(Invocation& in, api::Client& client, std::string_view method,
-                       model::Variable& variable, const api::QueryParams& query, std::string_view lead);
-// The same, but returns a failure instead of printing it.
-Result<Written> try_write_variable(api::Client& client, std::string_view method, model::Variable& variable,
-                                   const api::QueryParams& query);
-// What is in the way of a write with `index`.
-int say_conflict(Invocation& in, const model::Variable& current, uint64_t index);
+enum class WriteOutcome { Written, Failed, Conflict };
+// Replaces `variable` with the response. Prints errors prefixed with `lead`, but not conflicts.
+WriteOutcome write_variable(Invocation& in, api::Client& client, std::string_view method,
+                            model::Variable& variable, const api::QueryParams& query, std::string_view lead);
+// Like write_variable(), but returns an error instead of printing it.
+Result<WriteOutcome> try_write_variable(api::Client& client, std::string_view method,
+                                        model::Variable& variable, const api::QueryParams& query);
+// Explains why a write with the check index `index` conflicted with `current`.
+int report_conflict(Invocation& in, const model::Variable& current, uint64_t index);
 
-// -out, or what it is without: `on_terminal` where a person looks on, else "json". Empty after an error,
-// which is said.
+// Returns the value of -out, which defaults to `on_terminal` on a terminal and to "json" elsewhere. Prints an
+// error and returns an empty string if it is invalid.
 std::string output_format(Invocation& in, std::string_view on_terminal, std::string_view formats);
 int print_variable(Invocation& in, api::Client& client, const model::Variable& variable,
                    const std::string& format);

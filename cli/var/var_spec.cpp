@@ -9,7 +9,7 @@
 namespace drover::cli {
 namespace {
 
-constexpr uint64_t kSpecBytesMax = 1u << 20;  // more than any variable has, with its comments
+constexpr uint64_t kSpecBytesMax = 1u << 20;  // enough for the largest variable plus comments
 
 Result<std::string> read_argument(Invocation& in, const std::string& argument) {
     return read_input(in, argument == "-" ? argument : argument.substr(1), kSpecBytesMax);
@@ -19,13 +19,13 @@ Result<std::string> read_argument(Invocation& in, const std::string& argument) {
 
 const std::string_view kExampleHcl = R"(# A variable, for `drover var put @spec.nv.hcl`.
 
-# Where it stands. A path on the command line comes before this one. Tasks of the job "web" may read
-# nomad/jobs/web without further ado.
+# A path on the command line overrides this one. Tasks of the job "web" may read
+# nomad/jobs/web without an ACL policy.
 # path = "nomad/jobs/web"
 
 # namespace = "default"
 
-# What is secret: names and texts, encrypted together. A template reads them by name; names of letters,
+# The items are stored encrypted. Templates read them by name; names of letters,
 # digits and "_" are the easiest there.
 items {
   user     = "alice"
@@ -55,7 +55,7 @@ Status read_spec(Invocation& in, const std::string& argument, const std::string&
     if (is_hcl) return parse_spec_hcl(text, name, variable);
     const auto decoded = model::json::decode(text, variable);
     if (decoded) return {};
-    // Not what was found instead: it may be the secret.
+    // Omit the offending value from the error, because it may be a secret.
     const auto& why = decoded.error().message();
     return make_error(Code::InvalidArgument, "{} is read as JSON (-in hcl for the other format): {}", name,
                       why.substr(0, why.find(", found ")));
@@ -71,10 +71,11 @@ Status read_item(Invocation& in, const std::string& argument, model::Variable& v
     if (is_spec(value)) {
         DROVER_TRY(value, read_argument(in, value).context(fmt::format("item {}", quoted(name))));
     }
-    // JSON has no other text: what is not would come back as something else.
+    // JSON carries only valid UTF-8; other bytes would be corrupted.
     if (valid_utf8(value) != value)
         return make_error(Code::InvalidArgument,
-                          "The value of {} is no UTF-8 text: encode it, by base64 for example", quoted(name));
+                          "The value of {} is not valid UTF-8: encode it, for example with base64",
+                          quoted(name));
     if (value.empty())
         variable.mutable_items()->erase(name);
     else

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What `var put` and `var lock` take as arguments: "@FILE" and "-" for a whole specification (HCL or JSON) or
-// for the value of one item, and the example that `var init` writes.
+// Parses the arguments of `var put` and `var lock`, where "@FILE" and "-" supply a specification or an item's
+// value. Also holds the examples for `var init`.
 #pragma once
 #include <string>
 #include <string_view>
@@ -13,13 +13,13 @@ class Variable;
 
 namespace drover::cli {
 
-// Whether the argument stands for a specification, and not for a path or an item.
+// Returns true for "@FILE" and "-".
 bool is_spec(std::string_view argument);
-// `format`, "hcl" or "json", is for what has no file name that says it.
+// `format` ("hcl" or "json") applies when the file extension does not determine the format.
 Status read_spec(Invocation& in, const std::string& argument, const std::string& format,
                  model::Variable& variable);
 
-// "name=value", where the value may be "-" or "@FILE", byte for byte. An empty one removes the item.
+// Parses "name=value". A value of "-" or "@FILE" is read verbatim; an empty value removes the item.
 Status read_item(Invocation& in, const std::string& argument, model::Variable& variable);
 
 extern const std::string_view kExampleHcl;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The verbs of `var` and `operator root keyring` against the HTTP API of a whole server, without an agent.
+// Tests the `var` and `operator root keyring` commands against a real server and HTTP API.
 #include <gtest/gtest.h>
 #include <unistd.h>
 
@@ -38,11 +38,11 @@ class VarTest : public ::testing::Test {
         (void)remove_tree(dir_);
     }
 
-    // What the command prints on stdout; `exit` is what it is expected to end with.
+    // Runs a command, expects the exit code `exit`, and returns its stdout.
     std::string run(const std::vector<std::string>& line, int exit = kExitOk, const std::string& input = "") {
         testing::Console console;
         console.input.str(input);
-        console.streams.clock = unix_now;  // the server's
+        console.streams.clock = unix_now;  // must match the server's clock
         EXPECT_EQ(run_command_line(line, console.streams), exit) << join(line, " ") << "\n" << console.both;
         error_ = console.err;
         return console.out;
@@ -73,7 +73,7 @@ TEST_F(VarTest, ItemsComeFromArgumentsFilesAndInput) {
     EXPECT_EQ(item("app", "pass"), "s3cret\n");
     run({"var", "get", "-item", "nosuch", "app"}, kExitError);
     run({"var", "put", "b", "x=" + file("bytes", "\xff\xfe")}, kExitError);
-    shows(error_, "no UTF-8 text");
+    shows(error_, "not valid UTF-8");
     run({"var", "put", "b", "x"}, kExitError);
     run({"var", "put", "b"}, kExitError);
     shows(error_, "no items");
@@ -97,7 +97,7 @@ TEST_F(VarTest, SpecificationsAreHclOrJson) {
     shows(error_, "bad.json is read as JSON");
     run({"var", "put", "x", file("number.json", R"({"Items":{"pin":4711}})")}, kExitError);
     shows(error_, "pin: expected a string\n");
-    // What `var init` writes, and what `var get` prints, is a specification.
+    // The output of `var init` and `var get` is a valid specification.
     const auto example = join_path(dir_, "new.hcl");
     run({"var", "init", example});
     run({"var", "init", example}, kExitError);
@@ -110,7 +110,7 @@ TEST_F(VarTest, SpecificationsAreHclOrJson) {
     EXPECT_EQ(item("copy", "b.c"), "${");
 }
 
-TEST_F(VarTest, NobodyWritesOverWhatOthersWrote) {
+TEST_F(VarTest, CheckAndSetPreventsLostUpdates) {
     const auto first =
         run({"var", "put", "-out", "go-template", "-template", "{{.ModifyIndex}}", "a", "x=1"});
     run({"var", "put", "a", "x=2"}, kExitError);
@@ -147,7 +147,7 @@ TEST_F(VarTest, ListsAndVariablesInEveryFormat) {
 TEST_F(VarTest, OneCommandAtATimeHoldsALock) {
     const auto log = join_path(dir_, "log");
     EXPECT_EQ(run({"var", "lock", "leader", fmt::format("echo 1 >> {}; exit 7", log)}, 7), "");
-    // The lock is free again, and is taken by another who waits while this one runs.
+    // Two commands compete for the released lock and must not overlap.
     const auto both = fmt::format("echo in >> {0}; sleep 0.2; echo out >> {0}", log);
     std::thread other([&] {
         testing::Console console;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Volumes of storage plugins: their files, tables and snapshots; and the plugins.
+// Commands for CSI volumes, snapshots and plugins.
 #include "cli/volume/csi_commands.h"
 
 #include "base/bytes.h"
@@ -11,22 +11,22 @@
 
 namespace drover::cli {
 
-const std::string_view kCsiVolumeExample = R"(# A volume of a storage plugin: drover volume create FILE
+const std::string_view kCsiVolumeExample = R"(# A CSI volume: drover volume create FILE
 type      = "csi"
-id        = "data" # jobs ask for this as the source of a volume block
+id        = "data" # jobs use this as the source of a volume block
 plugin_id = "ebs"  # the id in the csi_plugin block of the plugin's job
 
-# For `drover volume register`, of one that exists: what the storage system calls it.
+# For `drover volume register`: the existing volume's ID in the storage system.
 # external_id = "vol-0123"
 
-# To let it grow, raise capacity_min and create it again.
+# To expand the volume, raise capacity_min and create it again.
 capacity_min = "10GiB"
 
-# It begins as a copy of one of these.
+# Optionally, create the volume from a snapshot or another volume.
 # snapshot_id = "snap-0123"
 # clone_id    = "vol-0123"
 
-# What jobs may ask for.
+# The modes that jobs may request.
 capability {
   access_mode     = "single-node-writer"
   attachment_mode = "file-system"
@@ -45,7 +45,7 @@ mount_options {
 #   }
 # }
 
-# What these mean is the plugin's to say.
+# Plugin-specific settings.
 # parameters = { type = "gp3" }
 # secrets    = { password = "..." }
 )";
@@ -78,10 +78,10 @@ Result<CSIVolume> volume_of_file(const model::CSIVolumeFile& file) {
     *volume.mutable_secrets() = file.secrets();
     *volume.mutable_parameters() = file.parameters();
     *volume.mutable_context() = file.context();
-    DROVER_TRY(const auto least, capacity_of("capacity_min", file.capacity_min()));
-    DROVER_TRY(const auto most, capacity_of("capacity_max", file.capacity_max()));
-    volume.set_requested_capacity_min(least);
-    volume.set_requested_capacity_max(most);
+    DROVER_TRY(const auto min_bytes, parse_capacity("capacity_min", file.capacity_min()));
+    DROVER_TRY(const auto max_bytes, parse_capacity("capacity_max", file.capacity_max()));
+    volume.set_requested_capacity_min(min_bytes);
+    volume.set_requested_capacity_max(max_bytes);
     return volume;
 }
 
@@ -99,25 +99,25 @@ std::string segments_text(const model::CSITopology& topology) {
     return join({pairs.begin(), pairs.end()}, ",");
 }
 
-// Of a volume's plugin, or of the plugin itself.
-template <class Of>
-void add_health(const Of& of, KeyValues& pairs) {
-    pairs.insert(pairs.end(), {{"Controllers Healthy", std::to_string(of.controllers_healthy())},
-                               {"Controllers Expected", std::to_string(of.controllers_expected())},
-                               {"Nodes Healthy", std::to_string(of.nodes_healthy())},
-                               {"Nodes Expected", std::to_string(of.nodes_expected())}});
+// Adds the controller and node health counts of a CSI volume or plugin.
+template <class Object>
+void add_health(const Object& object, KeyValues& pairs) {
+    pairs.insert(pairs.end(), {{"Controllers Healthy", std::to_string(object.controllers_healthy())},
+                               {"Controllers Expected", std::to_string(object.controllers_expected())},
+                               {"Nodes Healthy", std::to_string(object.nodes_healthy())},
+                               {"Nodes Expected", std::to_string(object.nodes_expected())}});
 }
 
-// Nothing for a table that has only its head.
+// Prints nothing if the table has only a header row.
 void show_section(Invocation& in, std::string_view title, const std::vector<Row>& rows) {
     if (rows.size() > 1) in.io.line("\n" + in.io.bold(title) + "\n" + table(rows));
 }
 
-template <class Of>
-void show_csi_allocs(Invocation& in, const Of& of) {
+template <class Object>
+void show_csi_allocs(Invocation& in, const Object& object) {
     in.io.line("\n" + in.io.bold("Allocations"));
-    in.io.line(
-        allocs_table({of.allocations().begin(), of.allocations().end()}, {in.on("verbose"), in.io.clock()}));
+    in.io.line(allocs_table({object.allocations().begin(), object.allocations().end()},
+                            {in.on("verbose"), in.io.clock()}));
 }
 
 std::string csi_volume_text(const CSIVolume& volume) {
@@ -157,13 +157,13 @@ void add_flag_pairs(const Invocation& in, std::string_view flag,
         out[pair.substr(0, pair.find('='))] = pair.substr(pair.find('=') + 1);
 }
 
-Result<api::HttpReply> ask_with_secrets(const Invocation& in, api::Client& client, std::string method,
-                                        std::string_view path, const api::QueryParams& query) {
+Result<api::HttpReply> request_with_secrets(const Invocation& in, api::Client& client, std::string method,
+                                            std::string_view path, const api::QueryParams& query) {
     const auto secrets = in.list("secret");
     for (const auto& pair : secrets)
         if (pair.find_first_of(",\r\n") != pair.npos)
             return make_error(Code::InvalidArgument,
-                              "-secret {}: a comma or a line's end cannot be sent this way",
+                              "-secret {}: the secret must not contain a comma or a line break",
                               pair.substr(0, pair.find('=')));
     std::map<std::string, std::string> headers;
     if (!secrets.empty()) headers["x-nomad-csi-secrets"] = join(secrets, ",");
@@ -187,7 +187,7 @@ void keep_exact(std::vector<T>& found, const std::string& id) {
 
 }  // namespace
 
-Result<int64_t> capacity_of(std::string_view name, const std::string& text) {
+Result<int64_t> parse_capacity(std::string_view name, const std::string& text) {
     const auto bytes = text.empty() ? std::optional<uint64_t>(0) : parse_bytes(text);
     if (bytes && *bytes <= INT64_MAX) return static_cast<int64_t>(*bytes);
     return make_error(Code::InvalidArgument, "{} is {}: a size such as \"10GiB\" is expected", name,
@@ -200,9 +200,10 @@ std::optional<int> submit_csi_volume(Invocation& in, const std::string& text, co
     const auto parsed = parse_spec_hcl(text, name, file);
     if (file.type() != "csi") return std::nullopt;
     auto volume = parsed ? volume_of_file(file) : Result<CSIVolume>(parsed.error());
-    if (!volume) return fail(in, "Error reading the volume's file: {}", volume.error().message());
+    if (!volume) return fail(in, "Error reading the volume specification: {}", volume.error().message());
     if (in.given("id")) volume->set_id(in.text("id"));
-    if (volume->id().empty()) return fail(in, "Error reading the volume's file: {}: id is missing", name);
+    if (volume->id().empty())
+        return fail(in, "Error reading the volume specification: {}: id is missing", name);
     auto client = make_client(in);
     if (!client) return kExitError;
     cluster::CSIVolumeWriteRequest request;
@@ -264,9 +265,10 @@ int show_csi_volume(Invocation& in, api::Client& client) {
     return kExitOk;
 }
 
-// By its whole id alone: its data goes with it.
+// Requires the full ID instead of a prefix, because this destroys data.
 int delete_csi_volume(Invocation& in, api::Client& client) {
-    if (const auto sent = ask_with_secrets(in, client, "DELETE", csi_path(in.args[0], "/delete"), {}); !sent)
+    if (const auto sent = request_with_secrets(in, client, "DELETE", csi_path(in.args[0], "/delete"), {});
+        !sent)
         return fail(in, "Error deleting volume: {}", sent.error().message());
     in.io.line(fmt::format("Successfully deleted volume {}!", quoted(in.args[0])));
     return kExitOk;
@@ -289,7 +291,7 @@ int volume_deregister(Invocation& in) {
     return kExitOk;
 }
 
-// The node is looked for among the volume's: the cluster may have forgotten it.
+// Resolves the node among the volume's attachments, because it may have been garbage-collected.
 int volume_detach(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
@@ -330,20 +332,19 @@ int volume_snapshot_create(Invocation& in) {
 int volume_snapshot_delete(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
-    const auto sent = ask_with_secrets(in, *client, "DELETE", "/v1/volumes/snapshot",
-                                       {{"plugin_id", in.args[0]}, {"snapshot_id", in.args[1]}});
+    const auto sent = request_with_secrets(in, *client, "DELETE", "/v1/volumes/snapshot",
+                                           {{"plugin_id", in.args[0]}, {"snapshot_id", in.args[1]}});
     return sent ? kExitOk : fail(in, "Error deleting snapshot: {}", sent.error().message());
 }
 
 int volume_snapshot_list(Invocation& in) {
-    if (in.text("plugin").empty())
-        return usage_error(in, "-plugin is needed: only the storage system knows its snapshots");
+    if (in.text("plugin").empty()) return usage_error(in, "-plugin is required");
     auto client = make_client(in);
     if (!client) return kExitError;
-    const auto reply = ask_with_secrets(in, *client, "GET", "/v1/volumes/snapshot",
-                                        {{"plugin_id", in.text("plugin")},
-                                         {"per_page", std::to_string(in.number("per-page"))},
-                                         {"next_token", in.text("page-token")}});
+    const auto reply = request_with_secrets(in, *client, "GET", "/v1/volumes/snapshot",
+                                            {{"plugin_id", in.text("plugin")},
+                                             {"per_page", std::to_string(in.number("per-page"))},
+                                             {"next_token", in.text("page-token")}});
     cluster::CSISnapshotsResponse response;
     if (auto read = reply ? model::json::decode(reply->body, response) : Status(reply.error()); !read)
         return fail(in, "Error querying snapshots: {}", read.error().message());

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the verbs that serve every kind of volume or plugin do for those of CSI. Each returns the exit code.
+// The CSI side of commands that handle several volume or plugin types. An int result is the exit code.
 #pragma once
 #include "cli/framework/support.h"
 #include "proto/model/csi.pb.h"
@@ -9,13 +9,13 @@ namespace drover::cli {
 extern const std::string_view kCsiVolumeExample;
 inline const Flag kCsiSecret{"secret", FlagKind::Map, "A secret for the CSI plugin."};
 
-// "10GiB"; `name` is for the error.
-Result<int64_t> capacity_of(std::string_view name, const std::string& text);
+// Parses a size such as "10GiB". `name` identifies the field in errors.
+Result<int64_t> parse_capacity(std::string_view name, const std::string& text);
 
-// Nothing when the text is not that of a CSI volume.
+// Returns nullopt if the specification is not for a CSI volume.
 std::optional<int> submit_csi_volume(Invocation& in, const std::string& text, const std::string& file,
                                      bool creates);
-// Those whose id begins so; the one that has it whole, if there is one.
+// Returns the exact match if there is one, and otherwise all volumes with this ID prefix.
 Result<std::vector<model::CSIVolume>> find_csi_volumes(api::Client& client, const std::string& prefix);
 int list_csi_volumes(Invocation& in, api::Client& client, const std::string& node_id);
 int show_csi_volume(Invocation& in, api::Client& client);

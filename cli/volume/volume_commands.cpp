@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// volume init, create, register, status, delete, and volume claim. What they do for CSI is in csi_verbs.cpp.
+// The `volume` commands. Their CSI side is in csi_commands.cpp.
 #include "base/files.h"
 #include "base/strings.h"
 #include "cli/framework/follow.h"
@@ -17,24 +17,24 @@ using model::HostVolume;
 
 constexpr std::string_view kVolumeExample = R"(# A host volume: drover volume create FILE
 type      = "host"
-name      = "data"    # jobs ask for this as the source of a volume block
+name      = "data"    # jobs use this as the source of a volume block
 plugin_id = "mkdir"
 
-# Without node_id, a node that meets these and has no volume of this name yet.
+# Without node_id, the volume goes to a matching node that has no volume of this name.
 # node_pool = "default"
 # constraint {
 #   attribute = "${meta.rack}"
 #   value     = "r1"
 # }
 
-# The directory is root's and closed to others, unless this says otherwise.
+# Without these parameters, only root can access the directory.
 parameters = {
   mode = "0770"
   uid  = 65534
   gid  = 65534
 }
 
-# What jobs may ask for as access_mode.
+# The modes that jobs may request.
 capability {
   access_mode     = "single-node-writer"
   attachment_mode = "file-system"
@@ -65,12 +65,12 @@ Result<HostVolume> read_volume_file(const Invocation& in, const std::string& tex
     *volume.mutable_constraints() = file.constraints();
     *volume.mutable_requested_capabilities() = file.capabilities();
     *volume.mutable_parameters() = file.parameters();
-    DROVER_TRY(const auto least, capacity_of("capacity_min", file.capacity_min()));
-    DROVER_TRY(const auto most, capacity_of("capacity_max", file.capacity_max()));
-    DROVER_TRY(const auto has, capacity_of("capacity", file.capacity()));
-    volume.set_requested_capacity_min_bytes(least);
-    volume.set_requested_capacity_max_bytes(most);
-    volume.set_capacity_bytes(has);
+    DROVER_TRY(const auto min_bytes, parse_capacity("capacity_min", file.capacity_min()));
+    DROVER_TRY(const auto max_bytes, parse_capacity("capacity_max", file.capacity_max()));
+    DROVER_TRY(const auto capacity, parse_capacity("capacity", file.capacity()));
+    volume.set_requested_capacity_min_bytes(min_bytes);
+    volume.set_requested_capacity_max_bytes(max_bytes);
+    volume.set_capacity_bytes(capacity);
     return volume;
 }
 
@@ -78,15 +78,16 @@ std::string volume_path(const HostVolume& volume) {
     return "/v1/volume/host/" + api::escape_segment(volume.id());
 }
 
-// Until its node has done what was asked, or for longer than a plugin may take. NotFound: it is gone.
+// Waits for the node to finish the operation, somewhat longer than a plugin's timeout. Returns NotFound once
+// the volume is deleted.
 Status wait_for_node(api::Client& client, HostVolume& volume) {
     const int64_t end = mono_now() + 75 * kSecond;
     for (uint64_t index = 0; model::awaits_node(volume);) {
         if (mono_now() > end)
             return make_error(Code::DeadlineExceeded,
-                              "node {} has not answered yet; it will do this when it is back",
+                              "node {} has not responded; the operation continues when it reconnects",
                               limit_id(volume.node_id(), kShortId));
-        DROVER_TRY(const auto reply, outlast_restart([&] {
+        DROVER_TRY(const auto reply, retry_while_unavailable([&] {
                        return client.get(volume_path(volume), {{"namespace", volume.namespace_()},
                                                                {"index", std::to_string(index)},
                                                                {"wait", "2000ms"}});
@@ -129,31 +130,31 @@ std::string claims_table(const std::vector<model::HostVolumeClaim>& claims, size
     return claims.empty() ? "No claims found" : table(rows);
 }
 
-int submit_volume(Invocation& in, std::string_view verb, std::string_view done) {
+int submit_volume(Invocation& in, std::string_view action, std::string_view done) {
     const auto text = read_input(in, in.args[0], 1 << 20);
-    if (!text) return fail(in, "Error reading the volume's file: {}", text.error().message());
+    if (!text) return fail(in, "Error reading the volume specification: {}", text.error().message());
     const auto name = in.args[0] == "-" ? "stdin" : in.args[0];
-    if (const auto of_plugin = submit_csi_volume(in, *text, name, verb == "create")) return *of_plugin;
+    if (const auto csi = submit_csi_volume(in, *text, name, action == "create")) return *csi;
     auto volume = read_volume_file(in, *text, name);
-    if (!volume) return fail(in, "Error reading the volume's file: {}", volume.error().message());
+    if (!volume) return fail(in, "Error reading the volume specification: {}", volume.error().message());
     auto client = make_client(in);
     if (!client) return kExitError;
     cluster::VolumeWriteRequest request;
     *request.mutable_volume() = std::move(*volume);
     request.set_policy_override(in.on("policy-override"));
     cluster::VolumeWriteResponse response;
-    if (auto sent = client->put_message(fmt::format("/v1/volume/host/{}", verb), request, response); !sent)
+    if (auto sent = client->put_message(fmt::format("/v1/volume/host/{}", action), request, response); !sent)
         return fail(in, "Error submitting volume: {}", sent.error().message());
-    auto& made = *response.mutable_volume();
-    in.io.line(fmt::format("{} host volume {} with ID {}", done, made.name(), made.id()));
+    auto& stored = *response.mutable_volume();
+    in.io.line(fmt::format("{} host volume {} with ID {}", done, stored.name(), stored.id()));
     if (in.on("detach")) return kExitOk;
-    if (auto ready = wait_for_node(*client, made); !ready)
+    if (auto ready = wait_for_node(*client, stored); !ready)
         return fail(in, "The volume is not ready: {}", ready.error().message());
-    in.io.line("\n" + volume_text(made, id_length(in)));
+    in.io.line("\n" + volume_text(stored, id_length(in)));
     return kExitOk;
 }
 
-// By a prefix of its id, or by its whole name: `volume delete` removes data.
+// Matches an ID prefix or a full name. Name prefixes are not accepted, because `volume delete` destroys data.
 std::optional<HostVolume> find_volume(Invocation& in, api::Client& client) {
     const auto& typed = in.args[0];
     auto found = get_list<HostVolume>(client, "/v1/volumes", {{"type", "host"}, {"prefix", typed}});
@@ -170,17 +171,19 @@ std::optional<HostVolume> find_volume(Invocation& in, api::Client& client) {
     return std::nullopt;
 }
 
-// Without -type: whether the argument names a CSI volume and no host volume. Nothing when it names both.
+// Returns whether the argument refers to a CSI volume. Prints an error and returns nullopt if it is
+// ambiguous.
 std::optional<bool> names_csi_volume(Invocation& in, api::Client& client) {
     if (in.given("type")) return in.text("type") == "csi";
     const auto& typed = in.args[0];
-    const auto of_plugins = find_csi_volumes(client, typed);
-    if (!of_plugins || of_plugins->empty()) return false;
-    const auto of_hosts = get_list<HostVolume>(client, "/v1/volumes", {{"type", "host"}, {"prefix", typed}});
-    if (!of_hosts || of_hosts->empty()) return true;
-    const bool whole = of_plugins->front().id() == typed;
-    if (!whole || std::ranges::count(*of_hosts, typed, &HostVolume::name) == 0) return whole;
-    fail(in, "{} is a host volume and a CSI volume: say which with -type host or -type csi", quoted(typed));
+    const auto csi_volumes = find_csi_volumes(client, typed);
+    if (!csi_volumes || csi_volumes->empty()) return false;
+    const auto host_volumes =
+        get_list<HostVolume>(client, "/v1/volumes", {{"type", "host"}, {"prefix", typed}});
+    if (!host_volumes || host_volumes->empty()) return true;
+    const bool exact = csi_volumes->front().id() == typed;
+    if (!exact || std::ranges::count(*host_volumes, typed, &HostVolume::name) == 0) return exact;
+    fail(in, "{} is a host volume and a CSI volume: choose one with -type host or -type csi", quoted(typed));
     return std::nullopt;
 }
 
@@ -222,8 +225,8 @@ int volume_status(Invocation& in) {
         in.io.line(in.io.bold("Dynamic Host Volumes") + "\n" + volumes_table(*volumes, id_length(in)));
         return in.given("type") ? kExitOk : list_csi_volumes(in, *client, *node);
     }
-    if (const auto of_plugin = names_csi_volume(in, *client); of_plugin != false)
-        return of_plugin ? show_csi_volume(in, *client) : kExitError;
+    if (const auto csi = names_csi_volume(in, *client); csi != false)
+        return csi ? show_csi_volume(in, *client) : kExitError;
     const auto found = find_volume(in, *client);
     if (!found) return kExitError;
     HostVolume volume;
@@ -244,8 +247,8 @@ int volume_delete(Invocation& in) {
         return fail_text(in, known.error().message());
     auto client = make_client(in);
     if (!client) return kExitError;
-    if (const auto of_plugin = names_csi_volume(in, *client); of_plugin != false)
-        return of_plugin ? delete_csi_volume(in, *client) : kExitError;
+    if (const auto csi = names_csi_volume(in, *client); csi != false)
+        return csi ? delete_csi_volume(in, *client) : kExitError;
     auto volume = find_volume(in, *client);
     if (!volume) return kExitError;
     const auto id = volume->id();

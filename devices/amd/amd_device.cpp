@@ -41,16 +41,16 @@ Status AmdDevice::set_config(std::string_view msgpack) {
     return {};
 }
 
-// Empty for a processor, which is such a node too, and for a node that cannot be read.
+// Returns nullopt if the topology node is a CPU or cannot be read.
 std::optional<AmdDevice::Card> AmdDevice::read_card(const std::string& node) const {
     auto properties = sysfs::pairs(fmt::format("{}{}/{}/properties", root_, kComputeNodes, node), ' ');
     const auto value = [&properties](const char* key) { return parse_uint(properties[key]).value_or(0); };
     if (value("simd_count") == 0 || value("drm_render_minor") == 0) return std::nullopt;
     Card out;
-    const uint64_t place = value("domain") << 16 | (value("location_id") & 0xffff),
+    const uint64_t bdf = value("domain") << 16 | (value("location_id") & 0xffff),
                    target = value("gfx_target_version");
     out.device.pci_bus_id =
-        fmt::format("{:04x}:{:02x}:{:02x}.{}", place >> 16, place >> 8 & 0xff, place >> 3 & 0x1f, place & 7);
+        fmt::format("{:04x}:{:02x}:{:02x}.{}", bdf >> 16, bdf >> 8 & 0xff, bdf >> 3 & 0x1f, bdf & 7);
     out.device.id =
         value("unique_id") != 0 ? fmt::format("GPU-{:016x}", value("unique_id")) : out.device.pci_bus_id;
     if (value("hive_id") != 0) out.device.link_group = fmt::format("xgmi-{:x}", value("hive_id"));
@@ -59,10 +59,10 @@ std::optional<AmdDevice::Card> AmdDevice::read_card(const std::string& node) con
     out.dir = fmt::format("{}/sys/class/drm/{}/device/", root_, out.render_node);
     out.memory_mb =
         std::clamp<int64_t>(sysfs::number(out.dir + "mem_info_vram_total").value_or(0) >> 20, 0, 4 << 20);
-    const auto facts = (smi_ ? smi_->of(place) : std::nullopt).value_or(AmdSmi::Facts());
-    for (const auto& name : {out.architecture, sysfs::text(out.dir + "product_name"), facts.name})
+    const auto info = (smi_ ? smi_->query(bdf) : std::nullopt).value_or(AmdSmi::GpuInfo());
+    for (const auto& name : {out.architecture, sysfs::text(out.dir + "product_name"), info.name})
         if (!name.empty()) out.name = name;
-    if (facts.uncorrected_errors > 0 || parse_int(sysfs::pairs(out.dir + "ras/umc_err_count", ':')["ue"]) > 0)
+    if (info.uncorrected_errors > 0 || parse_int(sysfs::pairs(out.dir + "ras/umc_err_count", ':')["ue"]) > 0)
         out.device.health_description = "its memory has ECC errors that could not be corrected; reset it";
     else if (!path_exists(root_ + "/dev/dri/" + out.render_node))
         out.device.health_description = fmt::format("there is no /dev/dri/{}", out.render_node);
@@ -70,7 +70,7 @@ std::optional<AmdDevice::Card> AmdDevice::read_card(const std::string& node) con
     return out;
 }
 
-Status AmdDevice::look() {
+Status AmdDevice::scan() {
     if (cards_.empty() && !path_exists(root_ + kComputeNodes))
         return make_error(Code::NotFound, "no AMD driver: there is no {}", kComputeNodes);
     if (!smi_) smi_.emplace(root_);
@@ -88,7 +88,7 @@ Status AmdDevice::look() {
 
 Result<std::vector<sdk::DeviceGroup>> AmdDevice::fingerprint() {
     const std::lock_guard lock(mutex_);
-    DROVER_CHECK(look());
+    DROVER_CHECK(scan());
     std::map<std::string, sdk::DeviceGroup> groups;
     for (const auto& [id, card] : cards_) {
         auto& group = groups[card.name];
@@ -103,7 +103,7 @@ Result<std::vector<sdk::DeviceGroup>> AmdDevice::fingerprint() {
 
 Result<sdk::DeviceReservation> AmdDevice::reserve(const std::vector<std::string>& device_ids) {
     const std::lock_guard lock(mutex_);
-    DROVER_CHECK(look());
+    DROVER_CHECK(scan());
     sdk::DeviceReservation out;
     out.devices.push_back({"/dev/kfd", root_ + "/dev/kfd", "rw"});
     for (const auto& id : device_ids) {
@@ -114,8 +114,8 @@ Result<sdk::DeviceReservation> AmdDevice::reserve(const std::vector<std::string>
         const auto path = "/dev/dri/" + card->second.render_node;
         out.devices.push_back({path, root_ + path, "rw"});
     }
-    // ROCm takes UUIDs, and numbers that depend on which nodes a task sees. Cards without a UUID have only
-    // the nodes.
+    // ROCm accepts UUIDs or indexes, but indexes depend on the device files that a task sees. Cards without a
+    // UUID are therefore selected only through their device files.
     if (std::ranges::all_of(device_ids, [](const std::string& id) { return id.starts_with("GPU-"); }))
         out.env["ROCR_VISIBLE_DEVICES"] = join(device_ids, ",");
     return out;
@@ -123,7 +123,7 @@ Result<sdk::DeviceReservation> AmdDevice::reserve(const std::vector<std::string>
 
 Result<std::vector<sdk::DeviceGroupStats>> AmdDevice::stats() {
     const std::lock_guard lock(mutex_);
-    if (cards_.empty()) DROVER_CHECK(look());
+    if (cards_.empty()) DROVER_CHECK(scan());
     std::map<std::string, sdk::DeviceGroupStats> groups;
     for (const auto& [id, card] : cards_) {
         if (!card.device.healthy) continue;

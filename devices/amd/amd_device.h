@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// AmdDevice: AMD's GPUs as the kernel's compute driver (/sys/class/kfd) lists them.
+// The device plugin for AMD GPUs, which it discovers through the kernel's compute driver (/sys/class/kfd).
 #pragma once
 #include <mutex>
 
@@ -16,7 +16,8 @@ struct AmdConfig {
 
 class AmdDevice final : public sdk::DevicePlugin {
  public:
-    explicit AmdDevice(std::string root = "") : root_(std::move(root)) {}  // it stands before /sys and /dev
+    // `root` is a prefix for /sys and /dev, for tests.
+    explicit AmdDevice(std::string root = "") : root_(std::move(root)) {}
 
     std::string name() const override { return "amd-gpu"; }
     std::string version() const override { return "1.0.0"; }
@@ -34,13 +35,13 @@ class AmdDevice final : public sdk::DevicePlugin {
         int64_t memory_mb = 0;
     };
     std::optional<Card> read_card(const std::string& node) const;
-    Status look();  // with the mutex held
+    Status scan();  // requires mutex_
 
     const std::string root_;
     std::mutex mutex_;
     AmdConfig config_;
     std::optional<AmdSmi> smi_;
-    std::map<std::string, Card> cards_;  // by id; one that has gone stays, unhealthy
+    std::map<std::string, Card> cards_;  // by ID; a card that disappears is kept as unhealthy
 };
 
 }  // namespace drover::devices

@@ -22,7 +22,7 @@ class Amd : public FakeRoot {
     AmdDevice device_{root_};
 };
 
-TEST_F(Amd, CardsOfTheKernelAreDevicesAndBrokenNodesAreNot) {
+TEST_F(Amd, ReportsGpusAndSkipsOtherTopologyNodes) {
     EXPECT_EQ(device_.fingerprint().error().code(), Code::NotFound);
     put("/sys/class/kfd/kfd/topology/nodes/0/properties", "cpu_cores_count 64\nsimd_count 0\n");
     put("/sys/class/kfd/kfd/topology/nodes/7/properties", "simd_count 4\ndrm_render_minor \xff\n\n");
@@ -47,7 +47,7 @@ TEST_F(Amd, CardsOfTheKernelAreDevicesAndBrokenNodesAreNot) {
     EXPECT_EQ(device_.reserve({"GPU-0000000000000001"}).error().code(), Code::FailedPrecondition);
 }
 
-TEST_F(Amd, TheLibraryTellsNameAndErrorsWhereItIsThere) {
+TEST_F(Amd, ReadsNameAndEccErrorsFromAmdSmi) {
     link("/opt/rocm/lib/libamd_smi.so",
          fmt::format("{}/lib/drover/fake-amd-smi/libamd_smi.so", ::getenv("DROVER_BUILD_DIR")));
     add_card(1, 5);

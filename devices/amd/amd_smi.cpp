@@ -10,7 +10,7 @@
 namespace drover::devices {
 namespace {
 
-// False too where this version has no such function.
+// Returns false if the call fails or this library version lacks the function.
 template <class... Args>
 bool call_smi(void* library, const char* name, Args... args) {
     auto* function = library ? reinterpret_cast<int (*)(Args...)>(::dlsym(library, name)) : nullptr;
@@ -31,14 +31,14 @@ AmdSmi::~AmdSmi() {
     if (library_) ::dlclose(library_);
 }
 
-std::optional<AmdSmi::Facts> AmdSmi::of(uint64_t place) const {
+std::optional<AmdSmi::GpuInfo> AmdSmi::query(uint64_t bdf) const {
     void* gpu = nullptr;
-    if (!call_smi(library_, "amdsmi_get_processor_handle_from_bdf", place, &gpu)) return std::nullopt;
-    // The two structs have grown from version to version, and have always begun alike.
+    if (!call_smi(library_, "amdsmi_get_processor_handle_from_bdf", bdf, &gpu)) return std::nullopt;
+    // Use oversized buffers: both structs grow between library versions, but their first fields are stable.
     constexpr size_t kNameBytes = 256;
     alignas(uint64_t) char asic[4096] = {};
     uint64_t errors[32] = {};  // correctable, uncorrectable, ...
-    Facts out;
+    GpuInfo out;
     if (call_smi(library_, "amdsmi_get_gpu_asic_info", gpu, &asic[0]))
         out.name = valid_utf8(std::string(asic, ::strnlen(asic, kNameBytes)));
     if (call_smi(library_, "amdsmi_get_gpu_total_ecc_count", gpu, &errors[0]))

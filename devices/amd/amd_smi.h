@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// AmdSmi: what AMD's library (libamd_smi, part of ROCm) knows beyond sysfs. Without the library it knows
-// nothing.
+// Reads GPU details that sysfs lacks from ROCm's libamd_smi, if it is installed.
 #pragma once
 #include <cstdint>
 #include <optional>
@@ -10,17 +9,17 @@ namespace drover::devices {
 
 class AmdSmi {
  public:
-    explicit AmdSmi(const std::string& root);  // stands before /opt/rocm
+    explicit AmdSmi(const std::string& root);  // `root` is a prefix for /opt/rocm, for tests
     ~AmdSmi();
     AmdSmi(const AmdSmi&) = delete;
     AmdSmi& operator=(const AmdSmi&) = delete;
 
-    struct Facts {
+    struct GpuInfo {
         std::string name;  // "AMD Instinct MI300X"
         uint64_t uncorrected_errors = 0;
     };
-    // `place`: PCI domain << 16 | bus << 8 | device << 3 | function.
-    std::optional<Facts> of(uint64_t place) const;
+    // `bdf` is the PCI address: domain << 16 | bus << 8 | device << 3 | function.
+    std::optional<GpuInfo> query(uint64_t bdf) const;
 
  private:
     void* library_ = nullptr;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A stand-in for libamd_smi.so, for tests alone: it knows the GPU on bus 5, whose memory has had an error.
+// A fake libamd_smi.so for tests. It reports one GPU on bus 5 with an uncorrectable memory error.
 #include <cstdint>
 #include <cstring>
 
@@ -7,9 +7,9 @@ extern "C" {
 int amdsmi_init(uint64_t) {
     return 0;
 }
-int amdsmi_get_processor_handle_from_bdf(uint64_t place, void** gpu) {
+int amdsmi_get_processor_handle_from_bdf(uint64_t bdf, void** gpu) {
     *gpu = gpu;
-    return place == 5 << 8 ? 0 : 1;
+    return bdf == 5 << 8 ? 0 : 1;
 }
 int amdsmi_get_gpu_asic_info(void*, char* name) {
     constexpr char kName[] = "AMD Instinct MI300X";

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// GpuWatch: which GPUs there are and what is wrong with them, with a memory of earlier looks and a limit to
-// the time that it waits for the driver. Any thread.
+// Scans NVIDIA GPUs and their health with a timeout, and remembers lost and faulted GPUs. Thread-safe.
 #pragma once
 #include <chrono>
 #include <future>
@@ -10,32 +9,31 @@
 
 namespace drover::devices {
 
-struct GpuLook {
-    struct Seen {
+struct GpuScan {
+    struct Entry {
         Gpu gpu;
-        std::string trouble;     // why it cannot be used
-        std::string link_group;  // the same for all that NVLink joins
+        std::string problem;     // why the GPU is unhealthy, or empty
+        std::string link_group;  // shared by all GPUs connected through NVLink
     };
     std::shared_ptr<const Nvml> nvml;
     std::string driver_version;
-    std::vector<Seen> gpus;
+    std::vector<Entry> gpus;
 };
 
 class GpuWatch : public std::enable_shared_from_this<GpuWatch> {
  public:
-    // Callers share the look that is under way, so a driver that hangs costs one thread.
-    Result<GpuLook> look(std::chrono::milliseconds patience);
+    // Concurrent callers share the scan in progress, so a hung driver blocks only one thread.
+    Result<GpuScan> scan(std::chrono::milliseconds timeout);
 
  private:
-    Result<GpuLook> ask_driver();
+    Result<GpuScan> query_driver();
 
     std::mutex mutex_;
-    std::shared_future<Result<GpuLook>> asking_;
-    // These belong to the thread that asks.
-    std::shared_ptr<const Nvml> nvml_;  // while it works
-    std::map<unsigned, std::vector<Gpu>>
-        known_;  // by NVML's index: a GPU that is lost tells nothing of itself
-    std::map<std::string, std::string> faulted_;  // by UUID
+    std::shared_future<Result<GpuScan>> pending_;
+    // Only the scanning thread uses the members below.
+    std::shared_ptr<const Nvml> nvml_;            // reset when the driver fails
+    std::map<unsigned, std::vector<Gpu>> known_;  // by NVML index; a lost GPU can no longer be queried
+    std::map<std::string, std::string> faulted_;  // fault descriptions by GPU UUID
 };
 
 }  // namespace drover::devices

@@ -136,13 +136,13 @@ NvidiaConfig NvidiaDevice::config() const {
     return config_;
 }
 
-Result<GpuLook> NvidiaDevice::look() {
+Result<GpuScan> NvidiaDevice::look() {
     const auto now = config();
     if (!now.enabled)
         return make_error(Code::NotFound, "switched off by its configuration (enabled = false)");
-    auto seen = watch_->look(patience_);
+    auto seen = watch_->scan(patience_);
     if (seen)
-        std::erase_if(seen->gpus, [&ignored = now.ignored_gpu_ids](const GpuLook::Seen& one) {
+        std::erase_if(seen->gpus, [&ignored = now.ignored_gpu_ids](const GpuScan::Entry& one) {
             return std::ranges::find(ignored, one.gpu.uuid) != ignored.end();
         });
     const std::lock_guard lock(mutex_);
@@ -151,10 +151,10 @@ Result<GpuLook> NvidiaDevice::look() {
 }
 
 Result<std::vector<sdk::DeviceGroup>> NvidiaDevice::fingerprint() {
-    DROVER_TRY(const GpuLook seen, look());
+    DROVER_TRY(const GpuScan seen, look());
     const auto now = config();
     std::vector<sdk::DeviceGroup> groups;
-    for (const auto& [gpu, trouble, link_group] : seen.gpus) {
+    for (const auto& [gpu, problem, link_group] : seen.gpus) {
         sdk::DeviceGroup& group = group_of(groups, group_name(gpu, now));
         const auto sharing = sharing_of(gpu, now);
         // GPUs of one name are alike, but for what an administrator sets: the first one's counts.
@@ -164,8 +164,8 @@ Result<std::vector<sdk::DeviceGroup>> NvidiaDevice::fingerprint() {
         }
         group.sharing.memory_mb = std::min(group.sharing.memory_mb, sharing.memory_mb);  // ECC takes some
         group.devices.push_back({.id = gpu.uuid,
-                                 .healthy = trouble.empty(),
-                                 .health_description = trouble,
+                                 .healthy = problem.empty(),
+                                 .health_description = problem,
                                  .pci_bus_id = gpu.pci_bus_id,
                                  .link_group = link_group});
     }
@@ -173,14 +173,14 @@ Result<std::vector<sdk::DeviceGroup>> NvidiaDevice::fingerprint() {
 }
 
 Result<sdk::DeviceReservation> NvidiaDevice::reserve(const std::vector<std::string>& device_ids) {
-    DROVER_TRY(const GpuLook seen, look());
+    DROVER_TRY(const GpuScan seen, look());
     std::vector<Gpu> wanted;
     for (const std::string& id : device_ids) {
         auto found = std::find_if(seen.gpus.begin(), seen.gpus.end(),
-                                  [&](const GpuLook::Seen& one) { return one.gpu.uuid == id; });
+                                  [&](const GpuScan::Entry& one) { return one.gpu.uuid == id; });
         if (found == seen.gpus.end()) return make_error(Code::NotFound, "there is no GPU \"{}\"", id);
-        if (!found->trouble.empty())
-            return make_error(Code::FailedPrecondition, "{}: {}", id, found->trouble);
+        if (!found->problem.empty())
+            return make_error(Code::FailedPrecondition, "{}: {}", id, found->problem);
         wanted.push_back(found->gpu);
     }
     sdk::DeviceReservation out;
@@ -219,7 +219,7 @@ Result<sdk::DeviceReservation> NvidiaDevice::reserve_share(const std::vector<std
 }
 
 Result<std::vector<sdk::DeviceGroupStats>> NvidiaDevice::stats() {
-    std::optional<GpuLook> seen;
+    std::optional<GpuScan> seen;
     {
         std::lock_guard lock(mutex_);
         seen = last_look_;  // asked each second: what a GPU is does not change as fast as how it is doing
@@ -229,8 +229,8 @@ Result<std::vector<sdk::DeviceGroupStats>> NvidiaDevice::stats() {
     }
     std::vector<sdk::DeviceGroupStats> groups;
     const auto settings = config();
-    for (const auto& [gpu, trouble, link_group] : seen->gpus) {
-        if (!trouble.empty()) continue;
+    for (const auto& [gpu, problem, link_group] : seen->gpus) {
+        if (!problem.empty()) continue;
         if (auto now = seen->nvml->usage(gpu))
             group_of(groups, group_name(gpu, settings)).instances[gpu.uuid] = figures(gpu, *now);
     }

@@ -43,13 +43,13 @@ class NvidiaDevice final : public sdk::DevicePlugin {
 
  private:
     NvidiaConfig config() const;
-    Result<GpuLook> look();  // without those that are ignored
+    Result<GpuScan> look();  // without those that are ignored
 
     const std::chrono::milliseconds patience_;
     const std::shared_ptr<GpuWatch> watch_ = std::make_shared<GpuWatch>();
     mutable std::mutex mutex_;
     NvidiaConfig config_;
-    std::optional<GpuLook> last_look_;  // while the driver works
+    std::optional<GpuScan> last_look_;  // while the driver works
 };
 
 }  // namespace drover::devices

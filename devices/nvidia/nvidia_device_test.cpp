@@ -174,10 +174,10 @@ TEST_F(Nvidia, ADriverThatLiesOrHangsGivesNoGpuAway) {
     EXPECT_EQ(groups->front().sharing.memory_mb, 0);
     const auto watch = std::make_shared<GpuWatch>();
     say("driver hang=1\n");
-    EXPECT_EQ(watch->look(std::chrono::milliseconds(50)).error().message(),
+    EXPECT_EQ(watch->scan(std::chrono::milliseconds(50)).error().message(),
               "the NVIDIA driver has not answered within 50 ms");
     say(kTwoGpus);
-    EXPECT_TRUE(watch->look(std::chrono::minutes(1)));
+    EXPECT_TRUE(watch->scan(std::chrono::minutes(1)));
 }
 
 TEST_F(Nvidia, SharesAreHeldToTheirSizeByMpsAlone) {

@@ -26,18 +26,18 @@ Status PciDevice::set_config(std::string_view msgpack) {
     return {};
 }
 
-void PciDevice::look() {
+void PciDevice::scan() {
     for (auto& [key, match] : found_) {
         match.device.healthy = false;
-        match.device.health_description = "it is not there any more";
+        match.device.health_description = "the device is no longer present";
     }
-    std::map<std::string, std::string> taken;  // RuleMatch::exclusive and nodes -> by whom
+    std::map<std::string, std::string> taken;  // exclusive key or device file -> its first owner
     for (size_t rule = 0; rule < config_.rules.size(); ++rule) {
         std::set<std::string> seen;
         for (auto& match : find_matches(config_.rules[rule], root_)) {
-            if (!seen.insert(match.device.id).second) continue;  // by two patterns of this rule
+            if (!seen.insert(match.device.id).second) continue;  // matched by two patterns of this rule
             std::set<std::string> parts(match.nodes.begin(), match.nodes.end());
-            parts.erase("/dev/vfio/vfio");  // all have it
+            parts.erase("/dev/vfio/vfio");  // shared by all VFIO devices
             parts.insert(match.exclusive);
             for (const auto& part : parts) {
                 const auto [first, fresh] = taken.emplace(
@@ -54,7 +54,7 @@ void PciDevice::look() {
 Result<std::vector<sdk::DeviceGroup>> PciDevice::fingerprint() {
     const std::lock_guard lock(mutex_);
     if (config_.rules.empty()) return make_error(Code::NotFound, "its configuration has no rule");
-    look();
+    scan();
     std::vector<sdk::DeviceGroup> groups;
     for (const auto& rule : config_.rules) {
         const auto name = split(rule.name, '/');
@@ -69,7 +69,7 @@ Result<std::vector<sdk::DeviceGroup>> PciDevice::fingerprint() {
 
 Result<sdk::DeviceReservation> PciDevice::reserve(const std::vector<std::string>& device_ids) {
     const std::lock_guard lock(mutex_);
-    look();
+    scan();
     sdk::DeviceReservation out;
     for (const auto& id : device_ids) {
         const auto found =

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// PciDevice: whatever PCI or character devices the operator's rules name: FPGAs, NICs for VFIO, serial ports.
+// A device plugin for any PCI or character device that matches a configured rule, such as FPGAs, VFIO NICs
+// and serial ports.
 #pragma once
 #include <mutex>
 
@@ -9,7 +10,8 @@ namespace drover::devices {
 
 class PciDevice final : public sdk::DevicePlugin {
  public:
-    explicit PciDevice(std::string root = "") : root_(std::move(root)) {}  // it stands before /sys and /dev
+    // `root` is a prefix for /sys and /dev, for tests.
+    explicit PciDevice(std::string root = "") : root_(std::move(root)) {}
 
     std::string name() const override { return "pci"; }
     std::string version() const override { return "1.0.0"; }
@@ -23,13 +25,13 @@ class PciDevice final : public sdk::DevicePlugin {
     }
 
  private:
-    void look();  // with the mutex held
+    void scan();  // requires mutex_
 
     const std::string root_;
     std::mutex mutex_;
     PciConfig config_;
     std::map<std::pair<size_t, std::string>, RuleMatch>
-        found_;  // by rule and id; one that has gone stays, unhealthy
+        found_;  // by rule and ID; a device that disappears is kept as unhealthy
 };
 
 }  // namespace drover::devices

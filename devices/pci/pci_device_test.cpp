@@ -39,7 +39,7 @@ class Pci : public FakeRoot {
 };
 using Rule = sdk::Value::Map;
 
-TEST_F(Pci, RulesFindCardsAndWhatOverlapsIsGivenOnce) {
+TEST_F(Pci, RulesMatchCardsAndOverlappingMatchesAreUnhealthy) {
     EXPECT_EQ(device_.fingerprint().error().code(), Code::NotFound);
     add_card("0000:03:00.0", "0x10ee", "xocl", 1);
     put("/sys/bus/pci/devices/0000:03:00.0/drm/renderD130/uevent", "MAJOR=226\nDEVNAME=dri/renderD130\n");
@@ -65,10 +65,10 @@ TEST_F(Pci, ACharacterDeviceHasTheLocalityOfItsController) {
     ASSERT_TRUE(rules({Rule{{"name", "ftdi/serial/ft232"}, {"paths", sdk::Value::List{"/dev/ttyUSB*"}}}}));
     EXPECT_EQ(devices(), "ft232 /dev/ttyUSB0 at 0000:02:00.0: ok\n");
     ::unlink((root_ + "/dev/ttyUSB0").c_str());
-    EXPECT_EQ(devices(), "ft232 /dev/ttyUSB0 at 0000:02:00.0: it is not there any more\n");
+    EXPECT_EQ(devices(), "ft232 /dev/ttyUSB0 at 0000:02:00.0: the device is no longer present\n");
 }
 
-TEST_F(Pci, WrongRulesAreNamed) {
+TEST_F(Pci, InvalidRulesAreReported) {
     const auto error = [this](Rule rule) { return rules({std::move(rule)}).error().message(); };
     EXPECT_EQ(error({{"name", "fpga"}}), "rule[0]: name: expected \"vendor/type/model\", found \"fpga\"");
     EXPECT_TRUE(error({{"name", "a/b/c"}}).ends_with("found neither"));

@@ -22,7 +22,7 @@ std::string link_name(const std::string& path) {
     return std::filesystem::read_symlink(path, ignored).filename();
 }
 
-// The nodes that a device's drivers have made, as far down as they usually are.
+// Collects the device files registered in a sysfs directory and up to three levels below it.
 void add_nodes_below(const std::string& dir, int depth, std::vector<std::string>& out) {
     constexpr int kDepth = 3;
     if (const auto name = sysfs::pairs(dir + "/uevent", '=')["DEVNAME"];
@@ -54,7 +54,8 @@ std::vector<RuleMatch> pci_matches(const PciRule& rule, const std::string& root)
             add_nodes_below(dir, 0, match.nodes);
             continue;
         }
-        match.exclusive = "/dev/vfio/" + link_name(dir + "/iommu_group");  // it opens all of that group
+        // This file grants access to the whole IOMMU group.
+        match.exclusive = "/dev/vfio/" + link_name(dir + "/iommu_group");
         match.nodes = {"/dev/vfio/vfio", match.exclusive};
     }
     return out;
@@ -75,7 +76,8 @@ std::vector<RuleMatch> path_matches(const PciRule& rule, const std::string& root
             std::error_code ignored;
             for (const auto& part :
                  std::filesystem::read_symlink(root + "/sys/dev/char/" + match.exclusive, ignored))
-                if (pci_address(part)) match.device.pci_bus_id = part;  // the last one is the nearest
+                // the last address is the nearest controller
+                if (pci_address(part)) match.device.pci_bus_id = part;
         }
         ::globfree(&found);
     }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// An operator's rules for PCI and character devices, and what each finds on this machine.
+// The PCI plugin's rules, and how they match PCI and character devices.
 #pragma once
 #include "drover/config.h"
 #include "drover/device.h"
@@ -7,10 +7,10 @@
 namespace drover::devices {
 
 struct PciRule {
-    std::string name;  // "vendor/type/model", as jobs ask for it
-    // Either PCI devices, by what sysfs says of them (hexadecimal; a class may be only its beginning) ...
+    std::string name;  // "vendor/type/model", as requested in jobs
+    // Selects PCI devices by their sysfs attributes. IDs are hexadecimal, and class_id may be a prefix.
     std::string vendor_id, device_id, class_id, driver;
-    std::vector<std::string> paths;  // ... or character devices: "/dev/ttyUSB*"
+    std::vector<std::string> paths;  // selects character devices instead, such as "/dev/ttyUSB*"
     int64_t replicas = 1;
     sdk::StringMap attributes;
 };
@@ -21,11 +21,11 @@ const sdk::Schema<PciConfig>& pci_schema();
 Status check_rule(const PciRule& rule);
 
 struct RuleMatch {
-    sdk::Device device;              // its id is the PCI address, or the path
-    std::vector<std::string> nodes;  // in /dev
-    std::string exclusive;           // the same for two that cannot be given to different tasks
+    sdk::Device device;              // the ID is the PCI address or the path
+    std::vector<std::string> nodes;  // device files in /dev
+    std::string exclusive;           // devices with the same key cannot go to different tasks
 };
-// `root` stands before /sys and /dev.
+// `root` is a prefix for /sys and /dev, for tests.
 std::vector<RuleMatch> find_matches(const PciRule& rule, const std::string& root);
 
 }  // namespace drover::devices

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whether a daemon that answers can run tasks: it mounts their directories by path, so it must have the same
-// files there. It does not when its socket was mounted into the agent's container and the data directory was
-// not.
+// Checks that dockerd sees the agent's directories, which it mounts by path. It does not if the agent runs in
+// a container that has the Docker socket mounted but not the data directory.
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -15,8 +14,8 @@
 namespace drover::drivers {
 namespace {
 
-// Whether that process has `path`, or what there is of it by now, where we have it.
-bool sees(int64_t pid, std::string path) {
+// Returns true if `path`, or its nearest existing parent, is the same directory for process `pid`.
+bool shares_directory(int64_t pid, std::string path) {
     while (!path.empty() && !path_exists(path)) path.resize(path.rfind('/'));
     struct stat ours {
     }, theirs{};
@@ -33,13 +32,13 @@ Status DockerDriver::check_daemon() {
         std::lock_guard lock(mutex_);
         root = this->root();
     }
-    if (sees(engine()->daemon_pid(), root)) return {};
-    // A daemon in a place that we cannot look at shows it by a container with a file that nobody else has.
+    if (shares_directory(engine()->daemon_pid(), root)) return {};
+    // Otherwise, test the daemon by starting a container that mounts a uniquely named file.
     DROVER_TRY(Core * core, this->core());
     const std::string file = core->root + "/trial-" + core->owner, name = "drover_trial_" + core->owner;
     DROVER_CHECK(write_file(file, ""));
     auto run = [&]() -> Status {
-        DROVER_CHECK(core->engine->remove(name));  // of a plugin that was killed here
+        DROVER_CHECK(core->engine->remove(name));  // left over if a plugin was killed during this check
         DROVER_TRY(const std::string image, infra_image(*core, config()));
         const nlohmann::json mount{
             {"Type", "bind"}, {"Source", file}, {"Target", "/trial"}, {"ReadOnly", true}};

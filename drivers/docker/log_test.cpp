@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How a container's log is read: each byte once, on bytes as daemons write them.
+// Tests that container logs in dockerd's wire format are read exactly once.
 #include <fcntl.h>
 #include <gtest/gtest.h>
 #include <sys/stat.h>
@@ -18,20 +18,20 @@ std::string frame(char stream, const std::string& payload) {
     return head + payload;
 }
 
-TEST(LogParser, CutsMessagesWhereverTheBytesAreCut) {
+TEST(LogParser, ParsesMessagesSplitAtAnyByte) {
     const std::string stamp = "2026-11-21T10:00:00.000000005Z ";
     const std::string bytes =
         frame(1, stamp + "one\n") + frame(2, stamp + "two\n") + frame(1, stamp + "no newline");
     for (size_t step = 1; step <= bytes.size(); ++step) {
         LogParser parser(false);
-        std::string said;
+        std::string output;
         auto take = [&](const LogMessage& message) {
-            said += fmt::format("{}|{}|{};", static_cast<int>(message.source), message.timestamp_ns % 1000,
-                                message.bytes);
+            output += fmt::format("{}|{}|{};", static_cast<int>(message.source), message.timestamp_ns % 1000,
+                                  message.bytes);
         };
         for (size_t at = 0; at < bytes.size(); at += step)
             ASSERT_TRUE(parser.feed(bytes.substr(at, step), take));
-        EXPECT_EQ(said, "0|5|one\n;1|5|two\n;0|5|no newline;");
+        EXPECT_EQ(output, "0|5|one\n;1|5|two\n;0|5|no newline;");
     }
     LogParser parser(false), raw(true);
     EXPECT_FALSE(parser.feed("garbage that is no frame at all", [](const LogMessage&) {}));
@@ -41,15 +41,15 @@ TEST(LogParser, CutsMessagesWhereverTheBytesAreCut) {
         other.feed(frame(1, "no timestamp here, but long enough for one\n"), [](const LogMessage&) {}));
 }
 
-// A daemon that reads its own cache tells the machine's time of day.
+// When dockerd serves logs from its local cache, timestamps are in the host's time zone.
 TEST(LogParser, ReadsTimestampsOfEveryZone) {
-    const std::string line(16 << 10, 'x');  // as long as a piece gets
+    const std::string line(16 << 10, 'x');  // the maximum size of a log chunk
     for (const char* stamp : {"2026-11-21T10:00:00.000000005Z ", "2026-11-21T11:00:00.000000005+01:00 ",
                               "2026-11-21T04:30:00.000000005-05:30 "}) {
         for (const bool tty : {false, true}) {
             std::string bytes;
-            for (const std::string& said : {std::string("one\n"), line, std::string("two\n")})
-                bytes += tty ? stamp + said : frame(1, stamp + said);
+            for (const std::string& output : {std::string("one\n"), line, std::string("two\n")})
+                bytes += tty ? stamp + output : frame(1, stamp + output);
             LogParser parser(tty);
             std::string read;
             auto take = [&](const LogMessage& message) {
@@ -64,7 +64,7 @@ TEST(LogParser, ReadsTimestampsOfEveryZone) {
     }
 }
 
-TEST(LogParser, TellsTheDaemonsOwnTroubleFromALog) {
+TEST(LogParser, ReportsDaemonErrorsSeparately) {
     const std::string text = "Error grabbing logs: too many open files";
     LogParser parser(false);
     const Status parsed = parser.feed(frame(3, text), [](const LogMessage&) { FAIL(); });
@@ -73,10 +73,10 @@ TEST(LogParser, TellsTheDaemonsOwnTroubleFromALog) {
     EXPECT_EQ(parsed.error().message(), text);
 }
 
-// The daemon's file has messages out of order by up to a second; a reader that begins anew at any of them,
-// once or at each, takes each of them once. `strict`: the daemon filters every message, else only up to the
-// first that is late enough.
-TEST(LogCursor, TakesEachMessageOnceHoweverOftenItBeginsAnew) {
+// dockerd's log can be out of order by up to a second. A reader that reconnects at any point must still get
+// each message once. With `strict`, the daemon applies `since` to every message; otherwise it only skips to
+// the first match.
+TEST(LogCursor, DeliversEachMessageOnceAcrossReconnects) {
     std::vector<int64_t> log;
     for (int64_t i = 0; i < 400; ++i)
         log.push_back(1'000'000'000'000 + i * 7'000'000 / 3 * 3 - (i % 5 == 3 ? 900'000'000 : 0) -
@@ -100,16 +100,15 @@ TEST(LogCursor, TakesEachMessageOnceHoweverOftenItBeginsAnew) {
         }
         EXPECT_EQ(taken, log) << "strict " << strict;
     }
-    // What the daemon has dropped is not waited for.
+    // The cursor does not wait for messages that the daemon has dropped.
     LogCursor cursor({.since_ns = 100, .count = 50, .newest_ns = 200});
     EXPECT_FALSE(cursor.is_new({.timestamp_ns = 150, .bytes = "\n"}));
     EXPECT_TRUE(cursor.is_new({.timestamp_ns = 201, .bytes = "\n"}));
     EXPECT_TRUE(cursor.is_new({.timestamp_ns = 199, .bytes = "\n"}));
 }
 
-// All pieces of a long line carry the time of the first, however much later they come and whatever came
-// between.
-TEST(LogCursor, TakesEachPieceOfALongLineOnce) {
+// All chunks of a long line have the first chunk's timestamp, even when newer messages come between them.
+TEST(LogCursor, DeliversEachChunkOfALongLineOnce) {
     struct Entry {
         char stream;
         int seconds;
@@ -121,10 +120,10 @@ TEST(LogCursor, TakesEachPieceOfALongLineOnce) {
         {1, 5, piece('A')}, {2, 1, piece('c')}, {1, 5, piece('B')}, {2, 1, "end\n"},     {1, 5, "END\n"},
         {2, 9, piece('d')}, {2, 9, "\n"},       {1, 12, "later\n"}, {1, 13, piece('C')}, {1, 13, piece('D')},
         {2, 20, "cut\n"},   {1, 13, "last"}};
-    std::string said[2];
-    for (const Entry& entry : log) said[entry.stream - 1] += entry.bytes;
-    // What the daemon answers who asks for a log from `since_ns` on.
-    auto answer = [&](int64_t since_ns, bool strict) {
+    std::string output[2];
+    for (const Entry& entry : log) output[entry.stream - 1] += entry.bytes;
+    // Returns the daemon's response to a request for the log since `since_ns`.
+    auto response = [&](int64_t since_ns, bool strict) {
         std::string out;
         bool begun = false;
         for (const Entry& entry : log) {
@@ -141,23 +140,23 @@ TEST(LogCursor, TakesEachPieceOfALongLineOnce) {
             LogPosition at;
             std::string read[2];
             for (size_t fresh = each; fresh == each;) {
-                ASSERT_LE(read[0].size() + read[1].size(), said[0].size() + said[1].size());
+                ASSERT_LE(read[0].size() + read[1].size(), output[0].size() + output[1].size());
                 LogCursor cursor(at);
                 LogParser parser(false);
                 fresh = 0;
-                ASSERT_TRUE(parser.feed(answer(at.since_ns, strict), [&](const LogMessage& message) {
+                ASSERT_TRUE(parser.feed(response(at.since_ns, strict), [&](const LogMessage& message) {
                     if (fresh == each || !cursor.is_new(message)) return;
                     read[static_cast<size_t>(message.source)] += message.bytes;
                     if (++fresh == each) at = cursor.position();
                 }));
             }
-            EXPECT_TRUE(read[0] == said[0]) << "strict " << strict << ", " << each << " at a time";
-            EXPECT_TRUE(read[1] == said[1]) << "strict " << strict << ", " << each << " at a time";
+            EXPECT_TRUE(read[0] == output[0]) << "strict " << strict << ", " << each << " at a time";
+            EXPECT_TRUE(read[1] == output[1]) << "strict " << strict << ", " << each << " at a time";
         }
     }
 }
 
-TEST(LogSpool, KeepsWhatWasCommittedAndWhereItWasSent) {
+TEST(LogSpool, PersistsCommittedDataAndTheSendOffset) {
     char dir[] = "/tmp/drover-spool-XXXXXX";
     ASSERT_NE(::mkdtemp(dir), nullptr);
     int ends[2];
@@ -170,7 +169,7 @@ TEST(LogSpool, KeepsWhatWasCommittedAndWhereItWasSent) {
             read.append(buffer, static_cast<size_t>(n));
     };
     for (int round = 0; round < 200; ++round) {
-        // Opened anew each time, as after a kill; what was appended but not committed must vanish.
+        // Reopen the spool as after a crash; uncommitted data must be discarded.
         auto spool = LogSpool::open(dir);
         ASSERT_TRUE(spool) << spool.error().message();
         EXPECT_EQ(spool->position().count, static_cast<uint64_t>(round));

@@ -12,14 +12,15 @@
 namespace drover::drivers::oci {
 
 Status write_config(const std::string& dir, const std::string& secret, const Bundle& bundle) {
-    // Renamed into place: when a plugin died in the middle of this very start, its runtime may be reading the
+    // Rename into place: if a plugin crashed while starting this task, its runtime may still be reading the
     // file.
     const std::string linked = join_path(dir, "config.json");
     const std::string config_file = secret.empty() ? linked : secret, fresh = config_file + ".new";
     DROVER_CHECK(write_file(fresh, config_json(bundle)));
     if (::rename(fresh.c_str(), config_file.c_str()) != 0)
         return Error::from_errno(fmt::format("rename to {}", config_file));
-    // It tells the task's environment. The runtime looks in the bundle for it, also for each exec.
+    // The config holds the task's environment, so it is stored at `secret`. The runtime expects it in the
+    // bundle, also for each exec.
     if (!secret.empty() && ::symlink(secret.c_str(), linked.c_str()) != 0 && errno != EEXIST)
         return Error::from_errno(fmt::format("symlink {}", linked));
     return {};
@@ -27,13 +28,13 @@ Status write_config(const std::string& dir, const std::string& secret, const Bun
 
 Status add_etc_file(const std::string& dir, const std::string& name, const std::string& text,
                     Bundle& bundle) {
-    const ExactModes exact;  // the task's user reads it, whatever the agent's umask
+    const ExactModes exact;  // the task's user must be able to read the file regardless of umask
     DROVER_CHECK(write_file(join_path(dir, name), text, 0644));
     bundle.mounts.push_back({join_path(dir, name), "/etc/" + name, {"ro", "nosuid", "nodev", "rprivate"}});
     return {};
 }
 
-// The kernel's own answer would be "invalid argument".
+// Checked in advance, because the kernel would only report "invalid argument".
 Status check_layers(const std::string& dir) {
     constexpr long kOverlayFs = 0x794c7630;
     struct statfs info {};
@@ -41,7 +42,7 @@ Status check_layers(const std::string& dir) {
     if (info.f_type != kOverlayFs) return {};
     return make_error(
         Code::FailedPrecondition,
-        "readonly_rootfs = false: the layers of a root cannot be in {}, which is in an overlay itself", dir);
+        "readonly_rootfs = false: cannot store overlay layers in {}, which is itself on overlayfs", dir);
 }
 
 std::string last_error(const std::string& path) {

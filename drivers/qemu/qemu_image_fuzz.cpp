@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Fuzzes disk image headers. An accepted image must have no backing file, since its directory has no other.
+// Fuzzes disk image headers. The image is alone in its directory, so one with a backing file must be
+// rejected.
 #include <cstdlib>
 
 #include "base/files.h"
