@@ -6,16 +6,16 @@
 #include <future>
 #include <thread>
 
+#include "agent/common/strand.h"
 #include "agent/devices/device_manager.h"
 #include "agent/link/node_credentials.h"
 #include "agent/logs/follow.h"
 #include "agent/metrics/node_metrics.h"
 #include "agent/network/alloc_network.h"
-#include "agent/reach/port_relay.h"
-#include "agent/reach/upload.h"
+#include "agent/remote/port_relay.h"
+#include "agent/remote/upload.h"
 #include "agent/services/check_results.h"
-#include "agent/strand.h"
-#include "agent/volumes/disk.h"
+#include "agent/storage/volumes/disk.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "model/volumes.h"

@@ -3,15 +3,15 @@
 // kind of caller with the tables in tests/golden/access.
 #include <gtest/gtest.h>
 
-#include "acl/policy_text.h"
+#include "acl/policy_parser.h"
 #include "api/client/client.h"
-#include "api/http_server.h"
-#include "api/router.h"
+#include "api/server/http_server.h"
+#include "api/server/router.h"
 #include "base/log.h"
 #include "base/strings.h"
 #include "proto/cluster/policy.pb.h"
-#include "server-lite/access/judge.h"
-#include "server-lite/server_fixture.h"
+#include "server-lite/auth/authorizer.h"
+#include "server-lite/testing/server_fixture.h"
 #include "tests/support/golden.h"
 
 namespace drover::cli {
@@ -40,7 +40,7 @@ std::string methods_table() {
     Caller node;
     node.node = std::make_shared<const model::Node>();
     Caller management;
-    management.rights = acl::Rights(true);
+    management.rights = acl::Permissions(true);
     const std::pair<const char*, Caller> callers[] = {{"nobody", Caller()},
                                                       {"node", node},
                                                       {"reads", caller_with(kReads)},
@@ -62,7 +62,7 @@ std::string methods_table() {
                         ->New());
                 std::string may;
                 for (const auto& [who, caller] : callers)
-                    if (server::Judge(method).may(caller, server::State(), *request))
+                    if (server::Authorizer(method).may(caller, server::State(), *request))
                         may += fmt::format(" {}", who);
                 rows[fmt::format("{}.{}", file->service(s)->name(), method.name())] =
                     fmt::format("{} ->{}", method.options().GetExtension(cluster::policy).right(), may);

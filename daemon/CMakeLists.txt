@@ -17,6 +17,7 @@ drover_room(NAME daemon PCH FULL
     agent_nomad_state.cpp
     agent_process.cpp
     agent_self.cpp
-  DEPS base proto model jobspec ports api discovery fingerprint)
+  DEPS base proto model jobspec ports api fingerprint)
 
 drover_test(NAME cli_address_template SRCS address_template_test.cpp address_template.cpp DEPS base template)
+target_link_libraries(drover_daemon PUBLIC drover_discovery)

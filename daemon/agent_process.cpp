@@ -5,13 +5,13 @@
 
 #include "agent/agent.h"
 #include "agent/agent_files.h"
-#include "agent/consul/client.h"
+#include "agent/integrations/consul/client.h"
 #include "agent/host/config_check.h"
 #include "agent/link/remote_cluster.h"
-#include "agent/services/consul_advert.h"
-#include "agent/vault/client.h"
+#include "agent/services/consul_advertiser.h"
+#include "agent/integrations/vault/client.h"
 #include "api/audit/trail.h"
-#include "api/http_server.h"
+#include "api/server/http_server.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/host_port.h"
@@ -21,12 +21,12 @@
 #include "daemon/agent_leave.h"
 #include "daemon/agent_protection.h"
 #include "daemon/agent_self.h"
-#include "discovery/discovery.h"
+#include "api/discovery/discovery.h"
 #include "fingerprint/fingerprint.h"
 #include "http/client.h"
 #include "jobspec/agent_config.h"
 #include "ports/cluster_port.h"
-#include "ports/cluster_tls.h"
+#include "rpc/cluster_tls.h"
 #include "ports/task_sockets.h"
 #include "server-lite/joinable_server.h"
 #include "ui/page.h"
@@ -138,7 +138,7 @@ Result<std::unique_ptr<AgentProcess>> AgentProcess::start(AgentSettings settings
     if (process->settings_.config.client().enabled()) DROVER_CHECK(process->start_client().context("client"));
     process->serve_http();
     if (process->discovery_) process->serve_discovery();
-    process->advert_ = agent::ConsulAdvert::start(process->settings_.config,
+    process->advert_ = agent::ConsulAdvertiser::start(process->settings_.config,
                                                   agent::find_consul(process->consuls_, "default"));
     return process;
 }

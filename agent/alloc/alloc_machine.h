@@ -29,7 +29,7 @@
 #include "agent/alloc/coordinator.h"
 #include "agent/alloc/health.h"
 #include "agent/task/task_machine.h"
-#include "model/task_hours.h"
+#include "model/run_schedule.h"
 #include "proto/client/state.pb.h"
 
 namespace drover::agent {
@@ -47,7 +47,7 @@ struct AllocSpec {
     std::optional<HealthRules> health;               // none: nobody asks
     // Of the tasks that have a schedule. An error: this node lacks its time zone, or the job is of a version
     // that did not check schedules.
-    std::map<std::string, Result<model::TaskHours>> hours;
+    std::map<std::string, Result<model::RunSchedule>> hours;
 };
 
 // ---- events

@@ -4,8 +4,8 @@
 #include <functional>
 #include <memory>
 
+#include "agent/common/strand.h"
 #include "agent/services/check_runner.h"
-#include "agent/strand.h"
 
 namespace drover::ports {
 class ExecSession;

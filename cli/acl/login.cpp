@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // `login`: exchanges a JWT or an OIDC login for an ACL token.
-#include "api/request.h"
+#include "api/server/request.h"
 #include "base/strings.h"
 #include "base/uuid.h"
 #include "cli/acl/acl_common.h"

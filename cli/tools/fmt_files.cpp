@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// `fmt`: finds HCL files and rewrites those that hcl/layout.h would change.
+// `fmt`: finds HCL files and rewrites those that hcl/formatter.h would change.
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -9,7 +9,7 @@
 #include "base/files.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
-#include "hcl/layout.h"
+#include "hcl/formatter.h"
 #include "hcl/limits.h"
 
 namespace drover::cli {
@@ -58,7 +58,7 @@ class FmtRun {
     }
     Status file(const std::string& path) {
         DROVER_TRY(const auto text, read_file(path, hcl::kSourceBytesMax));
-        DROVER_TRY(const auto formatted, hcl::lay_out(text, path));
+        DROVER_TRY(const auto formatted, hcl::format_source(text, path));
         if (!in_.on("check") && !in_.on("write") && !in_.on("list")) in_.io.out(formatted);
         if (formatted == text) return {};
         differs_ = true;
@@ -71,7 +71,7 @@ class FmtRun {
         std::string text(hcl::kSourceBytesMax + 1, '\0');
         in_.io.in->read(text.data(), static_cast<std::streamsize>(text.size()));
         text.resize(static_cast<size_t>(in_.io.in->gcount()));
-        DROVER_TRY(const auto formatted, hcl::lay_out(text, "<stdin>"));
+        DROVER_TRY(const auto formatted, hcl::format_source(text, "<stdin>"));
         differs_ = differs_ || formatted != text;
         if (!in_.on("check")) in_.io.out(formatted);
         return {};

@@ -6,8 +6,8 @@
 #include <map>
 #include <memory>
 
+#include "crypto/aead.h"
 #include "server-lite/keyring/keyring_config.h"
-#include "server-lite/keyring/seal.h"
 
 namespace drover::cmd {
 class KeyFile;

@@ -8,13 +8,13 @@
 #include "model/csi.h"
 #include "model/status.h"
 #include "server-lite/broker/plan_check.h"
-#include "server-lite/broker/rejections.h"
+#include "server-lite/broker/rejection_tracker.h"
 #include "server-lite/fsm/apply.h"
 #include "server-lite/leader/janitor.h"
-#include "server-lite/scheduler/golden_input.h"
-#include "server-lite/scheduler/golden_queue.h"
-#include "server-lite/scheduler/golden_text.h"
 #include "server-lite/scheduler/scheduler.h"
+#include "server-lite/testing/golden_input.h"
+#include "server-lite/testing/golden_queue.h"
+#include "server-lite/testing/golden_text.h"
 #include "tests/support/golden.h"
 
 namespace drover::server {
@@ -421,7 +421,7 @@ class Story {
 
     State state_;
     Queue queue_;
-    std::optional<Rejections> rejections_;
+    std::optional<RejectionTracker> rejections_;
     std::map<std::string, std::string> namespaces_;  // of jobs
     int64_t now_ = 1000 * kHour;
     int ids_ = 0;

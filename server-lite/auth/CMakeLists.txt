@@ -1,0 +1,13 @@
+# SPDX-License-Identifier: Apache-2.0
+drover_server_module(
+  SRCS
+    authoritative_region.cpp
+    authorizer.cpp
+    login/claims.cpp
+    login/jwt_verifier.cpp
+    login/oidc.cpp
+    login/providers.cpp
+    node_tokens.cpp
+    redactor.cpp
+    token_resolver.cpp
+)

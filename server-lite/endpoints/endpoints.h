@@ -1,0 +1,290 @@
+// SPDX-License-Identifier: Apache-2.0
+// Endpoints: what every rpc of cluster.proto means, on this server. Which server answers, and when it
+// may, is the door's business (door.h), the only one that calls here. Reads may block until their index
+// moves; writes answer when their log entry is applied, and never wait for reads: those have threads of
+// their own. Each service registers its methods in a file of its own (job_endpoint.cpp, ...).
+#pragma once
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <unordered_map>
+
+#include "ports/cluster_port.h"
+#include "proto/cluster/cluster.pb.h"
+#include "server-lite/auth/list_filter.h"
+#include "server-lite/auth/redactor.h"
+#include "server-lite/leader/core.h"
+#include "server-lite/rpc/page.h"
+
+namespace drover::server {
+
+// What most writes answer who sends them once more.
+template <class Response>
+Response only_index(const google::protobuf::Message&, const State&, uint64_t index) {
+    Response response;
+    if constexpr (requires { response.mutable_meta(); })
+        response.mutable_meta()->set_index(index);
+    else
+        response.set_index(index);
+    return response;
+}
+
+class Endpoints {
+ public:
+    using Message = ports::ClusterPort::Message;
+    using Done = ports::ClusterPort::Done;
+    using Keys = std::vector<std::string>;
+
+    Endpoints(Core& core, ports::ClusterPort& cluster);
+    ~Endpoints();
+    void call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
+              Done done, std::shared_ptr<ports::CancelToken> cancel);
+    // The answer to a write that the log entry of this index has done before; null: the method has none.
+    std::unique_ptr<Message> again(const google::protobuf::MethodDescriptor& method, const Message& request,
+                                   uint64_t index) const;
+    std::vector<const google::protobuf::MethodDescriptor*> methods() const;
+    void stop();  // what waits is answered with Cancelled, and what comes later too
+
+    // A read: `answer` fills the response from a snapshot and says at which index it last changed. It is
+    // asked again when one of `keys` changes, as long as the index is not past the caller's; an error is
+    // answered at once. What does not exist is no error: the response is without it, at the index of its
+    // table, so that one can wait for it to be made.
+    template <class Request, class Response>
+    void read(std::string_view name, std::function<Keys(const Request&)> keys,
+              std::function<Result<uint64_t>(const Request&, const State&, Response&)> answer);
+    // The same for one row. That is looked up sooner than another thread wakes, so where there is nothing to
+    // wait for the caller's does it.
+    template <class Request, class Response>
+    void look_up(std::string_view name, std::function<Keys(const Request&)> keys,
+                 std::function<Result<uint64_t>(const Request&, const State&, Response&)> answer) {
+        read<Request, Response>(name, std::move(keys), std::move(answer));
+        readers_.at(&ports::cluster_method(name)).one_row = true;
+    }
+    // The same for what nodes ask to do their work: it waits for nobody who only wants to look.
+    template <class Request, class Response>
+    void poll(std::string_view name, std::function<Keys(const Request&)> keys,
+              std::function<Result<uint64_t>(const Request&, const State&, Response&)> answer) {
+        read<Request, Response>(name, std::move(keys), std::move(answer));
+        readers_.at(&ports::cluster_method(name)).pool = &core_.pool;
+    }
+    // A read of whole tables, which is at their index: what is left in a list tells of no removal. `fill` is
+    // called when there is something to answer, and before that with an empty state: what is wrong with a
+    // question is said at once. It puts into the list what `sight` sees.
+    template <class Request, class Response>
+    void list(std::string_view name, std::vector<TableId> tables,
+              std::function<Status(const Request&, const State&, const ListFilter& sight, Response&)> fill);
+    template <class Request, class Response>
+    using Act = std::function<void(std::shared_ptr<const Request>, std::function<void(Result<Response>)>)>;
+    // What this server knows of itself; the caller's thread says it.
+    template <class Request, class Response>
+    void tell(std::string_view name, std::function<Response()> what) {
+        answer_later<Request, Response>(nullptr, name,
+                                        [what = std::move(what)](auto, auto done) { done(what()); });
+    }
+    // What is answered as quickly as a write.
+    template <class Request, class Response>
+    void answer(std::string_view name, Act<Request, Response> act) {
+        answer_later(&core_.pool, name, std::move(act));
+    }
+    // A write. What it puts into the log has the request's id (Command.request_id), unless it does no harm
+    // twice. `again` answers who sends the same once more, from the index of the entry that did it.
+    template <class Request, class Response>
+    using Again = std::function<Response(const Request&, const State&, uint64_t index)>;
+    template <class Request, class Response>
+    void write(std::string_view name, Act<Request, Response> act,
+               Again<Request, Response> again = only_index<Response>) {
+        answer_later(&core_.pool, name, std::move(act));
+        writers_.at(&ports::cluster_method(name)).again = [again = std::move(again)](
+                                                              const Message& request, const State& state,
+                                                              uint64_t index) -> std::unique_ptr<Message> {
+            return std::make_unique<Response>(again(static_cast<const Request&>(request), state, index));
+        };
+    }
+    // The same for what is ready for the log sooner than another thread wakes, unless the request is large:
+    // the caller's does it.
+    template <class Request, class Response>
+    void write_at_once(std::string_view name, Act<Request, Response> act, Again<Request, Response> again) {
+        write(name, std::move(act), std::move(again));
+        writers_.at(&ports::cluster_method(name)).at_once = true;
+    }
+    // What changes nothing and is asked once: figures, a dry run of the scheduler.
+    template <class Request, class Response>
+    void inquire(std::string_view name, Act<Request, Response> act) {
+        answer_later(&core_.reads, name, std::move(act));
+    }
+
+    Core& core() { return core_; }
+    // For what another server or region has to say about an answer.
+    ports::ClusterPort& cluster() { return cluster_; }
+    // What the caller of a question sees who needs `right` (cluster/policy.proto) in each namespace.
+    Result<ListFilter> sight(const cluster::QueryOptions& query, std::string_view right) const;
+    Redactor onlooker(const cluster::QueryOptions& query, const State& state) const {
+        return {core_.callers, state, query.auth_token()};
+    }
+
+ private:
+    struct Waiting;
+    struct Reader {
+        std::function<Keys(const Message&)> keys;
+        std::function<Result<uint64_t>(const Message&, const State&, Message&)> answer;
+        std::function<std::unique_ptr<Message>(const Message&)> make;
+        std::function<const cluster::QueryOptions&(const Message&)> query;
+        std::function<cluster::QueryMeta&(Message&)> meta;
+        std::vector<TableId> tables;  // of a list
+        bool one_row = false;
+        WorkPool* pool = nullptr;
+    };
+    struct Writer {
+        WorkPool* pool;  // null: the caller's thread
+        std::function<void(std::shared_ptr<const Message>, Done)> act;
+        std::function<std::unique_ptr<Message>(const Message&, const State&, uint64_t index)> again;
+        bool at_once = false;
+    };
+
+    template <class Request, class Response>
+    void answer_later(WorkPool* pool, std::string_view name, Act<Request, Response> act);
+    bool is_small(const Reader& reader, const cluster::QueryOptions& query) const;
+    void run(const std::shared_ptr<Waiting>& waiting);
+    void finish(const std::shared_ptr<Waiting>& waiting, Result<std::unique_ptr<Message>> result);
+
+    Core& core_;
+    ports::ClusterPort& cluster_;
+    std::unordered_map<const google::protobuf::MethodDescriptor*, Reader> readers_;
+    std::unordered_map<const google::protobuf::MethodDescriptor*, Writer> writers_;
+    std::mutex mutex_;
+    bool stopped_ = false;
+    uint64_t next_read_ = 0;
+    std::unordered_map<uint64_t, std::shared_ptr<Waiting>> waiting_;  // by sequence number
+};
+
+// ---- what the endpoint files share
+
+void register_access_endpoints(Endpoints& endpoints);
+void register_login_endpoints(Endpoints& endpoints);
+void register_replication_endpoints(Endpoints& endpoints);
+void register_job_endpoints(Endpoints& endpoints);
+void register_job_plan_endpoints(Endpoints& endpoints);
+void register_job_version_endpoints(Endpoints& endpoints);
+void register_job_status_endpoints(Endpoints& endpoints);
+void register_volume_endpoints(Endpoints& endpoints);
+void register_csi_endpoints(Endpoints& endpoints);
+void register_csi_controller_endpoints(Endpoints& endpoints);
+void register_csi_node_endpoints(Endpoints& endpoints);
+void register_dispatch_endpoints(Endpoints& endpoints);
+void register_eval_endpoints(Endpoints& endpoints);
+void register_deployment_endpoints(Endpoints& endpoints);
+void register_scaling_endpoints(Endpoints& endpoints);
+void register_alloc_endpoints(Endpoints& endpoints);
+void register_node_endpoints(Endpoints& endpoints);
+void register_node_eval_endpoints(Endpoints& endpoints);
+void register_node_identity_endpoints(Endpoints& endpoints);
+void register_pool_endpoints(Endpoints& endpoints);
+void register_search_endpoints(Endpoints& endpoints);
+void register_service_endpoints(Endpoints& endpoints);
+void register_event_endpoints(Endpoints& endpoints);
+void register_variable_endpoints(Endpoints& endpoints);
+void register_keyring_endpoints(Endpoints& endpoints);
+void register_identity_endpoints(Endpoints& endpoints);
+void register_namespace_endpoints(Endpoints& endpoints);
+void register_cluster_endpoints(Endpoints& endpoints);
+void register_operator_endpoints(Endpoints& endpoints);
+void register_snapshot_endpoints(Endpoints& endpoints);
+
+template <class Options>
+std::string namespace_of(const Options& options) {
+    return options.namespace_().empty() ? "default" : options.namespace_();
+}
+
+// The evaluation that the log entry of this index made for a job; empty when it made none.
+std::string eval_made_at(uint64_t index, const State& state, const std::string& ns,
+                         const std::string& job_id);
+
+// For writes whose whole answer is their index.
+void propose_for_index(Core& core, cmd::Command command,
+                       std::function<void(Result<cluster::WriteMeta>)> done);
+
+// In the order in which they were made.
+void add_stubs(std::vector<AllocPtr> records, const Redactor& onlooker, cluster::AllocListResponse& out);
+
+// Returns an evaluation as the caller may see it. The leader adds a batch job's position in the queue.
+model::Evaluation shown_eval(const Core& core, const Redactor& onlooker, model::Evaluation eval);
+
+// InvalidArgument for what is too long, or has other characters than names may have. `what`: "policy".
+Status check_name(std::string_view what, const std::string& name);
+Status check_description(const std::string& description);
+
+// Who reads quotas, or sees a namespace that has this one.
+bool sees_quota(const State& state, const Caller& caller, std::string_view quota);
+
+// PermissionDenied unless it is the one that the node registered with.
+Status check_secret(const model::Node& node, const std::string& secret);
+// The node that proves itself so. NotFound makes it register again.
+Result<NodePtr> asking_node(const State& state, const std::string& id, const std::string& secret);
+
+// PermissionDenied unless the token's policies allow plugin:read, which much of CSI takes besides its own
+// right.
+Status may_read_plugins(const Core& core, const std::string& token);
+
+// For lists of what has a UUID: a prefix that none can have is an error, in Nomad's words. `what`: "node".
+Status check_id_prefix(const cluster::QueryOptions& query, std::string_view what);
+
+// Of a method, as cluster.proto says it.
+const std::string& right_of(std::string_view method);
+
+// ---- templates
+
+template <class Request, class Response>
+void Endpoints::read(std::string_view name, std::function<Keys(const Request&)> keys,
+                     std::function<Result<uint64_t>(const Request&, const State&, Response&)> answer) {
+    Reader reader;
+    reader.keys = [keys = std::move(keys)](const Message& m) { return keys(static_cast<const Request&>(m)); };
+    reader.answer = [answer = std::move(answer)](const Message& m, const State& state, Message& out) {
+        return answer(static_cast<const Request&>(m), state, static_cast<Response&>(out));
+    };
+    reader.make = [](const Message&) -> std::unique_ptr<Message> { return std::make_unique<Response>(); };
+    reader.query = [](const Message& m) -> const cluster::QueryOptions& {
+        return static_cast<const Request&>(m).query();
+    };
+    reader.meta = [](Message& m) -> cluster::QueryMeta& { return *static_cast<Response&>(m).mutable_meta(); };
+    reader.pool = &core_.reads;
+    readers_.emplace(&ports::cluster_method(name), std::move(reader));
+}
+
+inline uint64_t index_of(const State& state, const std::vector<TableId>& tables) {
+    uint64_t index = 0;
+    for (const auto table : tables) index = std::max(index, state.table(table));
+    return index;
+}
+
+template <class Request, class Response>
+void Endpoints::list(std::string_view name, std::vector<TableId> tables,
+                     std::function<Status(const Request&, const State&, const ListFilter&, Response&)> fill) {
+    Keys keys;
+    for (const auto table : tables) keys.push_back(watch::table(table));
+    read<Request, Response>(
+        name, [keys](const Request&) { return keys; },
+        [this, tables, right = right_of(name), fill = std::move(fill)](
+            const Request& request, const State& state, Response& response) -> Result<uint64_t> {
+            DROVER_TRY(const auto seen, sight(request.query(), right));
+            DROVER_CHECK(fill(request, state, seen, response));
+            return index_of(state, tables);
+        });
+    readers_.at(&ports::cluster_method(name)).tables = std::move(tables);
+}
+
+template <class Request, class Response>
+void Endpoints::answer_later(WorkPool* pool, std::string_view name, Act<Request, Response> act) {
+    auto call = [act = std::move(act)](std::shared_ptr<const Message> request, Done done) {
+        act(std::static_pointer_cast<const Request>(request),
+            [done = std::move(done)](Result<Response> result) {
+                if (!result) return done(std::move(result).error());
+                done(std::unique_ptr<Message>(std::make_unique<Response>(std::move(*result))));
+            });
+    };
+    const auto& method = ports::cluster_method(name);
+    // Naming the type also makes the linker take the file along that declares the method.
+    DROVER_ASSERT(method.input_type() == Request::descriptor());
+    writers_.emplace(&method, Writer{pool, std::move(call), nullptr});
+}
+
+}  // namespace drover::server

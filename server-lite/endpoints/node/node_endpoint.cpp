@@ -1,0 +1,460 @@
+// SPDX-License-Identifier: Apache-2.0
+// The Node service: what clients say and ask, and what operators do to nodes. A client proves itself by the
+// secret that it registered with.
+#include <google/protobuf/util/message_differencer.h>
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/uuid.h"
+#include "model/status.h"
+#include "model/volumes.h"
+#include "proto/agent/config.pb.h"
+#include "server-lite/auth/node_tokens.h"
+#include "server-lite/broker/client_updates.h"
+#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/node/client_allocs.h"
+#include "server-lite/endpoints/node/node_admission.h"
+#include "server-lite/endpoints/node/node_claim.h"
+#include "server-lite/leader/term.h"
+#include "server-lite/rpc/servers.h"
+#include "server-lite/scheduler/disconnect.h"
+#include "server-lite/scheduler/feasible.h"
+
+namespace drover::server {
+namespace {
+
+using cluster::NodeHeartbeatResponse;
+using model::Node;
+
+void fill(Core& core, NodeHeartbeatResponse& response, const std::string& node_id, uint64_t index) {
+    response.mutable_meta()->set_index(index);
+    const auto term = core.term();  // of another leader it hears when it asks there
+    response.set_heartbeat_ttl_ns(term ? term->heartbeats.reset(node_id) : core.config.min_heartbeat_ttl());
+    for (auto& address : server_addresses(core)) response.add_servers(std::move(address));
+    response.set_identity_required(requires_introduction(core));
+    const auto state = core.store.snapshot();
+    if (const auto node = state->node(node_id))  // a restored state knows nothing of what the node said since
+        response.set_given_up_index(std::max(node->last_missed_heartbeat_index(), state->restored));
+}
+
+// What the scheduler looks at has changed.
+bool placement_differs(const Node& a, const Node& b) {
+    auto drivers = [](const Node& n) {
+        std::map<std::string, std::pair<bool, bool>> out;
+        for (const auto& [name, d] : n.drivers()) out[name] = {d.detected(), d.healthy()};
+        return out;
+    };
+    auto storage = [](const Node& n) {
+        std::set<std::string> out;
+        for (const auto& [id, plugin] : n.csi_node_plugins())
+            if (plugin.healthy()) out.insert(id);
+        return out;
+    };
+    auto text_map = [](const auto& m) { return std::map<std::string, std::string>(m.begin(), m.end()); };
+    return a.datacenter() != b.datacenter() || a.name() != b.name() || a.node_class() != b.node_class() ||
+           a.node_pool() != b.node_pool() || text_map(a.attributes()) != text_map(b.attributes()) ||
+           text_map(a.meta()) != text_map(b.meta()) || drivers(a) != drivers(b) ||
+           a.host_volumes_size() != b.host_volumes_size() || storage(a) != storage(b) ||
+           !google::protobuf::util::MessageDifferencer::Equals(a.node_resources(), b.node_resources());
+}
+
+void node_register(Core& core, const cluster::NodeRegisterRequest& r,
+                   std::function<void(Result<NodeHeartbeatResponse>)> done) {
+    Node node = r.node();
+    auto missing = [&](std::string_view what) {
+        done(make_error(Code::InvalidArgument, "missing {} for client registration", what));
+    };
+    if (node.id().empty()) return missing("node ID");
+    if (node.datacenter().empty()) return missing("datacenter");
+    if (node.name().empty()) return missing("node name");
+    if (node.secret_id().empty()) return missing("node secret ID");
+    if (!is_uuid(node.id()))
+        return done(make_error(Code::InvalidArgument, "node ID \"{}\" is not a UUID", node.id()));
+    if (node.node_pool().empty()) node.set_node_pool(std::string(model::kNodePoolDefault));
+    if (node.node_pool() == model::kNodePoolAll)
+        return done(
+            make_error(Code::InvalidArgument, "node is not allowed to register in node pool \"all\""));
+    if (node.status().empty()) node.set_status(std::string(model::kNodeStatusInit));
+    if (node.scheduling_eligibility().empty())
+        node.set_scheduling_eligibility(std::string(model::kNodeEligible));
+    if (node.status() != model::kNodeStatusInit && node.status() != model::kNodeStatusReady)
+        return done(make_error(Code::InvalidArgument, "invalid status \"{}\" for client registration",
+                               node.status()));
+
+    const auto state = core.store.snapshot();
+    sanitize_registration(*state, node);
+    node.set_computed_class(computed_class(node));
+    // Its allocations would not be in this cluster's list, so the client would end them and remove their data.
+    if (!r.cluster_id().empty() && r.cluster_id() != state->cluster_id)
+        return done(make_error(Code::FailedPrecondition,
+                               "this node runs allocations of cluster {}, the server is of cluster {}: is its state "
+                               "lost, or its address wrong? To give the allocations up, remove client/cluster-id from "
+                               "the node's data_dir and restart its agent",
+                               r.cluster_id(), state->cluster_id));
+    const auto existing = state->node(node.id());
+    const std::string& region = r.write().region();
+    if (!existing && !region.empty() && region != core.region)  // one that is known keeps its allocations
+        return done(make_error(Code::FailedPrecondition,
+                               "this client is of region \"{}\", the server of region \"{}\"", region,
+                               core.region));
+    if (existing && !check_secret(*existing, node.secret_id()))
+        return done(
+            make_error(Code::PermissionDenied, "node secret ID does not match. Not registering node."));
+    if (auto admitted = check_introduction(core, *state, node, r); !admitted)
+        return done(std::move(admitted).error());
+    if (existing) {
+        const auto term = core.term();
+        const auto contact = term ? term->heartbeats.contact(node.id()) : Heartbeats::Contact();
+        if (auto claim = check_node_claim(*existing, r, contact); !claim) {
+            if (claim.error().code() == Code::AlreadyExists)
+                log::warn("server.heartbeat", "refused a second agent with the same node ID",
+                          {{"node_id", node.id()}, {"address", node.http_addr()}});
+            return done(std::move(claim).error());
+        }
+    }
+    // A client that is back says it is initializing until it has told what runs; what was ready stays so
+    // meanwhile.
+    if (existing && existing->status() == model::kNodeStatusReady && node.status() == model::kNodeStatusInit)
+        node.set_status(existing->status());
+    cmd::Command command;
+    auto& upsert = *command.mutable_node_upsert();
+    const bool now_ready = node.status() == model::kNodeStatusReady;
+    const bool was_ready = existing && existing->status() == model::kNodeStatusReady;
+    NodeHeartbeatResponse response;
+    if (now_ready && (!was_ready || placement_differs(*existing, node)))
+        for (auto& eval : core.node_evals(*state, node, model::kTriggerNodeUpdate)) {
+            response.add_eval_ids(eval.id());
+            *upsert.add_evals() = std::move(eval);
+        }
+    const std::string id = node.id();
+    *upsert.mutable_node() = std::move(node);
+    core.propose(std::move(command), [&core, id, response = std::move(response),
+                                      done = std::move(done)](Result<uint64_t> index) mutable {
+        if (!index) return done(std::move(index).error());
+        fill(core, response, id, *index);
+        response.set_cluster_id(core.store.snapshot()->cluster_id);
+        done(std::move(response));
+    });
+}
+
+void node_update_status(Core& core, const cluster::NodeUpdateStatusRequest& r,
+                        std::function<void(Result<NodeHeartbeatResponse>)> done) {
+    const auto state = core.store.snapshot();
+    const auto node = state->node(r.node_id());
+    if (!node) return done(make_error(Code::NotFound, "node not found"));
+    if (auto status = check_secret(*node, r.secret_id()); !status) return done(std::move(status).error());
+    if (auto own = check_node_instance(*node, r.instance_id()); !own) return done(std::move(own).error());
+    if (r.status() != model::kNodeStatusReady && r.status() != model::kNodeStatusInit &&
+        r.status() != model::kNodeStatusDown)
+        return done(make_error(Code::InvalidArgument, "invalid status \"{}\" for node", r.status()));
+    NodeHeartbeatResponse response;
+    if (node->status() == r.status()) {  // a heartbeat: nothing to write
+        fill(core, response, r.node_id(), node->modify_index());
+        return done(std::move(response));
+    }
+    cmd::Command command;
+    auto& update = *command.mutable_node_status();
+    update.set_node_id(r.node_id());
+    update.set_status(r.status());
+    if (is_cut_off(node.get())) {
+        update.mutable_event()->set_message("Node reregistered by heartbeat");
+        update.mutable_event()->set_subsystem("Cluster");
+        update.mutable_event()->set_timestamp(core.runtime.unix_now());
+    }
+    auto changed = *node;
+    changed.set_status(r.status());
+    for (auto& eval : core.node_evals(*state, changed, model::kTriggerNodeUpdate)) {
+        response.add_eval_ids(eval.id());
+        *update.add_evals() = std::move(eval);
+    }
+    core.propose(std::move(command), [&core, id = r.node_id(), response = std::move(response),
+                                      done = std::move(done)](Result<uint64_t> index) mutable {
+        if (!index) return done(std::move(index).error());
+        fill(core, response, id, *index);
+        done(std::move(response));
+    });
+}
+
+void node_update_allocs(Core& core, const ClientUpdates::Request& request,
+                        std::function<void(Result<cluster::NodeUpdateAllocsResponse>)> done) {
+    const auto& r = *request;
+    const auto state = core.store.snapshot();
+    const auto node = state->node(r.node_id());
+    if (!node) return done(make_error(Code::NotFound, "node not found"));
+    if (auto status = check_secret(*node, r.secret_id()); !status) return done(std::move(status).error());
+    if (is_cut_off(node.get()))
+        return done(make_error(Code::FailedPrecondition,
+                               "node {} is not allowed to update allocs while in status {}", node->id(),
+                               node->status()));
+    core.client_updates->add(request, [done = std::move(done)](Result<uint64_t> index) {
+        if (!index) return done(index.error());
+        cluster::NodeUpdateAllocsResponse response;
+        response.mutable_meta()->set_index(*index);
+        done(std::move(response));
+    });
+}
+
+template <class Evals>
+void answer_update(cmd::Command command, Core& core, const std::string& node_id, const Evals& evals,
+                   std::function<void(Result<cluster::NodeUpdateResponse>)> done) {
+    cluster::NodeUpdateResponse response;
+    for (const auto& eval : evals) response.add_eval_ids(eval.id());
+    core.propose(std::move(command), [&core, node_id, response = std::move(response),
+                                      done = std::move(done)](Result<uint64_t> index) mutable {
+        if (!index) return done(std::move(index).error());
+        response.mutable_meta()->set_index(*index);
+        if (response.eval_ids_size() > 0) response.set_eval_create_index(*index);
+        if (auto node = core.store.snapshot()->node(node_id))
+            response.set_node_modify_index(node->modify_index());
+        done(std::move(response));
+    });
+}
+
+model::NodeEvent event(const Core& core, std::string_view subsystem, std::string_view message) {
+    model::NodeEvent e;
+    e.set_subsystem(std::string(subsystem));
+    e.set_message(std::string(message));
+    e.set_timestamp(core.runtime.unix_now());
+    return e;
+}
+
+void node_update_drain(Core& core, const cluster::NodeUpdateDrainRequest& r,
+                       std::function<void(Result<cluster::NodeUpdateResponse>)> done) {
+    const auto state = core.store.snapshot();
+    const auto node = state->node(r.node_id());
+    if (!node) return done(make_error(Code::NotFound, "node not found"));
+    // A node that shuts down joins a drain in progress, and cannot change its deadline.
+    if (node->has_drain_strategy() && check_secret(*node, r.write().auth_token())) {
+        cluster::NodeUpdateResponse response;
+        response.mutable_meta()->set_index(node->modify_index());
+        response.set_node_modify_index(node->modify_index());
+        return done(std::move(response));
+    }
+    const int64_t now = core.runtime.unix_now();
+    cmd::Command command;
+    command.set_request_id(r.write().request_id());
+    auto& drain = *command.mutable_node_drain();
+    drain.set_node_id(r.node_id());
+    drain.set_mark_eligible(r.mark_eligible());
+    *drain.mutable_meta() = r.meta();
+    if (r.has_drain_spec()) {
+        auto& strategy = *drain.mutable_strategy();
+        strategy.set_deadline(r.drain_spec().deadline());
+        strategy.set_ignore_system_jobs(r.drain_spec().ignore_system_jobs());
+        strategy.set_started_at(node->has_drain_strategy() ? node->drain_strategy().started_at() : now);
+        if (r.drain_spec().deadline() != 0)  // below 0: at once
+            strategy.set_force_deadline(now + std::max<int64_t>(0, r.drain_spec().deadline()));
+        *drain.mutable_event() =
+            event(core, "Drain",
+                  node->has_drain_strategy() ? "Node drain strategy updated" : "Node drain strategy set");
+    } else {
+        *drain.mutable_event() = event(core, "Drain", "Node drain disabled");
+        for (auto& eval : core.node_evals(*state, *node, model::kTriggerNodeDrain))
+            *drain.add_evals() = std::move(eval);
+    }
+    const auto evals = drain.evals();
+    answer_update(std::move(command), core, r.node_id(), evals, std::move(done));
+}
+
+void node_update_eligibility(Core& core, const cluster::NodeUpdateEligibilityRequest& r,
+                             std::function<void(Result<cluster::NodeUpdateResponse>)> done) {
+    const auto state = core.store.snapshot();
+    const auto node = state->node(r.node_id());
+    if (!node) return done(make_error(Code::NotFound, "node not found"));
+    if (r.eligibility() != model::kNodeEligible && r.eligibility() != model::kNodeIneligible)
+        return done(
+            make_error(Code::InvalidArgument, "invalid scheduling eligibility \"{}\"", r.eligibility()));
+    cmd::Command command;
+    command.set_request_id(r.write().request_id());
+    auto& update = *command.mutable_node_eligibility();
+    update.set_node_id(r.node_id());
+    update.set_eligibility(r.eligibility());
+    const bool eligible = r.eligibility() == model::kNodeEligible;
+    *update.mutable_event() = event(
+        core, "Cluster",
+        eligible ? "Node marked as eligible for scheduling" : "Node marked as ineligible for scheduling");
+    if (eligible && node->scheduling_eligibility() == model::kNodeIneligible)
+        for (auto& eval : core.node_evals(*state, *node, model::kTriggerNodeUpdate))
+            *update.add_evals() = std::move(eval);
+    const auto evals = update.evals();
+    answer_update(std::move(command), core, r.node_id(), evals, std::move(done));
+}
+
+void node_deregister(Core& core, const cluster::NodeDeregisterRequest& r,
+                     std::function<void(Result<cluster::NodeUpdateResponse>)> done) {
+    const auto state = core.store.snapshot();
+    cmd::Command command;
+    command.set_request_id(r.write().request_id());
+    auto& remove = *command.mutable_node_remove();
+    for (const auto& id : r.node_ids()) {
+        const auto node = state->node(id);
+        if (!node) return done(make_error(Code::NotFound, "node not found"));
+        remove.add_node_ids(id);
+        for (auto& eval : core.node_evals(*state, *node, model::kTriggerNodeUpdate))
+            *remove.add_evals() = std::move(eval);
+    }
+    if (remove.node_ids().empty())
+        return done(make_error(Code::InvalidArgument, "missing node IDs for client deregistration"));
+    const auto evals = remove.evals();
+    answer_update(std::move(command), core, "", evals, std::move(done));
+}
+
+// Only the leader sends allocations along. Another server may be a moment ahead of it, and the leader would
+// drop what the client then reports of an allocation that it does not know yet.
+void list_client_allocs(const cluster::NodeClientAllocsRequest& r, const State& state, bool leads,
+                        cluster::NodeClientAllocsResponse& out) {
+    const auto add = [&](const AllocPtr& record) {
+        (*out.mutable_allocs())[Allocs::key(*record)] = record->brief.alloc_modify_index;
+    };
+    const auto changed =
+        r.changes_will_do() ? state.usage_of(r.node_id()).placed_after(r.query().min_index()) : std::nullopt;
+    if (!changed) return state.allocs.each_in(Allocs::ByNode, r.node_id(), add);
+    out.set_only_changes(true);
+    size_t bytes = 0;
+    for (const auto& id : *changed) {
+        const auto record = state.alloc(id);
+        record ? add(record) : out.add_removed(id);
+        if (leads && record && bytes <= kClientAllocsBytes)
+            bytes += (*out.add_changed() = client_alloc(state, *record, r.node_id())).size();
+    }
+}
+
+std::string http_host(const Node& node) {
+    return node.http_addr().substr(0, node.http_addr().rfind(':'));
+}
+
+model::NodeListStub stub_of(const Node& node, const cluster::NodeListRequest& r) {
+    model::NodeListStub stub;
+    stub.set_address(http_host(node));
+    stub.set_id(node.id());
+    if (r.os())
+        if (auto os = node.attributes().find("os.name"); os != node.attributes().end())
+            (*stub.mutable_attributes())["os.name"] = os->second;
+    stub.set_datacenter(node.datacenter());
+    stub.set_name(node.name());
+    stub.set_node_class(node.node_class());
+    stub.set_node_pool(node.node_pool());
+    if (auto version = node.attributes().find("nomad.version"); version != node.attributes().end())
+        stub.set_version(version->second);
+    stub.set_drain(node.has_drain_strategy());
+    stub.set_scheduling_eligibility(node.scheduling_eligibility());
+    stub.set_status(node.status());
+    stub.set_status_description(node.status_description());
+    *stub.mutable_drivers() = node.drivers();
+    for (auto& [name, driver] : *stub.mutable_drivers()) driver.clear_task_config_schema();
+    *stub.mutable_host_volumes() = node.host_volumes();
+    if (r.resources()) {
+        *stub.mutable_node_resources() = node.node_resources();
+        *stub.mutable_reserved_resources() = node.reserved_resources();
+    }
+    if (node.has_last_drain()) *stub.mutable_last_drain() = node.last_drain();
+    stub.set_create_index(node.create_index());
+    stub.set_modify_index(node.modify_index());
+    return stub;
+}
+
+Status node_list(const cluster::NodeListRequest& r, const State& s, const ListFilter&,
+                 cluster::NodeListResponse& out) {
+    static const Filter::View kViews[] = {{Node::descriptor(), ""}, {model::NodeListStub::descriptor(), ""}};
+    DROVER_CHECK(check_id_prefix(r.query(), "node"));
+    DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
+    auto add = [&](std::string_view, const NodePtr& node) {
+        auto seen = [&](size_t view) -> std::shared_ptr<const google::protobuf::Message> {
+            if (view == 1) return std::make_shared<model::NodeListStub>(stub_of(*node, r));
+            if (!node->has_drain_strategy()) return node;
+            auto draining = std::make_shared<Node>(*node);
+            draining->set_drain(true);
+            return draining;
+        };
+        if (page.takes(seen, [&] { return node->id(); })) *out.add_nodes() = stub_of(*node, r);
+        return !page.full();
+    };
+    each_by_key(s.nodes, r.query().prefix(), r.query().next_token(), r.query().reverse(), add);
+    return page.status();
+}
+
+}  // namespace
+
+Status check_secret(const Node& node, const std::string& secret) {
+    // Compared in full length, whatever differs first.
+    const auto& known = node.secret_id();
+    unsigned char different = known.size() != secret.size();
+    for (size_t i = 0; i < known.size() && i < secret.size(); ++i)
+        different = static_cast<unsigned char>(different | (known[i] ^ secret[i]));
+    if (different) return make_error(Code::PermissionDenied, "node secret ID does not match");
+    return {};
+}
+
+Result<NodePtr> asking_node(const State& state, const std::string& id, const std::string& secret) {
+    auto node = state.node(id);
+    if (!node) return make_error(Code::NotFound, "node not found");
+    DROVER_CHECK(check_secret(*node, secret));
+    return node;
+}
+
+void register_node_endpoints(Endpoints& e) {
+    using namespace cluster;
+    using Keys = Endpoints::Keys;
+    auto& core = e.core();
+    e.write<NodeRegisterRequest, NodeHeartbeatResponse>(
+        "Node.Register", [&core](auto r, auto done) { node_register(core, *r, done); });
+    e.write<NodeUpdateStatusRequest, NodeHeartbeatResponse>(
+        "Node.UpdateStatus", [&core](auto r, auto done) { node_update_status(core, *r, done); });
+    e.write<NodeUpdateAllocsRequest, NodeUpdateAllocsResponse>(
+        "Node.UpdateAllocs", [&core](auto r, auto done) { node_update_allocs(core, r, done); });
+    e.write<NodeUpdateDrainRequest, NodeUpdateResponse>(
+        "Node.UpdateDrain", [&core](auto r, auto done) { node_update_drain(core, *r, done); });
+    e.write<NodeUpdateEligibilityRequest, NodeUpdateResponse>(
+        "Node.UpdateEligibility", [&core](auto r, auto done) { node_update_eligibility(core, *r, done); });
+    e.write<NodeDeregisterRequest, NodeUpdateResponse>(
+        "Node.Deregister", [&core](auto r, auto done) { node_deregister(core, *r, done); });
+
+    e.poll<NodeClientAllocsRequest, NodeClientAllocsResponse>(
+        "Node.GetClientAllocs", [](const auto& r) { return Keys{watch::client(r.node_id())}; },
+        [&core](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+            const auto node = s.node(r.node_id());
+            if (!node)
+                return make_error(Code::NotFound,
+                                  "node not found");  // at once: the client must register again
+            DROVER_CHECK(check_secret(*node, r.secret_id()));
+            DROVER_CHECK(check_node_instance(*node, r.instance_id()));
+            const uint64_t index = std::max(
+                {s.usage_of(r.node_id()).placed_index, node->create_index(), s.table(TableId::Volumes)});
+            list_client_allocs(r, s, core.term() != nullptr, out);
+            s.volumes.each_in(Volumes::ByNode, r.node_id(), [&](const RowPtr<Volumes>& volume) {
+                if (model::awaits_node(*volume)) out.set_volumes_wait(true);
+            });
+            return index;
+        });
+    e.list<NodeListRequest, NodeListResponse>("Node.List", {TableId::Nodes}, node_list);
+    e.look_up<NodeGetRequest, NodeGetResponse>(
+        "Node.Get", [](const auto& r) { return Keys{watch::row<Nodes>(r.node_id())}; },
+        [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+            const auto node = s.node(r.node_id());
+            if (!node) return s.table(TableId::Nodes);
+            *out.mutable_node() = *node;
+            out.mutable_node()->clear_secret_id();
+            out.mutable_node()->set_drain(node->has_drain_strategy());
+            return node->modify_index();
+        });
+    e.read<NodeGetRequest, AllocGetManyResponse>(
+        "Node.Allocations",
+        [](const auto& r) { return Keys{watch::group<Allocs>(Allocs::ByNode, r.node_id())}; },
+        [&e](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+            auto query = r.query();
+            query.set_namespace_("*");
+            DROVER_TRY(const auto sight, e.sight(query, "read-job"));
+            const bool own = sight.caller().node && sight.caller().node->id() == r.node_id();
+            const auto onlooker = e.onlooker(r.query(), s);
+            // Not the table's: whole allocations are too much to be sent for a change on another node.
+            uint64_t index = s.usage_of(r.node_id()).placed_index;  // moves with removals too
+            for (const auto& record : s.node_allocs(r.node_id())) {
+                if (own || sight.sees(record->brief.ns))
+                    *out.add_allocs() = onlooker.shown(full_alloc(*record));
+                index = std::max(index, record->brief.modify_index);
+            }
+            return index != 0 ? index : s.table(TableId::Allocs);
+        });
+}
+
+}  // namespace drover::server

@@ -1,0 +1,194 @@
+// SPDX-License-Identifier: Apache-2.0
+// Allocations of a group that restart one after another (leader/restart_turns.h), as their agents see it.
+#include <gtest/gtest.h>
+
+#include "proto/cluster/restart.pb.h"
+#include "server-lite/testing/server_fixture.h"
+
+namespace drover::server {
+namespace {
+
+using namespace cluster;
+using namespace testing;
+
+class RestartTurnsTest : public ::testing::Test {
+ protected:
+    void SetUp() override { begin(); }
+    void begin() {
+        client_ = nullptr;
+        server_ = nullptr;
+        server_ = start(dir_.path);
+        client_ = std::make_unique<FakeClient>(server_->port());
+        if (node_) client_->node = *node_;
+        node_ = client_->node;
+        ASSERT_TRUE(client_->register_node());
+    }
+    void run_healthy(int64_t count, int64_t max_parallel, int64_t min_healthy_time = 0) {
+        auto job = service_job("web", count);
+        auto& update = *job.mutable_task_groups(0)->mutable_update();
+        update.set_max_parallel(max_parallel);
+        update.set_min_healthy_time(min_healthy_time);
+        update.set_healthy_deadline(2 * kHour);
+        update.set_progress_deadline(3 * kHour);
+        run(*server_, job);
+        ASSERT_TRUE(client_->report_healthy(client_->wait_for_allocs(static_cast<size_t>(count))));
+        ASSERT_TRUE(client_->report(client_->allocs(), "running"));
+        for (const auto& alloc : client_->allocs()) ids_.push_back(alloc.id());
+    }
+    // What its agent says of the allocation's task: "Restart Signaled", "Started", "failed".
+    bool say(const std::string& id, const std::string& what) {
+        NodeUpdateAllocsRequest request;
+        request.set_node_id(node_->id());
+        request.set_secret_id(node_->secret_id());
+        auto& update = *request.add_allocs();
+        update.set_id(id);
+        update.set_client_status(what == "failed" ? what : "running");
+        auto& task = (*update.mutable_task_states())["t"];
+        task.set_state(what == "failed" ? "dead" : "running");
+        task.set_failed(what == "failed");
+        task.add_events()->set_type("Started");
+        task.add_events()->set_type(what);
+        const int64_t client_now = runtime().unix_now() - kHour;  // its clock is wrong
+        if (what == "Started" || !started_.contains(id)) started_[id] = client_now;
+        task.set_started_at(started_[id]);
+        task.mutable_events(1)->set_time(client_now);
+        return call_rpc<NodeUpdateAllocsResponse>(server_->port(), "Node.UpdateAllocs", request).has_value();
+    }
+    void report_check(const std::string& id, const std::string& status) {
+        NodeUpdateServicesRequest request;
+        request.set_node_id(node_->id());
+        request.set_secret_id(node_->secret_id());
+        auto& service = *request.add_services();
+        service.set_id(fmt::format("_nomad-task-{}-group-g-web-http", id));
+        service.set_service_name("web");
+        service.set_alloc_id(id);
+        service.set_status(status);
+        service.add_checks()->set_status(status);
+        ASSERT_TRUE(call_rpc<NodeUpdateServicesResponse>(server_->port(), "Node.UpdateServices", request));
+    }
+    bool soon(const std::string& id) {
+        return eventually([&] { return take(id).empty(); });
+    }
+    // Who is in the way; "": nobody, it restarts now.
+    std::string take(const std::string& id) {
+        TakeTurnRequest request;
+        request.set_node_id(node_->id());
+        request.set_secret_id(node_->secret_id());
+        request.set_alloc_id(id);
+        auto response = call_rpc<TakeTurnResponse>(server_->port(), "Restarts.TakeTurn", request);
+        return response ? response->held_by() : response.error().message();
+    }
+
+    TempDir dir_;
+    std::unique_ptr<Server> server_;
+    std::unique_ptr<FakeClient> client_;
+    std::optional<model::Node> node_;
+    std::vector<std::string> ids_;
+    std::map<std::string, int64_t> started_;
+};
+
+TEST_F(RestartTurnsTest, TheNextMayRestartWhenTheOneBeforeIsHealthy) {
+    run_healthy(3, 1);
+    ASSERT_TRUE(soon(ids_[0]));
+    ASSERT_TRUE(say(ids_[0], "Restart Signaled"));
+    EXPECT_EQ(take(ids_[1]), ids_[0]) << "its old instance still runs";
+    begin();
+    EXPECT_EQ(take(ids_[1]), ids_[0]) << "a new server knows";
+    ASSERT_TRUE(say(ids_[0], "Started"));
+    EXPECT_TRUE(soon(ids_[1]));
+}
+
+TEST_F(RestartTurnsTest, AsManyAtATimeAsTheUpdateBlockSays) {
+    run_healthy(3, 2);
+    ASSERT_TRUE(soon(ids_[0]));
+    ASSERT_TRUE(say(ids_[0], "Restart Signaled"));
+    ASSERT_TRUE(soon(ids_[1]));
+    ASSERT_TRUE(say(ids_[1], "Restart Signaled"));
+    EXPECT_NE(take(ids_[2]), "");
+}
+
+TEST_F(RestartTurnsTest, TheOthersHaveToBeHealthyForSomeTime) {
+    run_healthy(2, 1, kHour);
+    EXPECT_EQ(take(ids_[0]), ids_[1]);
+}
+
+// What has broken the first one would break the others.
+TEST_F(RestartTurnsTest, OneThatFailsKeepsTheOthersAsTheyAreUntilItsReplacementIsHealthy) {
+    run_healthy(2, 1);
+    ASSERT_TRUE(soon(ids_[0]));
+    ASSERT_TRUE(say(ids_[0], "failed"));
+    EXPECT_EQ(take(ids_[1]), ids_[0]);
+    JobEvaluateRequest replace;  // now, not after the delay of its policy
+    replace.set_job_id("web");
+    replace.set_force_reschedule(true);
+    ask<JobRegisterResponse>(server_->port(), "Job.Evaluate", replace);
+    std::string replacement;
+    ASSERT_TRUE(client_->wait_until([&](const auto& all) {
+        for (const auto& alloc : all)
+            if (alloc.id() != ids_[0] && alloc.id() != ids_[1]) replacement = alloc.id();
+        return !replacement.empty();
+    }));
+    EXPECT_EQ(take(ids_[1]), replacement);
+    ASSERT_TRUE(say(replacement, "Started"));
+    EXPECT_TRUE(soon(ids_[1]));
+}
+
+TEST_F(RestartTurnsTest, AllocationsWithFailingChecksNeedNoTurn) {
+    run_healthy(3, 1);
+    report_check(ids_[0], "critical");
+    report_check(ids_[1], "critical");
+    advance(3 * kSecond);
+    EXPECT_NE(take(ids_[2]), "") << "the last one that serves must wait";
+    EXPECT_EQ(take(ids_[0]), "");
+    EXPECT_EQ(take(ids_[1]), "");
+}
+
+TEST_F(RestartTurnsTest, FrequentTaskEventsDoNotBlockTheGroup) {
+    run_healthy(2, 1, 3 * kSecond);
+    const auto signal_for = [&](int seconds) {
+        for (int i = 0; i < seconds; ++i) {
+            advance(kSecond);
+            for (const auto& id : ids_) ASSERT_TRUE(say(id, "Signaling"));
+        }
+    };
+    signal_for(5);
+    ASSERT_EQ(take(ids_[0]), "");
+    EXPECT_EQ(take(ids_[1]), ids_[0]) << "the restart is not reported yet";
+    begin();
+    EXPECT_EQ(take(ids_[1]), ids_[0]) << "also for a new leader";
+    signal_for(4);
+    ASSERT_TRUE(say(ids_[0], "Started"));
+    signal_for(2);
+    EXPECT_EQ(take(ids_[1]), ids_[0]);
+    signal_for(2);
+    EXPECT_EQ(take(ids_[1]), "");
+}
+
+TEST_F(RestartTurnsTest, AFailedAllocationThatNeedsNoReplacementDoesNotBlock) {
+    FakeClient other(server_->port());
+    ASSERT_TRUE(other.register_node());
+    auto logs = testing::job("logs", "system", 1);
+    logs.mutable_task_groups(0)->mutable_update()->set_max_parallel(1);
+    run(*server_, logs);
+    ASSERT_TRUE(client_->report(client_->wait_for_allocs(1), "running"));
+    ASSERT_TRUE(other.report(other.wait_for_allocs(1), "failed"));
+    const auto id = client_->allocs().front().id();
+    EXPECT_EQ(take(id), other.allocs().front().id());
+    NodeDeregisterRequest purge;
+    purge.add_node_ids(other.node.id());
+    ask<NodeUpdateResponse>(server_->port(), "Node.Deregister", purge);
+    EXPECT_EQ(take(id), "");
+}
+
+TEST_F(RestartTurnsTest, OnlyItsOwnNodeAsksForAnAllocation) {
+    run_healthy(1, 1);
+    FakeClient other(server_->port());
+    ASSERT_TRUE(other.register_node());
+    node_ = other.node;
+    EXPECT_NE(take(ids_[0]).find("does not run on this node"), std::string::npos);
+    node_->set_secret_id("x");
+    EXPECT_NE(take(ids_[0]), "");
+}
+
+}  // namespace
+}  // namespace drover::server

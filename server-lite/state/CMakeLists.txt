@@ -1,0 +1,13 @@
+# SPDX-License-Identifier: Apache-2.0
+drover_server_module(
+  SRCS
+    alloc_record.cpp
+    canaries.cpp
+    csi_plugins.cpp
+    history.cpp
+    job_health.cpp
+    namespaces.cpp
+    scores.cpp
+    state.cpp
+    state_store.cpp
+)
