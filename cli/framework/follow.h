@@ -6,6 +6,7 @@
 #include <string_view>
 #include <thread>
 
+#include "base/backoff.h"
 #include "base/clock.h"
 #include "base/result.h"
 #include "cli/framework/command.h"
@@ -16,13 +17,13 @@ namespace drover::cli {
 template <class Request>
 auto retry_while_unavailable(Request request) {
     const int64_t end = mono_now() + kMinute;
-    for (int64_t pause = 100 * kMillisecond;; pause = std::min(2 * pause, 2 * kSecond)) {
+    for (Backoff backoff(100 * kMillisecond, 2 * kSecond);;) {
         auto response = request();
         if (response || mono_now() > end) return response;
         // An agent that cannot reach any server responds with Code::Internal.
         if (const Code code = response.error().code(); code != Code::Unavailable && code != Code::Internal)
             return response;
-        std::this_thread::sleep_for(std::chrono::nanoseconds(pause));
+        std::this_thread::sleep_for(std::chrono::nanoseconds(backoff.next()));
     }
 }
 

@@ -12,13 +12,7 @@ constexpr std::string_view kAutopilot = "/v1/operator/autopilot/configuration";
 
 // Uses Go's default time format, which scripts expect in this output.
 std::string format_go_time(int64_t unix_ns) {
-    if (unix_ns <= 0) return "";
-    const auto seconds = static_cast<std::time_t>(unix_ns / kSecond);
-    std::tm utc{};
-    ::gmtime_r(&seconds, &utc);
-    char text[64];
-    std::strftime(text, sizeof text, "%Y-%m-%d %H:%M:%S +0000 UTC", &utc);
-    return text;
+    return unix_ns <= 0 ? "" : format_utc(unix_ns, "%Y-%m-%d %H:%M:%S +0000 UTC");
 }
 
 int autopilot_get(Invocation& in) {

@@ -2,7 +2,6 @@
 #include "cli/output/format.h"
 
 #include <cmath>
-#include <ctime>
 
 #include "base/clock.h"
 #include "base/escape.h"
@@ -62,15 +61,7 @@ std::string key_values(const KeyValues& pairs) {
 }
 
 std::string format_time(int64_t unix_ns) {
-    if (unix_ns < kSecond) return "N/A";
-    std::time_t seconds = static_cast<std::time_t>(unix_ns / kSecond);
-    std::tm local{};
-    ::localtime_r(&seconds, &local);
-    char text[64];
-    std::strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &local);
-    if (local.tm_gmtoff == 0) return fmt::format("{}Z", text);
-    auto offset = std::abs(local.tm_gmtoff) / 60;
-    return fmt::format("{}{}{:02}:{:02}", text, local.tm_gmtoff < 0 ? '-' : '+', offset / 60, offset % 60);
+    return unix_ns < kSecond ? "N/A" : format_local_rfc3339(unix_ns);
 }
 
 std::string relative_time(int64_t unix_ns, int64_t now_ns) {

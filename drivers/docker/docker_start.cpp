@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "base/backoff.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log.h"
@@ -291,15 +292,14 @@ Status DockerDriver::remove_new_volumes(Core& core, const std::string& dir) {
 Result<std::string> DockerDriver::create_named(Core& core, const sdk::TaskConfig& task, const nlohmann::json& body,
                                                int64_t attempts) {
     const std::string name = container_name(task);
-    int64_t pause_ms = 100;
+    Backoff pause_ms(100, 2000);
     for (int64_t left = attempts;; --left) {
         auto id = core.engine->create(name, body);
         if (id || id.error().code() != Code::AlreadyExists || left <= 0) return id;
         auto other = core.engine->inspect(name);
         if (!other && other.error().code() == Code::NotFound) {
             // It has gone just now, or is being made: the daemon gives the name first.
-            sys::nap_ms(pause_ms);
-            pause_ms = std::min<int64_t>(2 * pause_ms, 2000);
+            sys::nap_ms(pause_ms.next());
             continue;
         }
         if (!other) return id;

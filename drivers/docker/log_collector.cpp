@@ -8,6 +8,7 @@
 
 #include <future>
 
+#include "base/backoff.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/sys/task_output.h"
@@ -115,8 +116,7 @@ class LogCollector::Stream {
         if (code == Code::NotFound || code == Code::Unimplemented || (last_ && ++failures_after_end_ > kFailuresMax))
             return give_up(error);
         exchange_.reset();
-        retry_after_ns_ = std::min(kRetryMaxNs, std::max(kRetryNs, retry_after_ns_ * 2));
-        retry_at_ = now + retry_after_ns_;
+        retry_at_ = now + backoff_.next();
     }
 
     // True when there may be more to read at once.
@@ -143,7 +143,7 @@ class LogCollector::Stream {
         if (!taken) return cannot_keep(taken.error(), now), false;
         told_ = false;
         if (!parsed) return failed(parsed.error(), now), false;
-        retry_after_ns_ = 0;
+        backoff_.reset();
         if (!ended) return true;
         if (bytes && final_) exhausted_ = true;
         return disconnect(now + kRetryNs);
@@ -221,7 +221,7 @@ class LogCollector::Stream {
     UniqueFd outputs_[2];
     LogCursor cursor_{LogPosition()};
     int64_t retry_at_ = 0;
-    int64_t retry_after_ns_ = 0;
+    Backoff backoff_{kRetryNs, kRetryMaxNs};
     int failures_after_end_ = 0;
     bool told_ = false;  // that the log cannot be kept; again only after it could
     bool final_ = false;      // exchange_ was begun after the container's end

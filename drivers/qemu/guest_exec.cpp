@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "drivers/qemu/guest_exec.h"
 
+#include "base/backoff.h"
 #include "base/clock.h"
 #include "base/strings.h"
 #include "base/sys/proc.h"
@@ -49,7 +50,7 @@ Result<sdk::ExecOutput> guest_exec(const std::string& socket_dir, const std::vec
         DROVER_TRY(QmpClient client, agent());
         return client.call("guest-exec-status", {{"pid", pid}}, answer_by());
     };
-    for (int64_t nap_ms = 5;; nap_ms = std::min(nap_ms * 2, kPollMaxMs)) {
+    for (Backoff nap_ms(5, kPollMaxMs);;) {
         auto status = ask();
         if (status && status->is_object() && status->value("exited", json()) == json(true)) {
             sdk::ExecOutput out{decoded(*status, "out-data"), decoded(*status, "err-data"), {}};
@@ -61,7 +62,7 @@ Result<sdk::ExecOutput> guest_exec(const std::string& socket_dir, const std::vec
         if (mono_now() >= deadline_ns)
             return make_error(Code::DeadlineExceeded, "\"{}\" has not ended in time", command[0]);
         if (!status) return std::move(status).error();
-        sys::nap_ms(static_cast<int>(nap_ms));
+        sys::nap_ms(static_cast<int>(nap_ms.next()));
     }
 }
 
