@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The drover binary: hands argv to the verb table. No logic of its own.
+// The drover binary: hands argv to the command table. No logic of its own.
 #include <revision.h>
 
 #include <csignal>

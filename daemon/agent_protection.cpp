@@ -38,13 +38,13 @@ Status check_server_certificate(const agentconfig::AgentConfig& config) {
     const auto chain = tls::read_certificates(read_file(path, kCertificateFileBytesMax).value_or(""));
     // An unreadable file is reported at startup, and `config validate` may run on another machine.
     if (!chain) return {};
-    const auto facts = tls::certificate_info(chain->front().get());
+    const auto info = tls::certificate_info(chain->front().get());
     const auto expected = fmt::format("server.{}.nomad", config.region());
-    if (facts.common_name == expected || std::ranges::count(facts.names, expected) > 0) return {};
+    if (info.common_name == expected || std::ranges::count(info.names, expected) > 0) return {};
     return make_error(Code::InvalidArgument,
                       "tls.cert_file {} is for {:?}, but a server needs {}; use a server certificate, or set "
                       "server {{ enabled = false }} on a worker",
-                      path, facts.common_name, expected);
+                      path, info.common_name, expected);
 }
 
 }  // namespace

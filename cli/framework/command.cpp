@@ -191,7 +191,7 @@ Streams process_streams() {
     return streams;
 }
 
-const Command* find_verb(const std::vector<std::string>& argv, size_t& used) {
+const Command* resolve_command(const std::vector<std::string>& argv, size_t& used) {
     return resolve_alias(find_command(argv, used));
 }
 
@@ -209,7 +209,7 @@ int run_command_line(const std::vector<std::string>& argv, Streams& streams) {
     if (argv.size() == 1 && (argv[0] == "-v" || argv[0] == "-version" || argv[0] == "--version"))
         return run_command_line({"version"}, streams);
     size_t used = 0;
-    const auto* command = find_verb(argv, used);
+    const auto* command = resolve_command(argv, used);
     if (!command) {
         constexpr int kUnknownCommand = 127;
         bool asked = argv.size() == 1 && is_help(argv[0]);

@@ -120,7 +120,7 @@ const std::vector<Command>& commands();
 
 // The row that the first words name, an alias resolved; null when there is none. `used`: how many words that
 // took.
-const Command* find_verb(const std::vector<std::string>& argv, size_t& used);
+const Command* resolve_command(const std::vector<std::string>& argv, size_t& used);
 // What `drover <name> -help` prints; for an empty name, `drover -help`.
 std::string help_of(std::string_view name);
 

@@ -48,7 +48,7 @@ class Completer {
 
     void complete_after(std::vector<std::string> words) {
         size_t used = 0;
-        const Command* found = find_verb(words, used);
+        const Command* found = resolve_command(words, used);
         if (!found || (!found->run && !found->run_raw)) {
             if (used == words.size()) subcommands(found ? fmt::format("{} ", found->name) : "");
             return;

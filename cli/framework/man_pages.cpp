@@ -42,7 +42,7 @@ std::string man_sections(std::string_view command) {
             size_t used = 0;
             out += fmt::format(".TP\n.B {}\n{}; see \\fB{}\\fR(1).\n", roff_text(words.back()),
                                roff_text(trim(text.substr(gap))),
-                               roff_text(man_page_name(find_verb(words, used)->name)));
+                               roff_text(man_page_name(resolve_command(words, used)->name)));
         } else if (part == Part::Flags && line.starts_with("  -")) {
             out += fmt::format(".TP\n\\fB{}\\fR\n", roff_text(text));
             before_text.clear();
@@ -64,7 +64,7 @@ Status write_man_page(const Invocation& in, std::string_view command, std::strin
         const size_t last = command.rfind(' ');
         size_t used = 0;
         const Command* group =
-            last == command.npos ? nullptr : find_verb(split(command.substr(0, last), ' '), used);
+            last == command.npos ? nullptr : resolve_command(split(command.substr(0, last), ' '), used);
         page +=
             fmt::format(".SH SEE ALSO\n\\fB{}\\fR(1)\n", roff_text(man_page_name(group ? group->name : "")));
     }

@@ -56,16 +56,16 @@ int show_certificate(Invocation& in, bool authority) {
     const auto pem = read_file(in.args[0], kPemBytesMax);
     const auto read = pem ? tls::read_certificates(*pem) : Result<std::vector<tls::X509Ptr>>(pem.error());
     if (!read) return fail(in, "Error reading the certificate: {}: {}", in.args[0], read.error().message());
-    const auto facts = tls::certificate_info(read->front().get());
-    std::vector<Row> rows = {{"Serial Number", facts.serial},
-                             {"Issuer CN", facts.issuer_common_name},
-                             {"Common Name", facts.subject},
-                             {"Expiry Date", format_time(facts.expires)}};
+    const auto info = tls::certificate_info(read->front().get());
+    std::vector<Row> rows = {{"Serial Number", info.serial},
+                             {"Issuer CN", info.issuer_common_name},
+                             {"Common Name", info.subject},
+                             {"Expiry Date", format_time(info.expires)}};
     if (authority) {
-        rows.push_back({"Permitted DNS Domains", list_text(facts.domains)});
+        rows.push_back({"Permitted DNS Domains", list_text(info.domains)});
     } else {
-        rows.push_back({"DNS Names", list_text(facts.names)});
-        rows.push_back({"IP Addresses", list_text(facts.addresses)});
+        rows.push_back({"DNS Names", list_text(info.names)});
+        rows.push_back({"IP Addresses", list_text(info.addresses)});
     }
     in.io.line(table(rows));
     return kExitOk;

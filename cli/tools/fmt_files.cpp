@@ -67,7 +67,7 @@ class FmtRun {
         return {};
     }
     Status standard_input() {
-        // one extra byte lets the parser detect oversized input
+        // One extra byte lets the parser detect oversized input.
         std::string text(hcl::kSourceBytesMax + 1, '\0');
         in_.io.in->read(text.data(), static_cast<std::streamsize>(text.size()));
         text.resize(static_cast<size_t>(in_.io.in->gcount()));

@@ -204,7 +204,8 @@ Result<int> run_simulation(Invocation& in) {
     const sim::Environment environment{
         .runtime = runtime, .timers = *timers, .cluster = *servers, .batch_time = in.number("batch-time")};
     std::deque<sim::Machine> machines;
-    for (auto& node : nodes_for(in, runtime, jobs)) machines.emplace_back(environment, std::move(node)).power_on();
+    for (auto& node : nodes_for(in, runtime, jobs))
+        machines.emplace_back(environment, std::move(node)).power_on();
     while (servers->state()->nodes.size() < machines.size()) runtime.run_for(kSecond);
     for (const auto& job : jobs) DROVER_CHECK(submit_sim_job(*servers, job));
 
