@@ -6,7 +6,7 @@ drover_plugin(NAME drover-device-amd ROOM devices DEPS base plugin-sdk LIBS ${CM
     main.cpp
 )
 
-# Stands in for AMD's library in tests.
+# A fake libamd_smi for tests.
 add_library(drover_fake_amd_smi SHARED fake_amd_smi.cpp)
 drover_for_tests(drover_fake_amd_smi)
 target_link_libraries(drover_fake_amd_smi PRIVATE drover_flags)
