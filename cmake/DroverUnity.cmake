@@ -6,7 +6,7 @@
 set(DROVER_UNITY_GROUPS
   "hooks=agent/task/hooks/"
   "routes=api/routes/"
-  "workloads=cli/(alloc|job|node)/"
+  "workloads=cli/(alloc|job)/"
   "commands=cli/(acl|namespace|operator|service|var|volume)/")
 
 function(drover_unity_group_of path out)

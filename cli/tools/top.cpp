@@ -146,12 +146,12 @@ int top(Invocation& in) {
     const auto by = in.text("sort");
     if (by != "cpu" && by != "memory" && by != "name")
         return fail(in, "-sort takes cpu, memory or name, found {}", quoted(by));
-    if (in.reserved("n") && in.number("n") < 1) return fail(in, "-n takes 1 or more, found {}", in.text("n"));
+    if (in.given("n") && in.number("n") < 1) return fail(in, "-n takes 1 or more, found {}", in.text("n"));
     if (in.number("interval") < 100 * kMillisecond)
         return fail(in, "-interval takes 100ms or more, found {}", in.text("interval"));
     auto client = make_client(in);
     if (!client) return kExitError;
-    const size_t shown = in.reserved("n") ? static_cast<size_t>(in.number("n")) : SIZE_MAX;
+    const size_t shown = in.given("n") ? static_cast<size_t>(in.number("n")) : SIZE_MAX;
     BlockPrinter screen(in.io, "");
     for (bool first = true;; first = false) {
         const auto fetch = [&] { return top_allocs(in, *client); };
