@@ -71,18 +71,6 @@ drover_room(NAME cli PCH FULL
     var/var_response.cpp
     var/var_spec.cpp
     verbs.cpp
-    verbs_acl.cpp
-    verbs_alloc.cpp
-    verbs_catalogue.cpp
-    verbs_comfort.cpp
-    verbs_deployment.cpp
-    verbs_job.cpp
-    verbs_login.cpp
-    verbs_namespace.cpp
-    verbs_operator.cpp
-    verbs_server.cpp
-    verbs_var.cpp
-    verbs_volume.cpp
     volume/csi_commands.cpp
     volume/volume_commands.cpp
   DEPS base proto template model hcl jobspec ports api fingerprint server-lite tls
@@ -108,6 +96,6 @@ endif()
 drover_test(NAME cli_exec_terminal PCH FULL SRCS framework/exec_terminal_test.cpp testing/main.cpp DEPS cli)
 drover_test(NAME cli_flags PCH FULL SRCS flags_test.cpp testing/main.cpp DEPS cli)
 drover_test(NAME cli_status PCH FULL SRCS job/follow_test.cpp status_test.cpp testing/main.cpp DEPS cli api)
-drover_test(NAME cli_golden PCH FULL LABEL golden SRCS golden_test.cpp output_golden_test.cpp testing/main.cpp DEPS cli api)
+drover_test(NAME cli_golden PCH FULL LABEL golden SRCS golden_test.cpp output_golden_test.cpp reference_test.cpp testing/main.cpp DEPS cli api)
 drover_test(NAME cli_var PCH FULL SRCS var/var_test.cpp testing/main.cpp DEPS cli api server-lite)
 drover_test(NAME cli_access PCH FULL LABEL golden SRCS authorization_test.cpp testing/main.cpp ${CMAKE_SOURCE_DIR}/tests/support/golden.cpp DEPS cli api acl server-lite jobspec)

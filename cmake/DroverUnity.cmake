@@ -7,7 +7,7 @@ set(DROVER_UNITY_GROUPS
   "hooks=agent/task/hooks/"
   "routes=api/routes/"
   "workloads=cli/(alloc|job)/"
-  "commands=cli/(verbs|[a-z]+/[a-z_]+_(commands|verbs))")
+  "commands=cli/(acl|namespace|operator|service|var|volume)/")
 
 function(drover_unity_group_of path out)
   foreach(row IN LISTS DROVER_UNITY_GROUPS)

@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-# The configuration checks are a target of their own, so that the CLI's tests need not link the whole agent.
+# Flags and configuration checks are a separate target, so that the CLI tests need not link the whole agent.
 drover_room(NAME daemon_config ROOM daemon PCH FULL
   SRCS
     address_template.cpp
     agent_address.cpp
+    agent_flags.cpp
     agent_protection.cpp
     config_validate.cpp
   DEPS base proto template model jobspec api fingerprint server-lite tls
@@ -11,7 +12,6 @@ drover_room(NAME daemon_config ROOM daemon PCH FULL
 
 drover_room(NAME daemon PCH FULL
   SRCS
-    agent_flags.cpp
     agent_leave.cpp
     agent_main.cpp
     agent_nomad_state.cpp

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// acl bootstrap, policy, token and role.
+// The `acl bootstrap`, `acl policy`, `acl token` and `acl role` commands.
 #include "base/strings.h"
 #include "cli/acl/acl_common.h"
 #include "cli/framework/spec_file.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
 
 namespace drover::cli {
 namespace {
@@ -39,7 +39,7 @@ int list_policies(Invocation& in, std::string_view path) {
     return kExitOk;
 }
 
-// What the flags of `token create` and `token update` say of a token.
+// Applies the flags of `token create` and `token update` to a token.
 void apply_flags(const Invocation& in, model::ACLToken& token) {
     if (in.given("name")) token.set_name(in.text("name"));
     if (in.given("type") || token.type().empty()) token.set_type(in.text("type"));
@@ -53,11 +53,12 @@ void apply_flags(const Invocation& in, model::ACLToken& token) {
 
 }  // namespace
 
-std::string time_of(int64_t unix_ns) {
+std::string acl_time_text(int64_t unix_ns) {
     return unix_ns == 0 ? "<none>" : format_time(unix_ns);
 }
 
-int delete_access(Invocation& in, const std::string& path, std::string_view what, const std::string& done) {
+int delete_acl_object(Invocation& in, const std::string& path, std::string_view what,
+                      const std::string& done) {
     auto client = make_client(in);
     if (!client) return kExitError;
     if (auto reply = client->erase(path + api::escape_segment(in.args[0])); !reply)
@@ -75,8 +76,8 @@ int show_token(Invocation& in, const model::ACLToken& token) {
         {"Name", token.name()},
         {"Type", token.type()},
         {"Global", true_or_false(token.global())},
-        {"Create Time", time_of(token.create_time())},
-        {"Expiry Time", time_of(token.expiration_time())},
+        {"Create Time", acl_time_text(token.create_time())},
+        {"Expiry Time", acl_time_text(token.expiration_time())},
         {"Create Index", std::to_string(token.create_index())},
         {"Modify Index", std::to_string(token.modify_index())},
         {"Policies",
@@ -90,6 +91,8 @@ int show_token(Invocation& in, const model::ACLToken& token) {
     in.io.line("\nRoles\n" + (rows.size() == 1 ? "<none>" : table(rows)));
     return kExitOk;
 }
+
+namespace {
 
 int acl_bootstrap(Invocation& in) {
     auto client = make_client(in);
@@ -135,8 +138,8 @@ int acl_policy_apply(Invocation& in) {
 }
 
 int acl_policy_delete(Invocation& in) {
-    return delete_access(in, "/v1/acl/policy/", "ACL policy",
-                         fmt::format("Successfully deleted {} ACL policy!", in.args[0]));
+    return delete_acl_object(in, "/v1/acl/policy/", "ACL policy",
+                             fmt::format("Successfully deleted {} ACL policy!", in.args[0]));
 }
 
 int acl_policy_info(Invocation& in) {
@@ -165,6 +168,7 @@ int acl_policy_info(Invocation& in) {
 int acl_policy_list(Invocation& in) {
     return list_policies(in, "/v1/acl/policies");
 }
+
 int acl_policy_self(Invocation& in) {
     return list_policies(in, "/v1/acl/policy/self");
 }
@@ -177,9 +181,9 @@ int acl_token_create(Invocation& in) {
     if (in.given("ttl")) token.set_expiration_ttl(in.number("ttl"));
     auto client = make_client(in);
     if (!client) return kExitError;
-    const auto made = decoded<model::ACLToken>(client->put("/v1/acl/token", model::json::encode(token)));
-    if (!made) return fail(in, "Error creating token: {}", made.error().message());
-    return show_token(in, *made);
+    const auto stored = decoded<model::ACLToken>(client->put("/v1/acl/token", model::json::encode(token)));
+    if (!stored) return fail(in, "Error creating token: {}", stored.error().message());
+    return show_token(in, *stored);
 }
 
 int acl_token_update(Invocation& in) {
@@ -189,14 +193,14 @@ int acl_token_update(Invocation& in) {
     auto token = decoded<model::ACLToken>(client->get(path));
     if (!token) return fail(in, "Error fetching token: {}", token.error().message());
     apply_flags(in, *token);
-    const auto made = decoded<model::ACLToken>(client->put(path, model::json::encode(*token)));
-    if (!made) return fail(in, "Error updating token: {}", made.error().message());
-    return show_token(in, *made);
+    const auto stored = decoded<model::ACLToken>(client->put(path, model::json::encode(*token)));
+    if (!stored) return fail(in, "Error updating token: {}", stored.error().message());
+    return show_token(in, *stored);
 }
 
 int acl_token_delete(Invocation& in) {
-    return delete_access(in, "/v1/acl/token/", "token",
-                         fmt::format("Token {} successfully deleted", in.args[0]));
+    return delete_acl_object(in, "/v1/acl/token/", "token",
+                             fmt::format("Token {} successfully deleted", in.args[0]));
 }
 
 int acl_token_info(Invocation& in) {
@@ -240,9 +244,9 @@ int acl_role_create(Invocation& in) {
     for (const auto& policy : in.list("policy")) role.add_policies()->set_name(policy);
     auto client = make_client(in);
     if (!client) return kExitError;
-    const auto made = decoded<model::ACLRole>(client->put("/v1/acl/role", model::json::encode(role)));
-    if (!made) return fail(in, "Error creating ACL role: {}", made.error().message());
-    return show_role(in, *made);
+    const auto stored = decoded<model::ACLRole>(client->put("/v1/acl/role", model::json::encode(role)));
+    if (!stored) return fail(in, "Error creating ACL role: {}", stored.error().message());
+    return show_role(in, *stored);
 }
 
 int acl_role_update(Invocation& in) {
@@ -251,24 +255,24 @@ int acl_role_update(Invocation& in) {
     const auto path = "/v1/acl/role/" + api::escape_segment(in.args[0]);
     auto role = decoded<model::ACLRole>(client->get(path));
     if (!role) return fail(in, "Error reading ACL role: {}", role.error().message());
-    const bool whole = in.on("no-merge");
-    if (whole || in.given("name")) role->set_name(in.text("name"));
-    if (whole || in.given("description")) role->set_description(in.text("description"));
-    if (whole) role->clear_policies();
+    const bool replace = in.on("no-merge");
+    if (replace || in.given("name")) role->set_name(in.text("name"));
+    if (replace || in.given("description")) role->set_description(in.text("description"));
+    if (replace) role->clear_policies();
     for (const auto& name : in.list("policy")) {
         const auto& known = role->policies();
         if (std::none_of(known.begin(), known.end(),
                          [&](const auto& policy) { return policy.name() == name; }))
             role->add_policies()->set_name(name);
     }
-    const auto made = decoded<model::ACLRole>(client->put(path, model::json::encode(*role)));
-    if (!made) return fail(in, "Error updating ACL role: {}", made.error().message());
-    return show_role(in, *made);
+    const auto stored = decoded<model::ACLRole>(client->put(path, model::json::encode(*role)));
+    if (!stored) return fail(in, "Error updating ACL role: {}", stored.error().message());
+    return show_role(in, *stored);
 }
 
 int acl_role_delete(Invocation& in) {
-    return delete_access(in, "/v1/acl/role/", "ACL role",
-                         fmt::format("ACL role {} successfully deleted", in.args[0]));
+    return delete_acl_object(in, "/v1/acl/role/", "ACL role",
+                             fmt::format("ACL role {} successfully deleted", in.args[0]));
 }
 
 int acl_role_info(Invocation& in) {
@@ -291,6 +295,132 @@ int acl_role_list(Invocation& in) {
         rows.push_back({role.id(), role.name(), role.description(), policies_of(role)});
     in.io.line(roles->empty() ? "No ACL roles found" : table(rows));
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> acl_commands() {
+    const Flag policy{"policy", kList, "A policy to attach."};
+    const std::vector<Flag> token_flags = {
+        {"name", kText, "A descriptive name for the token."},
+        {"type", kText, "The token type: client (limited by its policies and roles) or management.",
+         "client"},
+        {"global", kBool, "Make the token valid in all regions."},
+        policy,
+        {"role-id", kList, "The ID of a role to attach."},
+        {"role-name", kList, "The name of a role to attach."}};
+    const std::vector<Flag> role_flags = {{"name", kText, "The role's name."},
+                                          {"description", kText, "A description of the role."},
+                                          policy,
+                                          kJson,
+                                          kTemplate};
+    return {
+        {.name = "acl policy apply",
+         .synopsis = "Creates or updates an ACL policy",
+         .usage = "[options] <name> <path>",
+         .description = "Reads the rules as HCL or JSON from a file, or from standard input with \"-\". With "
+                        "-job, the policy also applies to that job's workload identities.",
+         .flags = {{"description", kText, "A description of the policy."},
+                   {"job", kList, "Attach the policy to this job's tasks."},
+                   {"group", kText, "With a single -job, attach the policy only to this group."},
+                   {"task", kText, "With -group, attach the policy only to this task."},
+                   {"json", kBool, "Accepted for compatibility; JSON is detected automatically."}},
+         .args = {2, 2, "This command takes two arguments: <name> <path>"},
+         .run = acl_policy_apply},
+        {.name = "acl policy delete",
+         .synopsis = "Deletes an ACL policy",
+         .usage = "<name>",
+         .description = "Tokens with this policy lose its capabilities immediately.",
+         .args = one_argument("<name>"),
+         .run = acl_policy_delete},
+        {.name = "acl policy info",
+         .synopsis = "Shows an ACL policy and its rules",
+         .usage = "<name>",
+         .args = one_argument("<name>"),
+         .run = acl_policy_info},
+        {.name = "acl policy list",
+         .synopsis = "Lists the ACL policies that the current token can read",
+         .usage = "[options]",
+         .flags = {kJson, kTemplate},
+         .run = acl_policy_list},
+        {.name = "acl policy self",
+         .synopsis = "Lists the current token's policies",
+         .usage = "[options]",
+         .flags = {kJson, kTemplate},
+         .run = acl_policy_self},
+        {.name = "acl token create",
+         .synopsis = "Creates an ACL token",
+         .usage = "[options]",
+         .description = "Prints the token, including the secret ID to use with -token or NOMAD_TOKEN.",
+         .flags =
+             with(token_flags,
+                  {{"ttl", kDuration, "How long the token is valid. Default: no expiry."}, kJson, kTemplate}),
+         .run = acl_token_create},
+        {.name = "acl token update",
+         .synopsis = "Updates an ACL token, keeping its secret",
+         .usage = "[options] <token_accessor_id>",
+         .description = "Settings whose flags are not given keep their current values.",
+         .flags = with(token_flags, {kJson, kTemplate}),
+         .args = one_argument("<token_accessor_id>"),
+         .run = acl_token_update},
+        {.name = "acl token delete",
+         .synopsis = "Revokes an ACL token",
+         .usage = "<token_accessor_id>",
+         .args = one_argument("<token_accessor_id>"),
+         .run = acl_token_delete},
+        {.name = "acl token info",
+         .synopsis = "Shows an ACL token, including its secret",
+         .usage = "[options] <token_accessor_id>",
+         .flags = {kJson, kTemplate},
+         .args = one_argument("<token_accessor_id>"),
+         .run = acl_token_info},
+        {.name = "acl token list",
+         .synopsis = "Lists ACL tokens without their secrets",
+         .usage = "[options]",
+         .flags = {kJson, kTemplate},
+         .run = acl_token_list},
+        {.name = "acl token self",
+         .synopsis = "Shows the current ACL token",
+         .usage = "[options]",
+         .flags = {kJson, kTemplate},
+         .run = acl_token_self},
+        {.name = "acl role create",
+         .synopsis = "Creates an ACL role, a named set of policies",
+         .usage = "[options]",
+         .flags = role_flags,
+         .run = acl_role_create},
+        {.name = "acl role update",
+         .synopsis = "Updates an ACL role",
+         .usage = "[options] <acl_role_id>",
+         .flags = with(role_flags,
+                       {{"no-merge", kBool, "Replace the role instead of merging the flags into it."}}),
+         .args = one_argument("<acl_role_id>"),
+         .run = acl_role_update},
+        {.name = "acl role delete",
+         .synopsis = "Deletes an ACL role",
+         .usage = "<acl_role_id>",
+         .args = one_argument("<acl_role_id>"),
+         .run = acl_role_delete},
+        {.name = "acl role info",
+         .synopsis = "Shows an ACL role",
+         .usage = "[options] <acl_role_id>",
+         .flags = {{"by-name", kBool, "Look up the role by name instead of ID."}, kJson, kTemplate},
+         .args = one_argument("<acl_role_id>"),
+         .run = acl_role_info},
+        {.name = "acl role list",
+         .synopsis = "Lists the ACL roles that the current token can read",
+         .usage = "[options]",
+         .flags = {kJson, kTemplate},
+         .run = acl_role_list},
+        {.name = "acl bootstrap",
+         .synopsis = "Creates the initial management token",
+         .usage = "[options] [<path>]",
+         .description = "Works once per cluster. The servers generate the secret, unless a file (\"-\" for "
+                        "standard input) provides a UUID. If the token is lost, see docs/operating/acls.md.",
+         .flags = {kJson, kTemplate},
+         .args = {0, 1, "This command takes no argument or one: <path>"},
+         .run = acl_bootstrap},
+    };
 }
 
 }  // namespace drover::cli

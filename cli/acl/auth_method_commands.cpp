@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// acl auth-method and binding-rule: who may log in, and what they get.
+// The `acl auth-method` and `acl binding-rule` commands.
 #include "base/strings.h"
 #include "cli/acl/acl_common.h"
 #include "cli/framework/spec_file.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
 #include "proto/model/login.pb.h"
 
 namespace drover::cli {
@@ -51,7 +51,7 @@ int show_method(Invocation& in, const model::ACLAuthMethod& method) {
     return kExitOk;
 }
 
-// JSON, or "@" and the path of a file with it, or "-": standard input.
+// Reads -config, which is inline JSON, "@FILE", or "-" for standard input.
 Status read_config(const Invocation& in, model::ACLAuthMethod& method) {
     auto text = in.text("config");
     if (text == "-" || text.starts_with('@')) {
@@ -78,8 +78,8 @@ int show_rule(Invocation& in, const model::ACLBindingRule& rule) {
                            {"Selector", quoted(rule.selector())},
                            {"Bind Type", rule.bind_type()},
                            {"Bind Name", rule.bind_name()},
-                           {"Create Time", time_of(rule.create_time())},
-                           {"Modify Time", time_of(rule.modify_time())},
+                           {"Create Time", acl_time_text(rule.create_time())},
+                           {"Modify Time", acl_time_text(rule.modify_time())},
                            {"Create Index", std::to_string(rule.create_index())},
                            {"Modify Index", std::to_string(rule.modify_index())}}));
     return kExitOk;
@@ -92,18 +92,16 @@ std::string path_of_rule(const std::string& id) {
     return "/v1/acl/binding-rule/" + api::escape_segment(id);
 }
 
-}  // namespace
-
 int acl_auth_method_create(Invocation& in) {
     model::ACLAuthMethod method;
     method.set_name(in.text("name"));
     if (auto status = apply_flags(in, method); !status) return usage_error(in, status.error().message());
     auto client = make_client(in);
     if (!client) return kExitError;
-    const auto made =
+    const auto stored =
         decoded<model::ACLAuthMethod>(client->put("/v1/acl/auth-method", model::json::encode(method)));
-    if (!made) return fail(in, "Error creating ACL auth method: {}", made.error().message());
-    return show_method(in, *made);
+    if (!stored) return fail(in, "Error creating ACL auth method: {}", stored.error().message());
+    return show_method(in, *stored);
 }
 
 int acl_auth_method_update(Invocation& in) {
@@ -113,14 +111,14 @@ int acl_auth_method_update(Invocation& in) {
     auto method = decoded<model::ACLAuthMethod>(client->get(path));
     if (!method) return fail(in, "Error reading ACL auth method: {}", method.error().message());
     if (auto status = apply_flags(in, *method); !status) return usage_error(in, status.error().message());
-    const auto made = decoded<model::ACLAuthMethod>(client->put(path, model::json::encode(*method)));
-    if (!made) return fail(in, "Error updating ACL auth method: {}", made.error().message());
-    return show_method(in, *made);
+    const auto stored = decoded<model::ACLAuthMethod>(client->put(path, model::json::encode(*method)));
+    if (!stored) return fail(in, "Error updating ACL auth method: {}", stored.error().message());
+    return show_method(in, *stored);
 }
 
 int acl_auth_method_delete(Invocation& in) {
-    return delete_access(in, "/v1/acl/auth-method/", "ACL auth method",
-                         fmt::format("ACL auth method {} successfully deleted", in.args[0]));
+    return delete_acl_object(in, "/v1/acl/auth-method/", "ACL auth method",
+                             fmt::format("ACL auth method {} successfully deleted", in.args[0]));
 }
 
 int acl_auth_method_info(Invocation& in) {
@@ -153,10 +151,10 @@ int acl_binding_rule_create(Invocation& in) {
     rule.set_bind_name(in.text("bind-name"));
     auto client = make_client(in);
     if (!client) return kExitError;
-    const auto made =
+    const auto stored =
         decoded<model::ACLBindingRule>(client->put("/v1/acl/binding-rule", model::json::encode(rule)));
-    if (!made) return fail(in, "Error creating ACL binding rule: {}", made.error().message());
-    return show_rule(in, *made);
+    if (!stored) return fail(in, "Error creating ACL binding rule: {}", stored.error().message());
+    return show_rule(in, *stored);
 }
 
 int acl_binding_rule_update(Invocation& in) {
@@ -165,19 +163,19 @@ int acl_binding_rule_update(Invocation& in) {
     const auto path = path_of_rule(in.args[0]);
     auto rule = decoded<model::ACLBindingRule>(client->get(path));
     if (!rule) return fail(in, "Error reading ACL binding rule: {}", rule.error().message());
-    const bool whole = in.on("no-merge");
-    if (whole || in.given("description")) rule->set_description(in.text("description"));
-    if (whole || in.given("selector")) rule->set_selector(in.text("selector"));
-    if (whole || in.given("bind-type")) rule->set_bind_type(in.text("bind-type"));
-    if (whole || in.given("bind-name")) rule->set_bind_name(in.text("bind-name"));
-    const auto made = decoded<model::ACLBindingRule>(client->put(path, model::json::encode(*rule)));
-    if (!made) return fail(in, "Error updating ACL binding rule: {}", made.error().message());
-    return show_rule(in, *made);
+    const bool replace = in.on("no-merge");
+    if (replace || in.given("description")) rule->set_description(in.text("description"));
+    if (replace || in.given("selector")) rule->set_selector(in.text("selector"));
+    if (replace || in.given("bind-type")) rule->set_bind_type(in.text("bind-type"));
+    if (replace || in.given("bind-name")) rule->set_bind_name(in.text("bind-name"));
+    const auto stored = decoded<model::ACLBindingRule>(client->put(path, model::json::encode(*rule)));
+    if (!stored) return fail(in, "Error updating ACL binding rule: {}", stored.error().message());
+    return show_rule(in, *stored);
 }
 
 int acl_binding_rule_delete(Invocation& in) {
-    return delete_access(in, "/v1/acl/binding-rule/", "ACL binding rule",
-                         fmt::format("ACL binding rule {} successfully deleted", in.args[0]));
+    return delete_acl_object(in, "/v1/acl/binding-rule/", "ACL binding rule",
+                             fmt::format("ACL binding rule {} successfully deleted", in.args[0]));
 }
 
 int acl_binding_rule_info(Invocation& in) {
@@ -198,6 +196,89 @@ int acl_binding_rule_list(Invocation& in) {
     for (const auto& rule : *rules) rows.push_back({rule.id(), rule.description(), rule.auth_method()});
     in.io.line(rules->empty() ? "No ACL binding rules found" : table(rows));
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> auth_method_commands() {
+    const std::vector<Flag> method_flags = {
+        {"type", kText, "JWT to accept an issuer's tokens, or OIDC for logins with a browser."},
+        {"max-token-ttl", kDuration, "How long the issued ACL tokens are valid."},
+        {"token-locality", kText, "Whether the issued tokens are local to one region or global."},
+        {"token-name-format", kText,
+         "The name of issued tokens. May contain ${auth_method_type}, ${auth_method_name} and "
+         "${value.NAME}."},
+        {"default", kBool, "Use this method when 'login' is run without -method."},
+        {"config", kText, "The provider's settings: inline JSON, @FILE, or \"-\" for standard input."},
+        kJson,
+        kTemplate};
+    const std::vector<Flag> rule_flags = {
+        {"description", kText, "A description of the rule."},
+        {"selector", kText, "An expression over value.NAME and list.NAME; an empty one matches every login."},
+        {"bind-type", kText, "What a matching login is granted: role, policy or management."},
+        {"bind-name", kText, "The name of the role or policy. May contain ${value.NAME}."},
+        kJson,
+        kTemplate};
+    return {
+        {.name = "acl auth-method create",
+         .synopsis = "Creates a JWT or OIDC auth method",
+         .usage = "[options]",
+         .description = "For examples, see docs/operating/oidc-and-jwt.md.",
+         .flags = with(method_flags, {{"name", kText, "The auth method's name."}}),
+         .run = acl_auth_method_create},
+        {.name = "acl auth-method update",
+         .synopsis = "Updates an auth method",
+         .usage = "[options] <acl_method_name>",
+         .description = "Settings whose flags are not given keep their current values.",
+         .flags = method_flags,
+         .args = one_argument("<acl_method_name>"),
+         .run = acl_auth_method_update},
+        {.name = "acl auth-method delete",
+         .synopsis = "Deletes an auth method",
+         .usage = "<acl_method_name>",
+         .description = "Tokens that it issued remain valid.",
+         .args = one_argument("<acl_method_name>"),
+         .run = acl_auth_method_delete},
+        {.name = "acl auth-method info",
+         .synopsis = "Shows an auth method",
+         .usage = "[options] <acl_method_name>",
+         .flags = {kJson, kTemplate},
+         .args = one_argument("<acl_method_name>"),
+         .run = acl_auth_method_info},
+        {.name = "acl auth-method list",
+         .synopsis = "Lists auth methods",
+         .usage = "[options]",
+         .flags = {kJson, kTemplate},
+         .run = acl_auth_method_list},
+        {.name = "acl binding-rule create",
+         .synopsis = "Creates a rule that grants a role or policy at login",
+         .usage = "[options]",
+         .flags = with(rule_flags, {{"auth-method", kText, "The auth method that the rule applies to."}}),
+         .run = acl_binding_rule_create},
+        {.name = "acl binding-rule update",
+         .synopsis = "Updates a binding rule",
+         .usage = "[options] <acl_binding_rule_id>",
+         .flags = with(rule_flags, {{"no-merge", kBool, "Clear the settings whose flags are not given."}}),
+         .args = one_argument("<acl_binding_rule_id>"),
+         .run = acl_binding_rule_update},
+        {.name = "acl binding-rule delete",
+         .synopsis = "Deletes a binding rule",
+         .usage = "<acl_binding_rule_id>",
+         .description = "Existing tokens keep the roles and policies that it granted.",
+         .args = one_argument("<acl_binding_rule_id>"),
+         .run = acl_binding_rule_delete},
+        {.name = "acl binding-rule info",
+         .synopsis = "Shows a binding rule",
+         .usage = "[options] <acl_binding_rule_id>",
+         .flags = {kJson, kTemplate},
+         .args = one_argument("<acl_binding_rule_id>"),
+         .run = acl_binding_rule_info},
+        {.name = "acl binding-rule list",
+         .synopsis = "Lists binding rules",
+         .usage = "[options]",
+         .flags = {kJson, kTemplate},
+         .run = acl_binding_rule_list},
+    };
 }
 
 }  // namespace drover::cli

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// login: a token for who proves elsewhere who they are.
+// `login`: exchanges a JWT or an OIDC login for an ACL token.
 #include "api/server/request.h"
 #include "base/strings.h"
 #include "base/uuid.h"
 #include "cli/acl/acl_common.h"
 #include "cli/acl/login_callback.h"
 #include "cli/framework/spec_file.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
 #include "proto/cluster/login.pb.h"
 
 namespace drover::cli {
 namespace {
 
-// The one that is named, or the default one; and of the type that is asked for.
+// Returns the auth method named by -method, or the default one. It must match -type if that is given.
 Result<model::ACLAuthMethodListStub> choose_method(const Invocation& in, api::Client& client) {
     DROVER_TRY(const auto methods, get_list<model::ACLAuthMethodListStub>(client, "/v1/acl/auth-methods"));
     const auto name = in.text("method"), type = to_upper(in.text("type"));
@@ -52,11 +52,11 @@ Result<model::ACLToken> login_by_oidc(const Invocation& in, api::Client& client,
     in.io.err(fmt::format("To log in, open this address in a browser:\n\n    {}\n\n", where.url()));
 
     cluster::OidcCompleteRequest end;
-    api::Request asked;
+    api::Request auth_url;
     const auto query = where.url().find('?');
     DROVER_CHECK(
-        api::parse_target("/" + (query == std::string::npos ? "" : where.url().substr(query)), asked));
-    end.set_state(asked.param_or("state", ""));
+        api::parse_target("/" + (query == std::string::npos ? "" : where.url().substr(query)), auth_url));
+    end.set_state(auth_url.param_or("state", ""));
     DROVER_TRY(const auto code, callback.wait_for_code(end.state()));
     end.set_code(code);
     end.set_auth_method(method);
@@ -64,8 +64,6 @@ Result<model::ACLToken> login_by_oidc(const Invocation& in, api::Client& client,
     end.set_client_nonce(begin.client_nonce());
     return decoded<model::ACLToken>(client.put("/v1/acl/oidc/complete-auth", model::json::encode(end)));
 }
-
-}  // namespace
 
 int login(Invocation& in) {
     auto client = make_client(in);
@@ -82,6 +80,27 @@ int login(Invocation& in) {
     if (!wants_data(in))
         in.io.line(fmt::format("Successfully logged in via {} and {}\n", method->type(), method->name()));
     return show_token(in, *token);
+}
+
+}  // namespace
+
+std::vector<Command> login_commands() {
+    return {
+        {.name = "login",
+         .synopsis = "Logs in with OIDC or a JWT to get an ACL token",
+         .usage = "[options]",
+         .description =
+             "With an OIDC auth method, prints a URL to open in your browser and waits for you to log in. "
+             "Prints the token, including the secret ID to use with -token or NOMAD_TOKEN.",
+         .flags = {{"method", kText, "The auth method to use. Default: the cluster's default method."},
+                   {"type", kText, "Require an auth method of this type: JWT or OIDC."},
+                   {"login-token", kText, "The JWT to log in with, or \"-\" to read it from standard input."},
+                   {"oidc-callback-addr", kText, "The local address that receives the OIDC redirect.",
+                    "localhost:4649"},
+                   kJson,
+                   kTemplate},
+         .run = login},
+    };
 }
 
 }  // namespace drover::cli

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // alloc status: one allocation with its tasks, their resources and their recent events.
 #include "base/clock.h"
+#include "cli/framework/support.h"
+#include "cli/framework/verb_flags.h"
 #include "cli/output/hardware_text.h"
 #include "cli/output/show.h"
-#include "cli/framework/support.h"
-#include "cli/verbs.h"
 #include "model/status.h"
 #include "proto/model/model.pb.h"
 
@@ -236,7 +236,7 @@ void AllocView::show_resources(const std::string& name) {
     for (size_t i = 1; i < addresses.size(); ++i) rows.push_back({"", "", "", addresses[i]});
     in_.io.line("Task Resources:");
     in_.io.line(table(rows, Empty::Keep));
-    if (const auto hardware = given_hardware_text(given); !hardware.empty())
+    if (const auto hardware = assigned_hardware_text(given); !hardware.empty())
         in_.io.line("\nGiven Hardware\n" + hardware);
     if (used && used->device_stats_size() > 0)
         in_.io.line(fmt::format("\nDevice Stats\n{}", devices_table(used->device_stats(), {})));
@@ -334,8 +334,6 @@ int list_allocs(Invocation& in, api::Client& client) {
     return print_data(in, model::json::encode_list(*allocs, {.view = model::json::View::Api}));
 }
 
-}  // namespace
-
 int alloc_status(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
@@ -374,6 +372,24 @@ int alloc_status(Invocation& in) {
     AllocView(in, alloc, have_usage ? &usage : nullptr, checks, followup.wait_until()).show();
     ui_hint(in, *client, "View allocation details", "/ui/allocations/" + alloc.id());
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> alloc_status_commands() {
+    return {
+        {.name = "alloc status",
+         .synopsis = "Shows an allocation, its tasks and their events",
+         .usage = "[options] <allocation>",
+         .flags = {{"short", kBool, "Show only each task's state and last event."},
+                   {"stats", kBool, "Show detailed resource usage."},
+                   kVerbose,
+                   kJson,
+                   kTemplate,
+                   kUi},
+         .args = {0, 1, "This command takes one argument: <alloc-id>"},
+         .run = alloc_status},
+    };
 }
 
 }  // namespace drover::cli

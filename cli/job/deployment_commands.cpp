@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// deployment list, status, promote, pause, resume, fail, unblock; job promote.
+// The `deployment` commands and `job promote`.
+#include "cli/framework/verb_flags.h"
 #include "cli/job/monitor.h"
 #include "cli/output/show.h"
-#include "cli/verbs.h"
 #include "model/status.h"
 #include "proto/cluster/rollouts.pb.h"
 #include "proto/model/model.pb.h"
@@ -10,7 +10,7 @@
 namespace drover::cli {
 namespace {
 
-// The one that a prefix names.
+// Resolves the ID prefix in the first argument. Prints an error unless it matches exactly one deployment.
 std::optional<model::Deployment> find_deployment(Invocation& in, api::Client& client) {
     auto found = find_by_id<model::Deployment>(in, client, "/v1/deployments", in.args[0],
                                                "Error retrieving deployment");
@@ -23,12 +23,12 @@ std::optional<model::Deployment> find_deployment(Invocation& in, api::Client& cl
     return std::nullopt;
 }
 
-std::string deployment_path(std::string_view verb, const model::Deployment& deployment) {
-    return fmt::format("/v1/deployment/{}/{}", verb, deployment.id());
+std::string deployment_path(std::string_view action, const model::Deployment& deployment) {
+    return fmt::format("/v1/deployment/{}/{}", action, deployment.id());
 }
 
 int promote_one(Invocation& in, api::Client& client, const model::Deployment& deployment,
-                std::string_view of_job) {
+                std::string_view job_suffix) {
     cluster::DeploymentPromoteRequest request;
     request.set_deployment_id(deployment.id());
     const auto groups = in.list("group");
@@ -37,7 +37,7 @@ int promote_one(Invocation& in, api::Client& client, const model::Deployment& de
     cluster::DeploymentUpdateResponse response;
     const auto sent = client.put_message(deployment_path("promote", deployment), request, response);
     if (!sent)
-        return fail(in, "Error promoting deployment {}{}: {}", quoted(deployment.id()), of_job,
+        return fail(in, "Error promoting deployment {}{}: {}", quoted(deployment.id()), job_suffix,
                     sent.error().message());
     return follow(in, client, response.eval_id());
 }
@@ -56,8 +56,6 @@ int set_paused(Invocation& in, bool pause) {
     in.io.line(fmt::format("Deployment {} {}", quoted(deployment->id()), pause ? "paused" : "resumed"));
     return pause ? kExitOk : follow(in, *client, response.eval_id());
 }
-
-}  // namespace
 
 int deployment_list(Invocation& in) {
     auto client = make_client(in);
@@ -138,7 +136,8 @@ int deployment_fail(Invocation& in) {
         text += fmt::format("; its job goes back to version {}", response.reverted_job_version());
     in.io.line(text);
     const int code = follow(in, *client, response.eval_id());
-    return in.on("detach") || code != kExitError ? code : kExitOk;  // that it failed is what was asked for
+    // The monitor reports a failed deployment as an error, but here it is the intended result.
+    return in.on("detach") || code != kExitError ? code : kExitOk;
 }
 
 int deployment_unblock(Invocation& in) {
@@ -150,6 +149,71 @@ int deployment_unblock(Invocation& in) {
     if (!reply) return fail(in, "Error unblocking deployment: {}", reply.error().message());
     in.io.line(fmt::format("Deployment {} unblocked", quoted(deployment->id())));
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> deployment_commands() {
+    const Flag promote_group{"group", kList, "Promote only this task group. Default: all groups."};
+    return {
+        {.name = "deployment list",
+         .synopsis = "Lists deployments",
+         .usage = "[options]",
+         .flags = {kVerbose, kJson, kTemplate, kFilter},
+         .run = deployment_list},
+        {.name = "deployment status",
+         .synopsis = "Shows a deployment",
+         .usage = "[options] <deployment id>",
+         .flags = {kVerbose,
+                   kJson,
+                   kTemplate,
+                   kUi,
+                   {"monitor", kBool, "Monitor the deployment until it finishes."},
+                   {"wait", kDuration, kIgnoredFlagHelp},
+                   {"filter", kText, "Without an ID, list only the deployments that match this expression."}},
+         .args = {0, 1, "This command takes one argument: <deployment id>"},
+         .run = deployment_status},
+        {.name = "deployment promote",
+         .synopsis = "Promotes a deployment's canaries",
+         .usage = "[options] <deployment id>",
+         .description = "The canaries replace old allocations, and the rolling update continues. All "
+                        "canaries must be healthy.",
+         .flags = {promote_group, kDetach, kVerbose},
+         .args = one_argument("<deployment id>"),
+         .run = deployment_promote},
+        {.name = "deployment pause",
+         .synopsis = "Pauses a deployment",
+         .usage = "[options] <deployment id>",
+         .flags = {kVerbose},
+         .args = one_argument("<deployment id>"),
+         .run = deployment_pause},
+        {.name = "deployment resume",
+         .synopsis = "Resumes a paused deployment",
+         .usage = "[options] <deployment id>",
+         .flags = {kDetach, kVerbose},
+         .args = one_argument("<deployment id>"),
+         .run = deployment_resume},
+        {.name = "deployment fail",
+         .synopsis = "Marks a deployment as failed",
+         .usage = "[options] <deployment id>",
+         .description = "Stops the canaries and the rolling update. With auto_revert, the job reverts to its "
+                        "last stable version.",
+         .flags = {kDetach, kVerbose},
+         .args = one_argument("<deployment id>"),
+         .run = deployment_fail},
+        {.name = "deployment unblock",
+         .synopsis = "Completes a deployment that is waiting for other regions",
+         .usage = "[options] <deployment id>",
+         .flags = {kDetach, kVerbose},
+         .args = one_argument("<deployment id>"),
+         .run = deployment_unblock},
+        {.name = "job promote",
+         .synopsis = "Promotes the canaries of a job's latest deployment",
+         .usage = "[options] <job id>",
+         .flags = {promote_group, kDetach, kVerbose},
+         .args = one_argument("<job id>"),
+         .run = job_promote},
+    };
 }
 
 }  // namespace drover::cli

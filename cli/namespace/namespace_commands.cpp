@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// namespace apply, delete, inspect, list, status.
+// The `namespace` commands.
 #include "base/files.h"
 #include "base/strings.h"
-#include "cli/namespace/quota_text.h"
 #include "cli/framework/spec_file.h"
 #include "cli/framework/support.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
+#include "cli/namespace/quota_text.h"
 #include "proto/model/model.pb.h"
 #include "proto/model/namespace_file.pb.h"
 
@@ -18,7 +18,7 @@ std::string namespaces_table(const std::vector<model::Namespace>& namespaces) {
     return table(rows);
 }
 
-// The one whose name begins with what was typed; none: it was said why.
+// Resolves a name or a unique prefix. Prints an error and returns nullopt otherwise.
 std::optional<model::Namespace> find_namespace(Invocation& in, api::Client& client,
                                                const std::string& typed) {
     auto namespaces = get_list<model::Namespace>(client, "/v1/namespaces", {{"prefix", typed}});
@@ -33,11 +33,12 @@ std::optional<model::Namespace> find_namespace(Invocation& in, api::Client& clie
     return std::nullopt;
 }
 
-std::string listed(const google::protobuf::RepeatedPtrField<std::string>& names, std::string_view none = "") {
+std::string comma_list(const google::protobuf::RepeatedPtrField<std::string>& names,
+                       std::string_view none = "") {
     return names.empty() ? std::string(none) : join({names.begin(), names.end()}, ",");
 }
 
-// A file's, or the one that exists with what the flags say.
+// Reads the namespace from a file, or fetches the named one and applies the flags to it.
 Status read_namespace(Invocation& in, api::Client& client, model::Namespace& out) {
     const auto& input = in.args[0];
     if (input == "-" || path_exists(input)) {
@@ -55,8 +56,6 @@ Status read_namespace(Invocation& in, api::Client& client, model::Namespace& out
     if (in.given("quota")) out.set_quota(in.text("quota"));
     return {};
 }
-
-}  // namespace
 
 int namespace_apply(Invocation& in) {
     auto client = make_client(in);
@@ -104,14 +103,14 @@ int namespace_status(Invocation& in) {
     const auto one = find_namespace(in, *client, in.args[0]);
     if (!one) return kExitError;
     if (wants_data(in)) return print_data(in, model::json::encode(*one));
-    const auto& may = one->capabilities();
+    const auto& capabilities = one->capabilities();
     in.io.line(key_values({{"Name", one->name()},
                            {"Description", one->description()},
                            {"Quota", one->quota()},
-                           {"Enabled Drivers", listed(may.enabled_task_drivers(), "*")},
-                           {"Disabled Drivers", listed(may.disabled_task_drivers())},
-                           {"Enabled Network Modes", listed(may.enabled_network_modes(), "*")},
-                           {"Disabled Network Modes", listed(may.disabled_network_modes())}}));
+                           {"Enabled Drivers", comma_list(capabilities.enabled_task_drivers(), "*")},
+                           {"Disabled Drivers", comma_list(capabilities.disabled_task_drivers())},
+                           {"Enabled Network Modes", comma_list(capabilities.enabled_network_modes(), "*")},
+                           {"Disabled Network Modes", comma_list(capabilities.disabled_network_modes())}}));
     if (!one->meta().empty()) {
         const std::map<std::string, std::string> sorted(one->meta().begin(), one->meta().end());
         in.io.line("\n" + in.io.bold("Metadata"));
@@ -121,14 +120,53 @@ int namespace_status(Invocation& in) {
         const auto& pools = one->node_pool_configuration();
         in.io.line("\n" + in.io.bold("Node Pool Configuration"));
         in.io.line(key_values({{"Default", pools.default_()},
-                               {"Allowed", listed(pools.allowed())},
-                               {"Denied", listed(pools.denied())}}));
+                               {"Allowed", comma_list(pools.allowed())},
+                               {"Denied", comma_list(pools.denied())}}));
     }
     if (one->quota().empty()) return kExitOk;
     model::QuotaSpec quota;
     if (auto got = client->get_message("/v1/quota/" + api::escape_segment(one->quota()), quota); !got)
         return fail(in, "Error retrieving quota spec: {}", got.error().message());
     return show_limits(in, *client, quota);
+}
+
+}  // namespace
+
+std::vector<Command> namespace_commands() {
+    return {
+        {.name = "namespace apply",
+         .synopsis = "Creates or updates a namespace",
+         .usage = "[options] <input>",
+         .description = "The input is a specification file, \"-\" for standard input, or a namespace name. "
+                        "With a name, only the settings given as flags change.",
+         .flags = {{"description", kText, "A description of the namespace."},
+                   {"quota", kText, "The quota to attach; an empty value detaches it."},
+                   {"json", kBool, "Parse the input as JSON instead of HCL."}},
+         .args = one_argument("<input>"),
+         .run = namespace_apply},
+        {.name = "namespace delete",
+         .synopsis = "Deletes an empty namespace",
+         .usage = "<namespace>",
+         .args = one_argument("<namespace>"),
+         .run = namespace_delete},
+        {.name = "namespace inspect",
+         .synopsis = "Shows a namespace as JSON",
+         .usage = "[options] <namespace>",
+         .flags = {kTemplate},
+         .args = one_argument("<namespace>"),
+         .run = namespace_inspect},
+        {.name = "namespace list",
+         .synopsis = "Lists namespaces",
+         .usage = "[options]",
+         .flags = {kJson, kTemplate},
+         .run = namespace_list},
+        {.name = "namespace status",
+         .synopsis = "Shows a namespace and its quota usage",
+         .usage = "[options] <namespace>",
+         .flags = {kJson, kTemplate},
+         .args = one_argument("<namespace>"),
+         .run = namespace_status},
+    };
 }
 
 }  // namespace drover::cli

@@ -1,21 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
-// quota apply, delete, init, inspect, list, status.
+// The `quota` commands.
 #include "base/files.h"
-#include "cli/namespace/quota_text.h"
 #include "cli/framework/spec_file.h"
 #include "cli/framework/support.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
+#include "cli/namespace/quota_text.h"
 
 namespace drover::cli {
 namespace {
 
 constexpr std::string_view kQuotaHcl =
-    R"(# What the jobs of some namespaces may use together, for `drover quota apply`. A namespace gets it by
+    R"(# A resource quota, for `drover quota apply`. Attach it to a namespace with
 # `drover namespace apply -quota small NAME`.
 name        = "small"
 description = "For a team's experiments"
 
-# One for each region that is to have limits. What is left out, or 0, is not limited.
+# One block per region. An omitted value or 0 means unlimited.
 limit {
   region = "global"
 
@@ -55,7 +55,7 @@ std::string quotas_table(const std::vector<model::QuotaSpec>& quotas) {
     return table(rows);
 }
 
-// The one whose name begins with what was typed; none: it was said why.
+// Resolves a name or a unique prefix. Prints an error and returns nullopt otherwise.
 std::optional<model::QuotaSpec> find_quota(Invocation& in, api::Client& client, const std::string& typed) {
     auto quotas = get_list<model::QuotaSpec>(client, "/v1/quotas", {{"prefix", typed}});
     if (!quotas) return fail(in, "Error retrieving quota: {}", quotas.error().message()), std::nullopt;
@@ -67,8 +67,6 @@ std::optional<model::QuotaSpec> find_quota(Invocation& in, api::Client& client, 
         fail(in, "Prefix matched multiple quotas\n\n{}", quotas_table(*quotas));
     return std::nullopt;
 }
-
-}  // namespace
 
 int quota_apply(Invocation& in) {
     model::QuotaSpec quota;
@@ -142,6 +140,51 @@ int quota_status(Invocation& in) {
                            {"Description", quota->description()},
                            {"Limits", std::to_string(quota->limits_size())}}));
     return show_limits(in, *client, *quota);
+}
+
+}  // namespace
+
+std::vector<Command> quota_commands() {
+    return {
+        {.name = "quota apply",
+         .synopsis = "Creates or updates a quota",
+         .usage = "[options] <input>",
+         .description =
+             "Reads a specification from a file, or from standard input with \"-\"; 'quota init' writes an "
+             "example. A limit below the current usage blocks new allocations but stops none.",
+         .flags = {{"json", kBool, "Parse the input as JSON instead of HCL."}},
+         .args = one_argument("<input>"),
+         .run = quota_apply},
+        {.name = "quota delete",
+         .synopsis = "Deletes a quota that no namespace uses",
+         .usage = "<quota>",
+         .args = one_argument("<quota>"),
+         .run = quota_delete},
+        {.name = "quota init",
+         .synopsis = "Writes an example quota specification",
+         .usage = "[options] [<filename>]",
+         .general = General::None,
+         .flags = {{"json", kBool, "Write JSON instead of HCL."}},
+         .args = {0, 1, "This command takes no arguments or one: <filename>"},
+         .run = quota_init},
+        {.name = "quota inspect",
+         .synopsis = "Prints a quota and its usage as JSON",
+         .usage = "[options] <quota>",
+         .flags = {kJson, kTemplate},
+         .args = one_argument("<quota>"),
+         .run = quota_inspect},
+        {.name = "quota list",
+         .synopsis = "Lists quotas",
+         .usage = "[options]",
+         .flags = {kJson, kTemplate},
+         .run = quota_list},
+        {.name = "quota status",
+         .synopsis = "Shows a quota's limits and usage",
+         .usage = "[options] <quota>",
+         .flags = {kJson, kTemplate},
+         .args = one_argument("<quota>"),
+         .run = quota_status},
+    };
 }
 
 }  // namespace drover::cli

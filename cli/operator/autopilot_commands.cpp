@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// operator autopilot: what the leader does about servers, and how they are.
+// The `operator autopilot` commands.
 #include "base/clock.h"
 #include "cli/framework/support.h"
-#include "cli/verbs.h"
+#include "cli/framework/verb_flags.h"
 #include "proto/cluster/operator.pb.h"
 
 namespace drover::cli {
@@ -10,18 +10,10 @@ namespace {
 
 constexpr std::string_view kAutopilot = "/v1/operator/autopilot/configuration";
 
-// As Go prints a time; scripts know it here.
+// Uses Go's default time format, which scripts expect in this output.
 std::string format_go_time(int64_t unix_ns) {
-    if (unix_ns <= 0) return "";
-    const auto seconds = static_cast<std::time_t>(unix_ns / kSecond);
-    std::tm utc{};
-    ::gmtime_r(&seconds, &utc);
-    char text[64];
-    std::strftime(text, sizeof text, "%Y-%m-%d %H:%M:%S +0000 UTC", &utc);
-    return text;
+    return unix_ns <= 0 ? "" : format_utc(unix_ns, "%Y-%m-%d %H:%M:%S +0000 UTC");
 }
-
-}  // namespace
 
 int autopilot_get(Invocation& in) {
     auto client = make_client(in);
@@ -43,7 +35,6 @@ int autopilot_get(Invocation& in) {
     return kExitOk;
 }
 
-// What no flag names stays as it is.
 int autopilot_set(Invocation& in) {
     for (const char* name : {"max-trailing-logs", "min-quorum"})
         if (in.given(name) && in.number(name) < 0) return fail(in, "-{} takes 0 or more", name);
@@ -78,7 +69,7 @@ int autopilot_set(Invocation& in) {
 int autopilot_health(Invocation& in) {
     auto client = make_client(in);
     if (!client) return kExitError;
-    // An unhealthy cluster is an answer too (429).
+    // An unhealthy cluster responds with status 429 and a normal body.
     auto reply = client->raw({"GET", client->target("/v1/operator/autopilot/health", {}), {}, ""});
     if (reply && reply->status != 200 && reply->status != 429)
         return fail(in, "Error querying Autopilot health: Unexpected response code: {} ({})", reply->status,
@@ -101,6 +92,44 @@ int autopilot_health(Invocation& in) {
                            health.healthy(), health.failure_tolerance(), health.leader(), voters,
                            table(rows)));
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> autopilot_commands() {
+    return {
+        {.name = "operator autopilot get-config",
+         .synopsis = "Shows the autopilot configuration",
+         .usage = "[options]",
+         .flags = {kJson, kTemplate},
+         .run = autopilot_get},
+        {.name = "operator autopilot set-config",
+         .synopsis = "Updates the autopilot configuration",
+         .usage = "[options]",
+         .description = "Settings whose flags are not given keep their current values.",
+         .flags = {{"cleanup-dead-servers", kBool,
+                    "Remove failed servers if enough voters remain. Default: unchanged."},
+                   {"min-quorum", kInt,
+                    "The minimum number of voters to keep; 0 means bootstrap_expect. Default: unchanged."},
+                   {"last-contact-threshold", kDuration,
+                    "How long a healthy server may go without contact with the leader. Default: unchanged."},
+                   {"max-trailing-logs", kInt,
+                    "How many log entries a healthy server may lag behind. Default: unchanged."},
+                   {"server-stabilization-time", kDuration,
+                    "How long a new server must be healthy before it becomes a voter. Default: unchanged."},
+                   {"enable-redundancy-zones", kBool,
+                    "Stored for compatibility; has no effect. Default: unchanged."},
+                   {"disable-upgrade-migration", kBool,
+                    "Stored for compatibility; has no effect. Default: unchanged."},
+                   {"enable-custom-upgrades", kBool,
+                    "Stored for compatibility; has no effect. Default: unchanged."}},
+         .run = autopilot_set},
+        {.name = "operator autopilot health",
+         .synopsis = "Shows server health and failure tolerance",
+         .usage = "[options]",
+         .flags = {kJson},
+         .run = autopilot_health},
+    };
 }
 
 }  // namespace drover::cli

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// var put, get, list, purge, init.
+// The `var put`, `var get`, `var list`, `var purge` and `var init` commands.
 #include "base/files.h"
 #include "base/strings.h"
+#include "cli/framework/verb_flags.h"
 #include "cli/output/go_template.h"
 #include "cli/var/var_response.h"
 #include "cli/var/var_spec.h"
-#include "cli/verbs.h"
 #include "proto/model/model.pb.h"
 
 namespace drover::cli {
@@ -16,8 +16,8 @@ std::string clean_path(std::string_view path) {
     return first == std::string_view::npos ? "" : std::string(path.substr(first, last - first + 1));
 }
 
-// What the arguments of `var put` say; nothing after an error, which is said.
-std::optional<model::Variable> written_variable(Invocation& in) {
+// Builds a variable from the arguments of `var put`. Prints an error and returns nullopt on failure.
+std::optional<model::Variable> variable_from_args(Invocation& in) {
     const auto format = in.text("in");
     if (format != "hcl" && format != "json") {
         usage_error(in, fmt::format("-in is hcl or json, found {}", quoted(format)));
@@ -44,13 +44,13 @@ std::optional<model::Variable> written_variable(Invocation& in) {
     return std::nullopt;
 }
 
-// The namespace of a specification counts where none is asked for otherwise.
+// Uses the specification's namespace unless a flag or the environment selects one.
 api::QueryParams scope_of(const model::Variable& variable, const api::Client& client) {
     if (variable.namespace_().empty() || !client.options().namespace_name.empty()) return {};
     return {{"namespace", variable.namespace_()}};
 }
 
-// A page with the token of the next: a program needs nothing else to go on.
+// Wraps a page of results together with the token for the next page.
 model::Value page_of(const model::Value& list, const api::HttpReply& reply) {
     model::Value page;
     auto& fields = *page.mutable_map_value()->mutable_fields();
@@ -61,11 +61,9 @@ model::Value page_of(const model::Value& list, const api::HttpReply& reply) {
     return page;
 }
 
-}  // namespace
-
 int var_put(Invocation& in) {
     const auto format = output_format(in, "none", "go-template hcl json none table");
-    auto variable = format.empty() ? std::nullopt : written_variable(in);
+    auto variable = format.empty() ? std::nullopt : variable_from_args(in);
     if (!variable) return kExitError;
     auto client = make_client(in);
     if (!client) return kExitError;
@@ -73,11 +71,11 @@ int var_put(Invocation& in) {
     auto query = scope_of(*variable, *client);
     if (!in.on("force")) query.emplace_back("cas", std::to_string(index));
     switch (write_variable(in, *client, "PUT", *variable, query, "Error creating variable")) {
-        case Written::No:
+        case WriteOutcome::Failed:
             return kExitError;
-        case Written::InTheWay:
-            return say_conflict(in, *variable, index);
-        case Written::Yes:
+        case WriteOutcome::Conflict:
+            return report_conflict(in, *variable, index);
+        case WriteOutcome::Written:
             break;
     }
     if (in.on("verbose"))
@@ -100,7 +98,7 @@ int var_get(Invocation& in) {
     const auto item = variable.items().find(in.text("item"));
     if (item == variable.items().end())
         return fail(in, "The variable {} has no item {}", quoted(variable.path()), quoted(in.text("item")));
-    in.io.out(item->second);  // as it is, for programs: no newline
+    in.io.out(item->second);  // the raw value, without a trailing newline
     return kExitOk;
 }
 
@@ -149,11 +147,11 @@ int var_purge(Invocation& in) {
     api::QueryParams query;
     if (in.given("check-index")) query.emplace_back("cas", in.text("check-index"));
     switch (write_variable(in, *client, "DELETE", variable, query, "Error purging variable")) {
-        case Written::No:
+        case WriteOutcome::Failed:
             return kExitError;
-        case Written::InTheWay:
-            return say_conflict(in, variable, static_cast<uint64_t>(in.number("check-index")));
-        case Written::Yes:
+        case WriteOutcome::Conflict:
+            return report_conflict(in, variable, static_cast<uint64_t>(in.number("check-index")));
+        case WriteOutcome::Written:
             break;
     }
     in.io.line(fmt::format("Successfully purged variable {}!", quoted(path)));
@@ -167,10 +165,78 @@ int var_init(Invocation& in) {
     const auto path = in.args.empty() ? "spec.nv." + format : in.args[0];
     if (path_exists(path)) return fail(in, "File {} already exists", quoted(path));
     auto written =
-        write_file(path, format == "hcl" ? kExampleHcl : kExampleJson, 0600);  // secrets will follow
+        // Only the owner may read the file, because the user will add secrets to it.
+        write_file(path, format == "hcl" ? kExampleHcl : kExampleJson, 0600);
     if (!written) return fail(in, "Failed to write {}: {}", quoted(path), written.error().message());
     if (!in.on("quiet")) in.io.line(fmt::format("Example variable specification written to {}", path));
     return kExitOk;
+}
+
+}  // namespace
+
+std::vector<Command> var_commands() {
+    const Flag output_template{"template", kText, "The Go template for -out=go-template."};
+    const Flag check_index{"check-index", kInt,
+                           "Require this modify index; 0 means that the variable must not exist."};
+    return {
+        {.name = "var put",
+         .synopsis = "Creates or replaces a variable",
+         .usage = "[options] <path or specification> [<specification>] [<name>=<value>...]",
+         .description = "The items come from a specification (@FILE, or \"-\" for standard input), from "
+                        "NAME=VALUE arguments, or from both, in which case the arguments take precedence. A "
+                        "value can also be @FILE or \"-\", and \"NAME=\" omits an item. Replacing a variable "
+                        "requires -check-index or -force.",
+         .flags = {{"force", kBool, "Overwrite the variable regardless of its modify index."},
+                   check_index,
+                   {"in", kText, "The format of a specification without a known extension: hcl or json.",
+                    "json"},
+                   {"out", kText,
+                    "The output format: go-template, hcl, json, none or table. Default: none on a terminal, "
+                    "otherwise json."},
+                   output_template,
+                   {"verbose", kBool, "Report the result on standard error."},
+                   kUi},
+         .args = {1, kUnlimitedArgs, "This command takes a path or a specification, and items"},
+         .run = var_put},
+        {.name = "var get",
+         .synopsis = "Shows a variable",
+         .usage = "[options] <path>",
+         .flags = {{"item", kText, "Print only this item's raw value."},
+                   {"out", kText,
+                    "The output format: go-template, hcl, json, none or table. Default: table on a terminal, "
+                    "otherwise json."},
+                   output_template,
+                   kUi},
+         .args = one_argument("<path>"),
+         .run = var_get},
+        {.name = "var list",
+         .synopsis = "Lists variables without their items",
+         .usage = "[options] [<prefix>]",
+         .flags = {kPerPage,
+                   kPageToken,
+                   kFilter,
+                   {"out", kText,
+                    "The output format: go-template, json, table or terse. Default: table on a terminal, "
+                    "otherwise json."},
+                   output_template,
+                   kUi},
+         .args = {0, 1, "This command takes up to one argument: <prefix>"},
+         .run = var_list},
+        {.name = "var purge",
+         .synopsis = "Deletes a variable",
+         .usage = "[options] <path>",
+         .flags = {check_index},
+         .args = one_argument("<path>"),
+         .run = var_purge},
+        {.name = "var init",
+         .synopsis = "Writes an example variable specification",
+         .usage = "[options] [<file>]",
+         .general = General::None,
+         .flags = {{"out", kText, "The file format: hcl or json.", "hcl"},
+                   {"quiet", kBool, "Do not print a confirmation."}},
+         .args = {0, 1, "This command takes up to one argument: <file>"},
+         .run = var_init},
+    };
 }
 
 }  // namespace drover::cli
