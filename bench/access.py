@@ -1,13 +1,11 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What access control costs a read: two agents with the same jobs on one machine, one of them with 500 policies and
-10,000 tokens.
+"""Measures the ACL overhead of reads on two agents with the same jobs; one has 500 policies and 10,000 tokens.
 
-    bench/access.py    all of it, as a table (uses build/release)
+    bench/access.py    prints a table (uses build/release)
 
-Each request has another of the tokens; the agent without access control gets the same ones. Both are asked one right
-after the other, many times over; the figure is the median of the ratios of the CPU time that they take for a request.
-The first pair does not count: in it each token is new. Needs root and Debian's wrk. Nothing here is a test.
+Each request uses the next token, also on the agent without ACLs. Runs alternate between the agents, and the result is
+the median ratio of CPU time per request. The first pair is discarded as warm-up. Needs root and Debian's wrk.
 """
 import contextlib
 import http.client
@@ -52,7 +50,7 @@ node {
   policy = "read"
 }
 """
-# Each request with the next token.
+# A wrk script that sends each request with the next token.
 ASKER = """
 local count = 0
 request = function()
@@ -69,7 +67,7 @@ def token(number: int) -> dict[str, Any]:
 
 
 def put(agent: Agent, management: str, wanted: "list[tuple[str, dict[str, Any]]]") -> None:
-    """By connections that stay, several at a time."""
+    """Sends the requests in parallel over persistent connections."""
     def some(first: int) -> None:
         connection = http.client.HTTPConnection(agent.ip, agent.http, timeout=60)
         for path, body in wanted[first::WRITERS]:
@@ -84,7 +82,7 @@ def put(agent: Agent, management: str, wanted: "list[tuple[str, dict[str, Any]]]
 
 
 def guard(agent: Agent) -> str:
-    """Makes the tokens; who has none may do what the rest of this file does. Returns the first one's secret."""
+    """Creates the policies and tokens, and allows anonymous job submission. Returns the management token."""
     wait_for("a leader", lambda: agent.get("/v1/status/leader"))
     management = str(wait_for("the first token", lambda: agent.put("/v1/acl/bootstrap"))["SecretID"])
     policies = {"anonymous": EVERYTHING} | {f"team-{i}": TEAM % (i, i) for i in range(POLICIES)}

@@ -1,14 +1,12 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Servers beside those of Nomad on one machine, in turn: reads over HTTP, registers, the loss of a leader. And what ten
-thousand clients cost a server.
+"""Compares drover's servers with Nomad's (HTTP reads, job registration, failover), and measures 10,000 clients.
 
-    bench/cluster.py /usr/bin/nomad            all of it, as a table (uses build/release)
+    bench/cluster.py /usr/bin/nomad            prints a table of all benchmarks (uses build/release)
     bench/cluster.py /usr/bin/nomad reads      one or more of: reads registers failover clients
 
-Both are asked one right after the other, many times over, and the last column is the median of the ratios: what a
-machine does beside this, it does to both. CPU is that of the servers, and hardly changes with the rest. Needs root, and
-Debian's wrk and iproute2. Nothing here is a test.
+Runs alternate between the two programs and the median ratio is reported, so background load affects both alike. CPU
+time counts only the servers. Needs root, and Debian's wrk and iproute2.
 """
 import contextlib
 import ctypes
@@ -37,9 +35,9 @@ LISTS = {"100 jobs": "/v1/jobs", "allocations of a job (100)": "/v1/job/done/all
 
 
 class Run(NamedTuple):
-    """What a server answered in one go, and what it took for it."""
-    rate: float  # a second
-    cpu: float  # microseconds each, of all servers
+    """Throughput and CPU cost of one wrk run."""
+    rate: float  # requests per second
+    cpu: float  # microseconds per request, summed over all servers
 
 
 def row(what: str, pairs: Sequence[tuple[float, float]], promised: str = "-", digits: int = 0) -> None:
@@ -49,7 +47,7 @@ def row(what: str, pairs: Sequence[tuple[float, float]], promised: str = "-", di
 
 
 def wrk(agents: Sequence[Agent], path: str, connections: int, seconds: int, script: str = "") -> Run:
-    """Asks the first of the agents for as long as that."""
+    """Sends load to the first agent, and measures the CPU time of all."""
     pids = [agent.process.pid for agent in agents]
     before = common.cpu_seconds(pids)
     command = ["wrk", "-t1", f"-c{connections}", f"-d{seconds}s", agents[0].address + path]
@@ -71,7 +69,7 @@ def compare(what: str, ours: Callable[[], Run], theirs: Callable[[], Run], promi
 # -- reads -------------------------------------------------------------------------------------------------------------
 
 def fill(agent: Agent) -> str:
-    """Gives it 100 jobs, one of which has 100 allocations: done, since a task that runs costs a peer CPU."""
+    """Registers 100 jobs, one with 100 allocations. Those complete, since running tasks would cost Nomad CPU time."""
     for i in range(99):
         agent.run_job(job(f"waits-{i}", [task()], kind="batch") | {"ParameterizedJob": {"Payload": "optional"}})
     agent.run_job(job("done", [task(command="/bin/true", args=())], kind="batch", count=100))
@@ -124,7 +122,7 @@ end
 
 
 def writer(folder: str, waits: bool) -> str:
-    """Registers a job of a new name with each request: one that waits to be dispatched, or one to be placed."""
+    """Writes a wrk script that registers a new job per request, parameterized if `waits`."""
     one = job("NAME", [task()], kind="batch") | ({"ParameterizedJob": {"Payload": "optional"}} if waits else {})
     path = os.path.join(folder, "writer.lua")
     with open(path, "w", encoding="utf-8") as file:
@@ -145,7 +143,7 @@ def registers(peer: str) -> None:
 
 
 def first_write(servers: list[Server], name: str) -> float:
-    """Kills the leader, and has the others asked to register a job until one of them says that it has."""
+    """Kills the leader, and returns the seconds until another server accepts a job."""
     leader = agree(servers)
     others = [server for server in servers if server is not leader]
     written: list[float] = []
@@ -166,7 +164,7 @@ def first_write(servers: list[Server], name: str) -> float:
         thread.join()
     leader.start(ready=False)
     wait_for("the killed one is back", lambda: leader.knows(name))
-    time.sleep(3)  # until servers trust it again
+    time.sleep(3)  # lets the restarted server stabilize
     return written[0] - begin
 
 
@@ -179,7 +177,7 @@ def failover(peer: str) -> None:
 # -- clients -----------------------------------------------------------------------------------------------------------
 
 def clients() -> None:
-    """In a network of its own: each client has a connection, and for that needs an address of the server to itself."""
+    """Runs in a new network namespace, since each client needs a distinct server address to get its own connection."""
     if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET) != 0:
         raise OSError(ctypes.get_errno(), "unshare")
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
@@ -219,7 +217,7 @@ def main() -> int:
         print(f"usage: {sys.argv[0]} NOMAD [reads] [registers] [failover] [clients]", file=sys.stderr)
         return 2
     peer = sys.argv.pop(1)
-    # Clients last: from then on this process sees a network of its own.
+    # `clients` runs last because it moves this process into a new network namespace.
     common.ALL = {"reads": lambda: reads(peer), "registers": lambda: registers(peer),
                   "failover": lambda: failover(peer), "clients": clients}
     common.main()

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Plays many clients to a server, with the agent's own link and a connection for each: they register,
-// heartbeat when they are told to, and keep one question for their allocations open. For bench/cluster.py,
-// which gives a node of a real agent on standard input, as /v1/node has it; all play that one under ids of
-// their own.
+// Simulates many clients for bench/cluster.py. Each has its own ServerLink and connection, registers, sends
+// heartbeats and keeps a blocking query for its allocations open. All are copies, with new IDs, of the node
+// on standard input (a /v1/node response).
+//
 //   cluster_clients COUNT RPC_PORT < node.json
-// Says "ready" when all are known to the server, and plays on until it is killed. The server has to listen on
-// every address of the loopback network.
+//
+// Prints "ready" when all are registered, and runs until killed. The server must listen on all loopback
+// addresses.
 #include <iostream>
 #include <thread>
 
@@ -28,7 +29,7 @@ constexpr uint64_t kClientsMax = 60'000;
 
 class Client {
  public:
-    // gRPC shares one connection among all channels to the same address: each gets one of its own.
+    // gRPC shares a connection among channels to the same address, so each client dials a different one.
     Client(uint64_t number, uint64_t port, const model::Node& like, boost::asio::io_context& io,
            const std::function<void()>& ready)
         : node_(std::make_shared<model::Node>(like)) {
@@ -79,7 +80,7 @@ int main(int argc, char** argv) {
     }
     boost::asio::io_context io;
     const auto work = boost::asio::make_work_guard(io);
-    uint64_t known = 0;  // of the one thread that runs `io`
+    uint64_t known = 0;  // used only by the thread that runs `io`
     std::thread thread([&io] { io.run(); });
     std::vector<std::unique_ptr<Client>> clients;
     for (uint64_t i = 0; i < *count; ++i) {

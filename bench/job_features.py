@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What job files ask for, in figures: checks of many services, and one artifact for many allocations.
+"""Measures health checks of many services, and one artifact shared by many allocations.
 
-    bench/job_features.py            both, as a table (uses build/release)
+    bench/job_features.py            prints a table of both (uses build/release)
     bench/job_features.py services   one of: services artifacts
 
-CPU time is counted, and downloads are compared with curl and tar in turn, so that a busy machine tells nearly the same.
+To limit the effect of background load, it reports CPU time, and alternates downloads with curl and tar.
 """
 import glob
 import os

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# A small file server, in place of the release page or the S3 bucket that you would have: web.nomad.hcl takes its
+# A small file server that takes the place of a release page or an S3 bucket. web.nomad.hcl downloads its
 # stylesheet from here.
 job "files" {
   group "files" {

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# A web application: two instances on ports that drover chooses, with a page made from a variable. ./drover-up runs it:
+# A web application: two instances on dynamic ports, with a page rendered from a variable. ./drover-up runs it:
 #   drover var put nomad/jobs/web title="Hello from drover"
 #   drover job run examples/files.nomad.hcl
 #   drover job run examples/web.nomad.hcl
@@ -10,9 +10,9 @@ variable "colour" {
 job "web" {
   group "web" {
     count          = 2
-    shutdown_delay = "1s" # between the end of its registration and the end of an instance
+    shutdown_delay = "1s" # between deregistering an instance and stopping it
 
-    # A new version replaces one instance after the other, the next when the last one passes its check.
+    # A rolling update replaces one instance at a time, and waits for its health check.
     update {
       max_parallel     = 1
       min_healthy_time = "1s"
@@ -43,7 +43,7 @@ job "web" {
         destination = "local/site"
       }
 
-      # Written again when the variable changes. The server reads it for each request, so nobody has to tell it.
+      # Re-rendered when the variable changes. The server reads the file on each request, so it needs no restart.
       template {
         destination = "local/site/index.html"
         change_mode = "noop"

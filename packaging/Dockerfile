@@ -12,6 +12,6 @@ RUN apt-get update \
 VOLUME /var/lib/drover
 EXPOSE 4646 4647 4648 4648/udp
 STOPSIGNAL SIGINT
-# What the agent starts outlives it by design, and needs a first process that collects what has ended.
+# Tasks and plugins outlive the agent by design, so the container needs an init process to reap them.
 ENTRYPOINT ["tini", "--", "drover"]
 CMD ["agent", "-config", "/etc/drover.d"]

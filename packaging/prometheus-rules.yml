@@ -7,21 +7,21 @@ groups:
     expr: up{job="drover"} == 0
     for: 2m
     labels: {severity: critical}
-    annotations: {summary: "The agent at {{ $labels.instance }} does not answer."}
+    annotations: {summary: "The agent at {{ $labels.instance }} is unreachable."}
   - alert: DroverNoLeader
     expr: max(nomad_raft_leading) == 0
     for: 1m
     labels: {severity: critical}
-    annotations: {summary: "No server leads: tasks go on, but nothing is placed."}
+    annotations: {summary: "The cluster has no leader: tasks keep running, but nothing is placed."}
   - alert: DroverLeaderChanges
     expr: sum(increase(nomad_raft_state_leader[15m])) > 3
     labels: {severity: warning}
-    annotations: {summary: "The leader changes again and again. Look at the servers' disks and network."}
+    annotations: {summary: "The leader changes repeatedly. Check the servers' disks and network."}
   - alert: DroverServerUnhealthy
     expr: nomad_nomad_autopilot_healthy == 0
     for: 5m
     labels: {severity: warning}
-    annotations: {summary: "A server is gone or behind. See `drover operator autopilot health`."}
+    annotations: {summary: "A server is down or lagging. See `drover operator autopilot health`."}
   - alert: DroverNodesDown
     expr: max(nomad_nomad_nodes{status="down"}) > 0
     for: 5m
@@ -31,7 +31,7 @@ groups:
     expr: max by (namespace, exported_job, task_group) (nomad_nomad_job_summary_queued) > 0
     for: 15m
     labels: {severity: warning}
-    annotations: {summary: "Job {{ $labels.exported_job }} finds no room. `drover job status` says why."}
+    annotations: {summary: "Job {{ $labels.exported_job }} cannot be placed. See `drover job status`."}
   - alert: DroverSchedulerBehind
     expr: nomad_nomad_broker_wait_time{quantile="0.9"} > 10000
     for: 10m
@@ -40,25 +40,25 @@ groups:
   - alert: DroverTaskRestarts
     expr: sum by (namespace, exported_job, task) (increase(nomad_client_allocs_restart[15m])) > 5
     labels: {severity: warning}
-    annotations: {summary: "Task {{ $labels.task }} of {{ $labels.exported_job }} is restarted again and again."}
+    annotations: {summary: "Task {{ $labels.task }} of {{ $labels.exported_job }} restarts repeatedly."}
   - alert: DroverTaskOutOfMemory
     expr: sum by (namespace, exported_job, task) (increase(nomad_client_allocs_oom_killed[15m])) > 0
     labels: {severity: warning}
-    annotations: {summary: "Task {{ $labels.task }} of {{ $labels.exported_job }} was killed for its memory."}
+    annotations: {summary: "Task {{ $labels.task }} of {{ $labels.exported_job }} was OOM-killed."}
   - alert: DroverPluginDown
     expr: nomad_client_plugin_up == 0
     for: 5m
     labels: {severity: warning}
-    annotations: {summary: "Plugin {{ $labels.plugin }} on {{ $labels.host }} does not run. See `drover plugin status`."}
+    annotations: {summary: "Plugin {{ $labels.plugin }} on {{ $labels.host }} is down. See `drover plugin status`."}
   - alert: DroverPluginRestarts
     expr: increase(nomad_client_plugin_restarts[15m]) > 3
     labels: {severity: warning}
-    annotations: {summary: "Plugin {{ $labels.plugin }} on {{ $labels.host }} is started again and again."}
+    annotations: {summary: "Plugin {{ $labels.plugin }} on {{ $labels.host }} restarts repeatedly."}
   - alert: DroverLogsBlocked
     expr: nomad_client_logs_blocked_streams > 0 or nomad_client_logs_collector_up == 0
     for: 1m
     labels: {severity: critical}
-    annotations: {summary: "Output cannot be written on {{ $labels.host }}: tasks that print will stand still."}
+    annotations: {summary: "Task logs cannot be written on {{ $labels.host }}: tasks that print will block."}
   - alert: DroverDiskFull
     expr: nomad_client_host_disk_used_percent > 90
     for: 10m

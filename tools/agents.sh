@@ -1,23 +1,23 @@
 # SPDX-License-Identifier: Apache-2.0
-# Sourced by drover-up and examples/cluster, after steps.sh: agents of this checkout's release build, as root and in the
-# background. $state has NAME.pid and NAME.log of each.
+# Runs agents from this checkout's release build, as root and in the background. Sourced by drover-up and
+# examples/cluster, after steps.sh. Each agent has NAME.pid and NAME.log in $state.
 preset=release
 drover=$PWD/build/$preset/bin/drover
-# Only ever agents of this machine: who has the address or the token of a cluster in the environment works there.
+# Ignore any cluster address or token in the environment, so that commands reach only the local agents.
 for name in ADDR REGION NAMESPACE TOKEN HTTP_AUTH; do unset "NOMAD_$name" "DROVER_$name"; done
 if [ "$(id -u)" = 0 ]; then as_root=; else as_root=sudo; fi
 
-# The pid file may be of an earlier boot, and its number another program's now.
+# The pid file may predate a reboot, so its pid may belong to another program.
 alive() { # NAME
     [ -f "$state/$1.pid" ] || return 1
     case $($as_root readlink "/proc/$(cat "$state/$1.pid")/exe") in
-        "$(readlink -m "$drover")" | "$(readlink -m "$drover") (deleted)") return 0 ;;  # deleted: built anew since
+        "$(readlink -m "$drover")" | "$(readlink -m "$drover") (deleted)") return 0 ;;  # deleted: rebuilt since
     esac
     return 1
 }
 
-# sudo stays in the foreground, where it can ask for a password, and ends; in a session of its own the agent outlives it
-# and the terminal. The pid is written where it is known: sudo has another.
+# sudo runs in the foreground, so that it can prompt for a password. The agent gets its own session to outlive sudo
+# and the terminal. The inner shell writes the pid file, since sudo's pid differs from the agent's.
 launch() { # NAME ARGS...
     files=$state/$1
     shift
@@ -26,7 +26,7 @@ launch() { # NAME ARGS...
         echo $! >"$files.pid"' "$drover" "$files" "$@"
 }
 
-# Until the command succeeds. An agent that ends before that has said why in its log.
+# Retries the command until it succeeds. If the agent exits first, its log has the reason.
 await() { # NAME SECONDS COMMAND...
     who=$1 tries=$(($2 * 10))
     shift 2

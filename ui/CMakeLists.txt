@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# The page as a library of bytes. The packages of the lock file are installed here in the build folder, and only when
+# Embeds the web UI in a library. npm packages are installed into the build directory, and only when
 # `drover` itself is built.
 option(DROVER_PAGE "Build the page at /ui into drover (needs npm)" ON)
 find_program(DROVER_NPM npm)

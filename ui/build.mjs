@@ -29,7 +29,7 @@ const { outputFiles, metafile } = await esbuild.build({
   logLevel: 'warning',
 });
 
-// Of each package that has a byte in the bundle. One without a licence file stops the build.
+// Collects the licence of every bundled package. A missing licence file fails the build.
 function licences() {
   const folders = Object.keys(metafile.inputs).map((input) => input.match(/^.*node_modules\/(@[^/]+\/)?[^/]+/)?.[0]);
   const parts = [...new Set(folders.filter(Boolean))].sort().map((folder) => {
@@ -41,7 +41,7 @@ function licences() {
   return ["drover's page is under the Apache License 2.0. It contains these packages.\n", ...parts].join('\n');
 }
 
-// The first style sheet has those of the parts that load later in it.
+// The main style sheet already includes the styles of lazily loaded components.
 const [script, { cssBundle }] = Object.entries(metafile.outputs).find(([, o]) => o.entryPoint?.endsWith('main.jsx'));
 const assets = outputFiles.filter((file) => !file.path.endsWith('.css') || file.path.endsWith(cssBundle));
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a build without the page has in place of the bundle.
+// Replaces the bundle in a build without the web UI.
 #include "ui/page.h"
 
 namespace drover::ui {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The files of the page, for the agent to hand to its HTTP server. build.mjs writes the definition; only the
-// program `drover` is linked with it.
+// The web UI's files, which the agent's HTTP server serves. build.mjs generates the definition, and only the
+// `drover` binary links it.
 #pragma once
 #include <span>
 
@@ -8,7 +8,7 @@
 
 namespace drover::ui {
 
-// Empty in a build without the page.
+// Empty in a build without the web UI.
 std::span<const api::PageFile> page_files();
 
 }  // namespace drover::ui

@@ -20,7 +20,7 @@ job "inference" {
           provider = "nomad"
         }
 
-        # Put your server here, and tell it to keep to $DROVER_GPU_MEMORY_MB.
+        # Put your server here, and limit its GPU memory to $DROVER_GPU_MEMORY_MB.
         config {
           command = "/bin/sh"
           args    = ["-c", "echo serving with $DROVER_GPU_MEMORY_MB MiB of $CUDA_VISIBLE_DEVICES; exec sleep 86400"]

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# A notebook that wants a small MIG instance, and otherwise 16 GiB of whatever there is.
+# A notebook that prefers a small MIG instance, and falls back to 16 GiB of any GPU.
 job "notebook" {
   priority = 30
 

@@ -19,7 +19,7 @@ job "training" {
     task "train" {
       driver = "exec"
 
-      # What torchrun and its like want to know.
+      # Rendezvous settings for torchrun and similar launchers.
       env {
         MASTER_ADDR = "${DROVER_GANG_LEADER_IP}"
         MASTER_PORT = "${DROVER_GANG_LEADER_PORT_rendezvous}"

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// queue: a driver that hands its tasks to a batch queue (task-spooler, the command tsp), which runs them one
-// after the other. The queue knows nothing of drover and outlives this plugin: sdk::RemoteDriver does the
-// rest.
+// queue: a driver that submits tasks to a batch queue (task-spooler's tsp), which runs them sequentially. The
+// queue is independent of drover and outlives this plugin. sdk::RemoteDriver handles polling and recovery.
 #include <signal.h>
 
 #include <charconv>
@@ -17,8 +16,8 @@ namespace sdk = drover::sdk;
 using drover::Code, drover::Result, drover::Status, drover::make_error;
 
 struct PluginConfig {
-    std::string socket;     // of the queue: TS_SOCKET, as its other users have it
-    std::string state_dir;  // where tasks keep their state under a host that does not say
+    std::string socket;     // the queue's TS_SOCKET
+    std::string state_dir;  // stores task state if the host provides no directory
 };
 const auto plugin_schema = sdk::Schema<PluginConfig>()
                                .required("socket", &PluginConfig::socket)
@@ -56,8 +55,7 @@ class QueueDriver final : public sdk::RemoteDriver {
 
  protected:
     // [queue]
-    // The task's id is the label of its job, by which find() sees it again. sh leads the output to the task's
-    // log.
+    // Labels the job with the task ID, for find(). sh redirects the output to the task's log.
     Result<std::string> submit(const sdk::TaskConfig& task) override {
         DROVER_TRY(const TaskConfig config, task_schema.decode(task.msgpack_driver_config));
         std::vector<std::string> args = {"-n", "-L", task.id, "/usr/bin/env", "-i"};
@@ -86,12 +84,12 @@ class QueueDriver final : public sdk::RemoteDriver {
     }
     Status signal(const std::string& job, const std::string& name) override {
         DROVER_TRY(const int number, sdk::parse_signal(name));
-        const auto pid = tsp({"-p", job});  // each job leads a process group; one that waits has none
+        const auto pid = tsp({"-p", job});  // a running job leads a process group
         if (pid && ::kill(-number_after(*pid, ""), number) == 0) return {};
         return number == SIGKILL ? forget(job) : Status{};
     }
     Status forget(const std::string& job) override {
-        (void)tsp({"-r", job});  // an error when it is gone
+        (void)tsp({"-r", job});  // fails if the job is already removed
         return {};
     }
     // [/queue]
@@ -103,7 +101,7 @@ class QueueDriver final : public sdk::RemoteDriver {
             std::from_chars(text.data() + at + words.size(), text.data() + text.size(), number);
         return number;
     }
-    // What the queue answers. It refuses what it does not know with exit code 255.
+    // Runs tsp and returns its output. Exit code 255 means an unknown job.
     Result<std::string> tsp(std::vector<std::string> args) const {
         const sdk::ExecProgram program{.command = "tsp",
                                        .args = std::move(args),

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The process that the shim watches: by its pidfd, or by pid and start time where a container's profile
-// refuses those.
+// Watches and signals the shim's process by pidfd, or by pid and start time where seccomp blocks pidfds.
 #include <signal.h>
 #include <sys/wait.h>
 

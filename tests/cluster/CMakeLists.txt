@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Servers and clients on a network of their own, and what may happen to them.
+# Fault injection and recovery in multi-server clusters.
 drover_python_test(NAME cluster_faults LABEL e2e SCRIPT faults_test.py TIMEOUT 1200 PROCESSORS 2)
 drover_python_test(NAME cluster_isolated_server LABEL e2e SCRIPT isolated_server_test.py TIMEOUT 600)
 drover_python_test(NAME cluster_keepalive LABEL e2e SCRIPT keepalive_test.py TIMEOUT 600)

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Clients that write and read variables of a cluster without pause, and write down each operation and its time.
+"""Clients that continuously write and read variables, and record each operation with its start and end time.
 
-`history/main.go` says what a line of the history means, and whether all of them together can be.
+history/main.go defines the record format and checks the history for linearizability.
 """
 import http.client
 import json
@@ -10,13 +10,13 @@ import threading
 import time
 from typing import Any, Optional
 
-# After which a client does not wait for an answer any more. A write without one makes the history hard to check.
+# Request timeouts. Writes get longer, since a write with an unknown outcome makes the history expensive to check.
 WRITE_SECONDS, READ_SECONDS = 5.0, 1.0
 READS = {"consistent": "get", "default": "old", "stale": "old"}
 
 
 class History:
-    """The file, and the variable that is written now: `name` and a number."""
+    """The history file, and the variable currently under test: `name`/`number`."""
 
     def __init__(self, path: str, name: str) -> None:
         self.path, self.name = path, name
@@ -39,7 +39,7 @@ class History:
             return f"v{self.values}"
 
     def add(self, **operation: Any) -> None:
-        """Who does not know what became of a write leaves its variable: each of those doubles the possible orders."""
+        """Records an operation. A write of unknown outcome doubles the possible orders, so it retires its variable."""
         with self.lock:
             self.file.write(json.dumps(operation) + "\n")
             if operation["Kind"] not in ("put", "cas"):
@@ -51,17 +51,17 @@ class History:
 
 
 class Client:
-    """Does one thing after the other. Its addresses are those of the HTTP API; after an error it takes any of them."""
+    """Sends one HTTP request at a time. After an error it reconnects to a random address."""
 
     def __init__(self, history: History, addresses: list[tuple[str, int]], seed: float, writes: float) -> None:
         self.history, self.addresses, self.chance = history, addresses, random.Random(seed)
-        self.writes = writes  # their part of all that it does
+        self.writes = writes  # fraction of operations that are writes
         self.tried = 0
         self.connection: Optional[http.client.HTTPConnection] = None
         self.seen: dict[str, tuple[str, int]] = {}  # the last value of a key and its index
 
     def ask(self, method: str, path: str, body: Optional[object] = None) -> Optional[tuple[int, Any]]:
-        """Status and answer; None: nobody knows whether it was done. ConnectionRefusedError: it was not."""
+        """Returns status and body, or None if the outcome is unknown. Raises ConnectionRefusedError if not sent."""
         if not self.connection:
             self.connection = http.client.HTTPConnection(*self.chance.choice(self.addresses), timeout=READ_SECONDS)
             try:
@@ -120,7 +120,7 @@ class Client:
 
 
 class Load:
-    """`with Load(...)`: so many clients at once."""
+    """A context manager that runs each client in its own thread."""
 
     def __init__(self, clients: list[Client]) -> None:
         self.over = threading.Event()
@@ -130,7 +130,7 @@ class Load:
         while not self.over.is_set():
             client.something()
             if not client.connection:
-                self.over.wait(0.05)  # as clients do after an error
+                self.over.wait(0.05)  # back off after an error
 
     def __enter__(self) -> "Load":
         for thread in self.threads:

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A server whose disk fails, is full, or has what a newer release has written: it says so, and the others go on."""
+"""A server reports a failed disk, a full disk or data in a newer format, and the other servers keep working."""
 import contextlib
 import os
 import shutil
@@ -16,7 +16,7 @@ from servers import Server, agree, health, wait_voters  # noqa: E402
 
 
 class Disk:
-    """An ext4 of its own for the data directory of a server."""
+    """A separate ext4 file system for a server's data directory."""
 
     def __init__(self, server: Server, megabytes: int = 64) -> None:
         self.place, self.image = server.data_dir, f"{server.dir}/disk"
@@ -30,7 +30,7 @@ class Disk:
         subprocess.run(["mount", "-o", "loop,errors=remount-ro", self.image, self.place], check=True)
 
     def fail(self) -> None:
-        """As after an error that ext4 cannot pass over: nothing is written any more."""
+        """Aborts the file system, so that all writes fail as after a fatal I/O error."""
         subprocess.run(["mount", "-o", "remount,abort", self.place], check=True)
 
     def replace(self) -> None:
@@ -49,7 +49,7 @@ def cluster() -> Iterator[list[Server]]:
 
 
 def works(servers: list[Server], name: str) -> None:
-    """A write is done, and arrives at all of them."""
+    """Registers a job and waits until it is replicated to all servers."""
     wait_for("a job is taken", lambda: servers[0].run_job(job(name, [task()])))
     for server in servers:
         wait_for("each server has it", lambda: server.knows(name))
@@ -73,7 +73,7 @@ class Disks(unittest.TestCase):
             wait_for("its health check gives the reason", lambda: "log failed" in health(leader, "server")[1])
             self.assertEqual(leader.get("/v1/job/before?stale")["ID"], "before")
             leader.stop()
-            leader.start(ready=False)  # not before the disk is in order
+            leader.start(ready=False)  # fails while the disk is broken
             self.assertEqual(leader.process.wait(60), 1)
             disks[leader].replace()
             leader.start(ready=False)

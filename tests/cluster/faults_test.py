@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Five servers that lose one another, their lives, their disks or their time, while clients write and read: the cluster
-works again by itself, nothing that it has acknowledged is lost, and a running task notices none of it.
+"""Injects partitions, crashes, full disks and pauses into five servers while clients write and read. The cluster must
+recover by itself, lose no acknowledged write, and leave a running task undisturbed.
 
     faults_test.py [--seed N] [--rounds N] [--servers PROGRAM] [--node PROGRAM] [test_...]
 
-The seed chooses the order of the faults, and whom they hit. Each round has all of them. The programs are those of other
-releases: of the servers until test_each_is_restarted_in_turn upgrades them, and of the client that runs the task.
+The seed determines the order and targets of the faults. Each round runs all faults. --servers and --node select
+binaries of other releases: for the servers until test_each_is_restarted_in_turn upgrades them, and for the client.
 """
 import argparse
 import contextlib
@@ -30,9 +30,9 @@ from servers import Server, agree, wait_voters  # noqa: E402
 
 SERVERS = 5
 WRITERS = 4
-DISK_MB = 64  # of each server
-ENOUGH = 20  # writes that are acknowledged before all is well
-# Snapshots often, and little beside them: who was away is sent one.
+DISK_MB = 64  # per server
+ENOUGH = 20  # acknowledged writes that count as progress
+# Frequent snapshots and a short log force a lagging server to install a snapshot.
 LOG = "raft_snapshot_threshold = 100\nraft_trailing_logs = 20"
 Trouble = Callable[[Server], contextlib.AbstractContextManager[None]]
 
@@ -53,7 +53,7 @@ def stopped(server: Server) -> Iterator[None]:
 
 @contextlib.contextmanager
 def full(server: Server) -> Iterator[None]:
-    """Its disk."""
+    """Fills the server's disk for the duration of the block."""
     ballast = f"{server.data_dir}/ballast"
     with contextlib.suppress(OSError), open(ballast, "wb", buffering=0) as file:
         while True:
@@ -65,16 +65,16 @@ def full(server: Server) -> Iterator[None]:
 class Faults(unittest.TestCase):
     chance = random.Random()
     numbers = itertools.count(1)
-    first_program: str  # of the servers, until they are restarted in turn
+    first_program: str  # the servers' binary until the rolling restart
     node_program: str
     life: contextlib.ExitStack
-    node: Any  # a client, with a task
+    node: Any  # the client agent that runs the task
     folder: str
     checker: str
-    hosts: set[Host]  # of the servers
+    hosts: set[Host]  # the servers' hosts
     servers: list[Server]
-    task: tuple[int, int]  # process and its start
-    kept: dict[str, int] = {}  # the variables when the last test ended, and their indexes
+    task: tuple[int, int]  # pid and start time
+    kept: dict[str, int] = {}  # index by variable path, at the end of the previous test
 
     @classmethod
     def setUpClass(cls) -> None:
@@ -108,13 +108,13 @@ class Faults(unittest.TestCase):
 
     @contextlib.contextmanager
     def clients(self) -> Iterator[tuple[Server, list[Server]]]:
-        """At work meanwhile. Gives the leader and the others; after it, nothing may be missing."""
+        """Yields the leader and the followers under client load, then checks recovery and the history."""
         leader = agree(self.servers)
         name = f"{next(self.numbers)}-{self._testMethodName}"
         self.history = History(f"{self.folder}/{name}", name)
         places = [(server.ip, server.http) for server in self.servers]
         clients = [Client(self.history, places, self.chance.random(), writes=0.5) for _ in range(WRITERS)]
-        # A server that is cut off has nobody who writes, but somebody who sees what it answers.
+        # Writers leave a partitioned server, so each server also gets a dedicated reader.
         self.readers = [Client(self.history, [place], self.chance.random(), writes=0) for place in places]
         with Load(clients + self.readers):
             self.writes_go_on()
@@ -131,7 +131,7 @@ class Faults(unittest.TestCase):
         wait_for("writes are acknowledged", lambda: self.history.acknowledged >= goal)
 
     def all_are_read(self) -> None:
-        """Each server, with an answer or without."""
+        """Waits until reads were attempted on every server, successful or not."""
         goals = [reader.tried + 4 for reader in self.readers]
         wait_for("reads of each server", lambda: all(r.tried >= goal for r, goal in zip(self.readers, goals)))
 
@@ -141,7 +141,7 @@ class Faults(unittest.TestCase):
         self.assertEqual(process_start(self.task[0]), self.task[1])
 
     def nothing_is_lost(self) -> None:
-        """Of this test and all before; each server has it in its own state."""
+        """Checks that every server's local state has the variables of this test and all earlier ones."""
         def known_to_all() -> Optional[dict[str, int]]:
             first, *others = [{one["Path"]: one["ModifyIndex"] for one in server.get("/v1/vars?stale")}
                               for server in self.servers]
@@ -178,16 +178,16 @@ class Faults(unittest.TestCase):
     def test_the_leader_has_no_room(self) -> None:
         with self.clients() as (leader, others):
             def another_leads() -> bool:
-                # Its log has some room of its own.
+                # Large writes use up the space that the log has already allocated.
                 others[0].put("/v1/var/large", {"Path": "large", "Items": {"of": "x" * 60_000}}, timeout=5)
                 return leader.leader() not in ("", leader.rpc_address)
-            # The clients' writes may use up that room before a large one is stored.
+            # Create the variable first: the clients may fill the log before any large write succeeds.
             wait_for("a write", lambda: leader.put("/v1/var/large", {"Items": {"of": "x"}}))
             wait_for("it is applied", lambda: leader.get("/v1/var/large?stale"))
             with full(leader):
                 wait_for("another one leads", another_leads)
                 agree(self.servers, but=leader.rpc_address)
-                for how in ("consistent", "stale"):  # it can still be asked
+                for how in ("consistent", "stale"):  # it still serves reads
                     self.assertEqual(leader.get(f"/v1/var/large?{how}")["Path"], "large")
                 self.writes_go_on()
 
@@ -238,13 +238,13 @@ class Faults(unittest.TestCase):
         with self.clients() as (leader, (other, *_)):
             with self.node.host.deaf_to({leader.host, other.host}):
                 self.node.run_job(job("once", [task(command="/bin/true", args=[])], kind="batch"))
-                # It gives up after 40 s on a connection from which it hears nothing.
+                # The client closes a silent connection after 40 s.
                 self.node.wait_status("once", "complete", seconds=150)
             self.node.delete("/v1/job/once?purge=true")
 
     def test_one_trouble_upon_another(self) -> None:
         with self.clients():
-            for _ in range(3):  # with three servers in trouble, so nothing may go on until one of them is back
+            for _ in range(3):  # three faulty servers can block progress until one recovers
                 with contextlib.ExitStack() as troubles:
                     for server in self.chance.sample(self.servers, 3):
                         trouble = self.chance.choice((killed, stopped, full, self.deaf, self.mute))

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What the checker of histories (history/main.go) lets pass, and that it finds what a cluster has lost or made up."""
+"""The history checker (history/main.go) accepts linearizable histories, and rejects lost or invented writes."""
 import json
 import os
 import subprocess
@@ -19,7 +19,7 @@ def put(value: str, begin: int, end: int = 0) -> dict[str, Any]:
 
 
 def cas(expect: str, value: str, begin: int, end: int = 0, seen: str = "") -> dict[str, Any]:
-    """`seen`: it is told that this is there instead, and has not written."""
+    """A non-empty `seen` means that the check-and-set failed and returned that value."""
     return dict(Kind="cas", Expect=expect, Value=value, Begin=begin, End=end, Done=end > 0 and not seen, Seen=seen,
                 Index=int(seen or value) if end else 0)
 

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A network of hosts on this machine: network namespaces on one bridge. What one sends to another can be dropped.
+"""Simulates hosts as network namespaces on one bridge, and drops packets between them on request.
 
-Nothing of it has a name outside: it is gone with the processes that are in it.
+The namespaces are anonymous, so they disappear with their last process.
 """
 import contextlib
 import ctypes
@@ -20,7 +20,7 @@ def run(*command: str) -> None:
 
 
 def new_namespace() -> None:
-    """For the calling thread, and what it starts from now on."""
+    """Moves the calling thread, and its future children, into a new network namespace."""
     if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET) != 0:
         raise OSError(ctypes.get_errno(), "no network namespaces")
 
@@ -32,7 +32,7 @@ class Host:
         maker.start()
         maker.join()
         place = f"/proc/{os.getpid()}/fd/{self.namespace}"
-        self.enter = ["nsenter", f"--net={place}"]  # what is written before a command that runs there
+        self.enter = ["nsenter", f"--net={place}"]  # prefix for commands that run on this host
         run("ip", "link", "add", f"host{number}", "type", "veth", "peer", "name", "eth0", "netns", place)
         run("ip", "link", "set", f"host{number}", "master", "bridge", "up")
         run(*self.enter, "ip", "link", "set", "lo", "up")
@@ -45,7 +45,7 @@ class Host:
 
     @contextlib.contextmanager
     def deaf_to(self, others: "set[Host]") -> Iterator[None]:
-        """Nothing that they send arrives here."""
+        """Drops incoming packets from these hosts."""
         drop = ["INPUT", "-s", ",".join(sorted(other.address for other in others)), "-j", "DROP"]
         run(*self.enter, "iptables", "-w", "-A", *drop)
         yield
@@ -53,7 +53,7 @@ class Host:
 
 
 class Network:
-    """The calling thread, and what it starts from now on, is a host of its own that is never cut off."""
+    """Creates the hosts. The calling thread moves into the bridge's namespace, which is never partitioned."""
 
     def __init__(self, hosts: int) -> None:
         new_namespace()
@@ -66,7 +66,7 @@ class Network:
 
 @contextlib.contextmanager
 def parted(*groups: set[Host]) -> Iterator[None]:
-    """Who is in one of the groups hears nobody of the others, but who is in several hears all of these."""
+    """Partitions the hosts: two can communicate only if they share a group. Groups may overlap."""
     everybody = set().union(*groups)
     with contextlib.ExitStack() as cuts:
         for host in everybody:

@@ -11,7 +11,7 @@ ephemeral_disk {
   migrate = true
 }
 """
-# After a signal, it ends only once the gate exists.
+# After a signal, the task exits only once the gate file exists.
 SCRIPT = """
 trap 'until [ -e {gate} ]; do sleep 0.1; done; exit' INT TERM
 echo {version} >> $NOMAD_ALLOC_DIR/data/versions

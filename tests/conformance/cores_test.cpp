@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reserved cores, memory nodes, and the cores that are left to all other tasks. On a machine with two NUMA
-// nodes (the guest of tests/e2e/cgroup2_test.py has them) a task is seen to be kept from the other node's
-// memory.
+// Tests reserved cores, NUMA memory nodes and shared cores. Memory isolation shows only on a machine with two
+// NUMA nodes, such as the guest of tests/e2e/cgroup2_test.py.
 #include "tests/conformance/driver_fixture.h"
 
 namespace drover::conformance {
@@ -9,13 +8,13 @@ namespace {
 
 class CoresTest : public DriverTest {
  protected:
-    // What /sys lists as "0-3".
+    // Returns the online CPUs or NUMA nodes as a list such as "0-3".
     static std::string online(const char* kind) {
         return std::string(trim(read_file(fmt::format("/sys/devices/system/{}/online", kind)).value_or("0")));
     }
     static std::string last_of(const std::string& list) { return list.substr(list.find_last_of("-,") + 1); }
 
-    // Whether the task comes to say that this is where it runs.
+    // Waits until the task reports this CPU affinity.
     bool runs_on(const std::string& cpus) {
         return eventually([&] { return ends_with(out(), "Cpus_allowed_list:\t" + cpus + "\n"); });
     }

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Storage plugins under real agents. The plugin (plugin/) mounts for real, and notes each call that the specification
-forbids at that moment: no test may leave such a note."""
+"""CSI with real agents and mounts. A test fails if the plugin (plugin/) records a call that violates the spec."""
 import contextlib
 import glob
 import http.client
@@ -14,7 +13,7 @@ from io import BytesIO
 from typing import Any, Callable
 from urllib.request import urlopen
 
-from storage import Storage, program, user, volume_file  # first: it says where the others are
+from storage import Storage, program, user, volume_file  # imported first because it sets sys.path
 from dockerd import Dockerd, busybox_root, missing
 from drover import Agent, ApiError, Failure, wait_for
 from require import require
@@ -79,7 +78,7 @@ class OneNode(WithStorage):
         storage.run(agent)
         self.assertRegex(agent.cli("plugin", "status", "-type", "csi").stdout, r"dirs +dirs.drover.test +1/1 +1/1")
         self.assertRegex(agent.cli("plugin", "status", "-verbose", "dirs").stdout, r"node +host=one,zone=a +healthy")
-        # A job may come before its volume.
+        # A job may be registered before its volume exists.
         answer = agent.put("/v1/jobs", {"Job": user("db", "db", "echo kept >> /data/file; sleep 3600")})
         self.assertIn('there is no CSI volume "db"', answer["Warnings"])
         self.assertEqual(self.create("db", 'capacity_min = "1MiB"'), "Created external volume vol-db with ID db\n")
@@ -98,7 +97,7 @@ class OneNode(WithStorage):
         self.assertEqual(storage.read("volumes/vol-db/grown"), str(2 << 20))
         self.assertIn("it cannot shrink",
                       self.refusal("volume", "create", "-", stdin=volume_file("db", 'capacity_max = "1MiB"')))
-        # Its successor has the data, and waits until the volume is given back.
+        # The replacement allocation waits for the claim's release, and sees the data.
         agent.run_job(user("db", "db", "echo again >> /data/file; sleep 3600"))
         wait_for("more data", lambda: storage.read("volumes/vol-db/data/file") == "kept\nagain\n")
         self.stop("db", "db")
@@ -184,7 +183,7 @@ class OneNode(WithStorage):
         storage.fail("Probe", None)
         storage.run(agent)
         self.create("db")
-        # What may pass is waited for, and the allocation says so.
+        # Transient errors are retried, and reported in task events.
         storage.fail("ControllerPublishVolume", INTERNAL)
         storage.fail("NodeStageVolume", ABORTED)
         agent.run_job(user("db", "db"))
@@ -193,7 +192,7 @@ class OneNode(WithStorage):
         self.wait_event("db", "NodeStageVolume: the disks are on fire")
         storage.fail("NodeStageVolume", None)
         agent.wait_running("db", 1)
-        # What is not unmounted is not detached.
+        # A volume stays attached until it is unmounted.
         storage.fail("NodeUnstageVolume", INTERNAL)
         agent.delete("/v1/job/db")
         agent.wait_status("db", "complete")
@@ -209,7 +208,7 @@ class OneNode(WithStorage):
         self.assertEqual(storage.read("cut"), "")
 
     def lives(self, until: Callable[[], Any]) -> bool:
-        """Waits for that, or for the agent's end."""
+        """Returns True once the condition holds, or False if the agent exits first."""
         def either() -> str:
             if self.agent.process.poll() is not None:
                 return "dead"
@@ -250,13 +249,13 @@ class OneNode(WithStorage):
         agent.wait_running("db", 1)
         calls = storage.calls()
         agent.kill9()
-        for place in ("csi:1", "csi:2", "csi:3", "csi_plugin:1"):  # around prestart, and when they hear of running
+        for place in ("csi:1", "csi:2", "csi:3", "csi_plugin:1"):  # before and after prestart, and on running
             agent.start(ready=False, env={"DROVER_FAILPOINT": "hook/" + place})
             self.assertFalse(self.lives(lambda: False))
         agent.start()
         self.assertEqual([alloc["TaskStates"]["t"]["Restarts"] for alloc in agent.allocs("db")], [0])
         self.assertEqual(storage.calls(), calls)
-        # The plugin dies, too, and is needed at once.
+        # Kill the plugin just before it is needed for unmounting.
         os.kill(agent.wait_processes("csi-dirs -root", 1)[0], signal.SIGKILL)
         self.stop("db", "db")
 
@@ -276,7 +275,7 @@ class Others(WithStorage):
         for client in clients.values():
             client.start(ready=False)
         wait_for("two nodes", lambda: [node["Status"] for node in server.get("/v1/nodes")] == ["ready"] * 2)
-        # As a service it would be moved at once, before it has unmounted anything.
+        # A drain must not migrate a plugin's service job before the plugin has unmounted its volumes.
         nodes = storage.plugin("monolith", kind="service")
         nodes["TaskGroups"][0] |= {"Count": 2, "Constraints": [{"Operand": "distinct_hosts", "RTarget": "true"}]}
         server.run_job(nodes)
@@ -289,7 +288,7 @@ class Others(WithStorage):
         there, = clients.keys() - {here}
         wait_for("its data", lambda: storage.read("volumes/vol-db/data/file").split() == [here])
 
-        # The leader is lost while it detaches.
+        # Kill the leader while it is detaching the volume.
         storage.fail("ControllerUnpublishVolume", INTERNAL)
         server.cli("node", "drain", "-enable", "-yes", "-detach", first["NodeID"])
         self.wait_event("db", "it is being detached from node " + first["NodeID"][:8])
@@ -358,7 +357,7 @@ class Others(WithStorage):
   }}
 }}""")
         os.mkdir(agent.data_dir)
-        for how in (["--bind", agent.data_dir], ["--make-shared"]):  # as systemd has all mounts
+        for how in (["--bind", agent.data_dir], ["--make-shared"]):  # systemd makes all mounts shared
             subprocess.run(["mount", *how, agent.data_dir], check=True)
         agent.start()
         plugin = self.storage.plugin()

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The storage system of plugin/ and what tests do with it: jobs that run the plugin, files of volumes, jobs that use
-them."""
+"""Helpers for the test CSI plugin: its storage directory, plugin jobs, volume specs and jobs that mount volumes."""
 import os
 import shutil
 import sys
@@ -85,7 +84,7 @@ class Storage:
         return sorted(os.listdir(os.path.join(self.root, *parts)))
 
     def calls(self) -> list[str]:
-        """Those that have changed something, without their nodes."""
+        """Returns the method names of the successful mutating calls."""
         return [line.split()[1] for line in self.read("calls").splitlines()]
 
     def fail(self, method: str, code: int | None) -> None:

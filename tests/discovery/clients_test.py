@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Programs that find services, unmodified, over the allocations of a real job: Consul's own Go client, HAProxy by SRV
-records, Prometheus by the same. The job's instances listen on ports that drover chooses; it is scaled, and one falls
-ill.
-"""
+"""Service discovery with unmodified clients: Consul's Go client, and HAProxy and Prometheus through SRV records. The
+job uses dynamic ports, is scaled, and has an instance that becomes unhealthy."""
 import http.client
 import json
 import os
@@ -19,10 +17,10 @@ sys.path.insert(0, os.path.join(HERE, "..", "support"))
 from drover import Agent, free_ports, wait_for  # noqa: E402
 from require import require_prepared, require_program  # noqa: E402
 
-# Name servers are asked at port 53; this address of the loopback is nobody else's.
+# Resolvers require port 53, so the DNS server gets an otherwise unused loopback address.
 NAME_SERVER = "127.53.77.1"
 
-# It answers with its own port, and is healthy unless it has a file `ill`.
+# An HTTP server that responds with its port. Its health check fails while local/ill exists.
 SERVER = """
 import http.server, os, sys
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -116,7 +114,7 @@ discovery {{
         return path
 
     def run_job(self, count: int, *flags: str) -> None:
-        """Two groups of one instance, and one that is scaled. Ends when all are healthy, unless a flag is -detach."""
+        """Runs two groups with one instance and one with `count`. Waits for the deployment unless -detach is given."""
         groups = "".join(GROUP.replace("NAME", name).replace("COUNT", str(size)).replace("TAGS", tags)
                          for name, size, tags in (("first", 1, '["v1"]'), ("blue", 1, '["v1", "blue"]'),
                                                   ("new", count, '["v2"]')))
@@ -124,7 +122,7 @@ discovery {{
         self.agent.cli("job", "run", *flags, self.agent.job_file(text))
 
     def instances(self, group: str) -> Dict[int, str]:
-        """Ports of its allocations that are to run, and their ids."""
+        """Maps ports to IDs for the group's allocations whose desired status is "run"."""
         allocs = [a for a in self.agent.allocs("web") if a["DesiredStatus"] == "run" and a["TaskGroup"] == group]
         found = [self.agent.get(f"/v1/allocation/{a['ID']}") for a in allocs]
         return {a["AllocatedResources"]["Shared"]["Ports"][0]["Value"]: a["ID"] for a in found}
@@ -194,7 +192,7 @@ backend web
         self.start([program, "-db", "-q", "-f", config])
 
         def reached() -> Set[int]:
-            """By more requests than there are instances."""
+            """Sends more requests than there are instances, and returns the ports that responded."""
             ports = set()
             for _ in range(8):
                 with urllib.request.urlopen(f"http://127.0.0.1:{port}/", timeout=30) as answer:
@@ -223,7 +221,7 @@ scrape_configs:
   dns_sd_configs: [{names: [v2.web.service.consul], refresh_interval: 1s}]
 """)
         names = self.write("resolv.conf", f"nameserver {NAME_SERVER}\n")
-        # In a mount namespace of its own, where the names come from drover.
+        # A mount namespace gives Prometheus a resolv.conf that points to drover.
         self.start(["unshare", "-m", "sh", "-ec", 'mount --bind "$1" /etc/resolv.conf; shift; exec "$@"', "sh", names,
                     program, f"--config.file={config}", f"--storage.tsdb.path={self.dir}/data",
                     f"--web.listen-address=127.0.0.1:{port}", "--log.level=error"])

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Access control on a whole agent: who has no token is refused, and others get what their policies allow."""
+"""ACLs on a real agent: anonymous requests are denied, and tokens grant what their policies allow."""
 import json
 import os
 import sys
@@ -71,13 +71,13 @@ class Access(unittest.TestCase):
                      ["job", "stop", "-yes", "web"], ["node", "status"], ["acl", "token", "list"], ["system", "gc"]):
             self.refused(reader, *verb)
 
-        # A command in a task of raw_exec is one on the node.
+        # raw_exec has no isolation, so exec also requires alloc-node-exec.
         inside = 'namespace "default" { capabilities = ["read-job", "alloc-exec"%s] }'
         self.refused(self.make_token("inside", inside % "")["SecretID"], "alloc", "exec", found, "/bin/true")
         self.cli(self.make_token("on-node", inside % ', "alloc-node-exec"')["SecretID"], "alloc", "exec", found,
                  "/bin/true", ok=True)
 
-        # What may not be seen is not there.
+        # Lists omit variables that the token cannot access.
         for name in ("app/key", "other/key"):
             self.cli(self.management, "var", "put", name, "a=b", ok=True)
         listed = json.loads(self.cli(reader, "var", "list", "-out", "json", ok=True).stdout)
@@ -86,7 +86,7 @@ class Access(unittest.TestCase):
         self.refused(reader, "var", "put", "app/new", "a=b")
         self.assertIn("reader", self.cli(reader, "acl", "policy", "self", ok=True).stdout)
 
-        # A change counts from the next request on, and survives the server.
+        # A policy change applies to the next request, and survives a server restart.
         self.cli(self.management, "acl", "policy", "apply", "reader", "-", ok=True, stdin='node { policy = "read" }')
         self.refused(reader, "job", "status")
         self.cli(reader, "node", "status", ok=True)

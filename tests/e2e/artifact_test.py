@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Artifacts of a job as a user meets them: a program and an archive from a web server, a wrong checksum, and an agent
-that is killed in the middle of a download."""
+"""Artifact downloads: a program, an archive, a wrong checksum, and an agent that is killed mid-download."""
 import functools
 import hashlib
 import http.server

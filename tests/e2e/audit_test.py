@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The audit trail of a whole agent: who did what, no secret, and nothing done or told that cannot be written down."""
+"""The audit log records who did what, contains no secrets, and blocks requests while it cannot be written."""
 import json
 import os
 import signal
@@ -77,14 +77,14 @@ class Audit(unittest.TestCase):
         self.assertIn("127.0.0.1", stopped["request"]["request_meta"]["remote_address"])
         reads = [event["id"] for event in events
                  if event["request"]["operation"] == "GET" and not event["request"]["endpoint"].endswith("/exec")]
-        self.assertEqual(len(reads), len(set(reads)))  # one line each
+        self.assertEqual(len(reads), len(set(reads)))  # each read is logged once
         with open(self.path, encoding="utf-8") as file:
             text = file.read()
         for secret in (*SECRETS, root, alice):
             self.assertNotIn(secret, text)
         self.assertEqual(os.stat(self.path).st_mode & 0o777, 0o600)
 
-        # Others rotate it; the agent dies in the middle of a line.
+        # Rotate the file externally, then simulate a crash in the middle of a line.
         os.rename(self.path, self.path + ".1")
         agent.process.send_signal(signal.SIGHUP)
         wait_for("a new file", lambda: os.path.exists(self.path))
@@ -129,7 +129,7 @@ class Audit(unittest.TestCase):
         known = [one["ID"] for one in agent.get("/v1/jobs")]
         self.assertIn("first", known)
         self.assertNotIn(name, known)
-        self.events()  # no half lines
+        self.events()  # fails on a partial line
         self.assertIn("No space left on device", agent.log())
         self.assertIn("the audit trail is written again", agent.log())
 
@@ -150,7 +150,7 @@ class Audit(unittest.TestCase):
             else:
                 agent.run_job(job("early", [task()]))
             self.assertIn("the audit trail cannot be written", agent.log())
-            for name in ("one", "two"):  # a reader that goes, and the next
+            for name in ("one", "two"):  # the agent reconnects to a second listener
                 with socket.socket(socket.AF_UNIX) as listener:
                     listener.bind(f"{agent.dir}/reader")
                     listener.listen()

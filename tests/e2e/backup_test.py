@@ -18,7 +18,7 @@ from servers import Server, agree, wait_voters  # noqa: E402
 
 @contextlib.contextmanager
 def cluster() -> Iterator[tuple[list[Server], Agent]]:
-    """Three servers that agree, and a client that runs a task of the job "early"."""
+    """Yields three servers with a leader, and a client that runs the job "early"."""
     servers = [Server(name) for name in ("a", "b", "c")]
     client = Agent(server=False, servers=[server.rpc_address for server in servers])
     with contextlib.ExitStack() as stack:
@@ -86,7 +86,7 @@ class Backup(unittest.TestCase):
             self.assertGreater(follower.get("/v1/job/late")["CreateIndex"], index)
             self.assertEqual(process_start(pid), began)
 
-            for server in servers:  # the log has it, not only the memory
+            for server in servers:  # the restored state must survive a restart
                 server.kill9()
                 server.start(ready=False)
             agree(servers)
@@ -102,7 +102,7 @@ class Backup(unittest.TestCase):
             saved = os.path.join(agent.dir, "backup.snap")
             agent.cli("operator", "snapshot", "save", saved)
             runs_more(agent, agent)
-            # Nothing but the restore changes this table, so only that can wake who waits for it.
+            # Only the restore changes this table, so only the restore can end this blocking query.
             answers: list[Any] = []
             waits = threading.Thread(target=lambda: answers.append(agent.get("/v1/vars?index=1&wait=60s", timeout=90)))
             waits.start()
@@ -147,7 +147,7 @@ class Repair(unittest.TestCase):
             runs_more(left, client)
             self.assertEqual(process_start(pid), began)
 
-            for server in lost:  # new ones in their place
+            for server in lost:  # start empty replacements
                 server.start(ready=False)
             wait_voters(servers, 3)
             left.cli("operator", "raft", "transfer-leadership", "-peer-address", lost[0].rpc_address)

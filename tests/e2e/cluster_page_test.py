@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""docs/operating/cluster.md, command by command as it stands there, on the cluster of examples/cluster."""
+"""Runs every command of docs/operating/cluster.md verbatim on the cluster from examples/cluster."""
 import os
 import re
 import sys
@@ -27,7 +27,7 @@ class ClusterPage(unittest.TestCase):
             f"{TASK} >before",
             *(f"cat <<'END'\n$ {command}\nEND\n{command}" for command in walk),
             f"{TASK} >after",
-            "cmp before after",  # the task has not noticed any of it
+            "cmp before after",  # the task is still the same process
             last,
             "[ ! -e build/cluster ]",
             f"! pgrep -a drover && ! {TASK} && ! grep $PWD/build/cluster /proc/self/mounts",

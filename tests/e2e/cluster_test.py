@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Three servers that keep one state: they find one another, one leads, and what is killed is missed by nobody."""
+"""A three-server cluster: discovery, leader election, and failover that does not disturb tasks."""
 import base64
 import contextlib
 import json
@@ -26,7 +26,7 @@ def cluster() -> Iterator[tuple[list[Server], Agent]]:
 
 
 def leaked_keys(server: Server) -> list[str]:
-    """Files beside the keystore in which a root key can be read."""
+    """Returns the files outside the keystore that contain a root key."""
     keystore = f"{server.data_dir}/server/keystore"
     # A follower renames a pending key's file some time after it can use the key.
     wait_for("two settled keys", lambda: [name.endswith(".json") for name in os.listdir(keystore)] == [True, True])

@@ -21,7 +21,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from drover import BUILD, DROVER, Agent, job, task, wait_for  # noqa: E402
 
 UNTIDY, TIDY = 'job "x"{\nid=1 # c\n   count=2\n}\n', 'job "x" {\n  id    = 1 # c\n  count = 2\n}\n'
-ODD_JOB = "odd;name$(true)"  # a shell must not take it for its own words
+ODD_JOB = "odd;name$(true)"  # completion must quote the shell metacharacters
 
 
 class InFolder(unittest.TestCase):
@@ -150,7 +150,7 @@ class Cluster(InFolder):
         screen = Terminal(self, [DROVER, "top", "-interval", "100ms", "-address", self.agent.address], self.agent.env,
                           self.dir)
         drawn = screen.until(r"(?s)(Tasks: 11,.*?)((?:\x1b\[1A\x1b\[2K)+)Tasks")
-        self.assertEqual((drawn[1].count("\n"), drawn[2].count("[1A")), (11, 11))  # what fits, and all of it anew
+        self.assertEqual((drawn[1].count("\n"), drawn[2].count("[1A")), (11, 11))  # fills the screen, redraws all rows
 
         spinner = job("spinner", [task(command="/bin/sh", args=["-c", "while :; do :; done"])])
         self.agent.run_job(dict(spinner, Namespace="other"))
@@ -158,7 +158,7 @@ class Cluster(InFolder):
         wait_for("the busy one first", lambda: self.top()[0][2] == "spinner", every=0.2)
 
     def complete_in(self, shell: str, argv: "list[str]", setup: str) -> None:
-        """`drover` is a script here that passes on the questions of completion, and else shows its arguments."""
+        """Tests completion with a wrapper `drover` that forwards completion requests and echoes other arguments."""
         self.assertTrue(shutil.which(shell), f"{shell} is missing: tools/setup installs it")
         stand_in = self.dir / "drover"
         real = os.path.abspath(DROVER)
@@ -181,7 +181,7 @@ class Cluster(InFolder):
                               ("job run my\t", "job|run|my.nomad.hcl")):
             got = []
 
-            def completed() -> bool:  # more than once: the agent has two seconds, which a busy machine may miss
+            def completed() -> bool:  # retried, since a busy machine can exceed completion's 2 s timeout
                 os.write(terminal.fd, f"drover {typed}\n".encode())
                 got.append(terminal.until("GOT<(.*)>")[1])
                 return got[-1] == wanted or len(got) == 20

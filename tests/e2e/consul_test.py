@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A node with a Consul agent: services stand there and are checked from there, templates ask it, and neither its
-absence nor the agent's death harms a task.
-"""
+"""Consul integration: service registration, checks and templates, also across Consul outages and agent crashes."""
 import os
 import signal
 import sys
@@ -79,7 +77,7 @@ consul {{
 
     def test_services_from_start_to_end(self) -> None:
         agent, consul = self.agent, self.consul
-        # Ends when the deployment does, which waits for Consul's verdict.
+        # Returns when the deployment ends, which requires passing Consul checks.
         agent.cli("job", "run", agent.job_file(consul_job(check_restart=True)))
         self.wait_statuses("web", "passing")
         self.wait_statuses("web-script", "warning")
@@ -98,7 +96,7 @@ consul {{
         self.assertEqual([(s["Tags"], s["Port"]) for s in consul.named("nomad-client")], [(["http"], agent.http)])
         self.wait_statuses("nomad", "passing", "passing")
 
-        # What a killed agent has registered stays, and is not told again; what is nobody's any more goes.
+        # After an agent crash, live services are not registered again, and orphaned ones are removed.
         before, calls = self.server(), len(self.proxy.requests)
         agent.kill9()
         for name, meta in (("left", one["Meta"]), ("of-others", {})):
@@ -119,7 +117,7 @@ consul {{
         self.assertEqual(list(consul.services()), ["of-others"])
 
     def test_consul_is_away_for_an_hour(self) -> None:
-        """An hour is more than any check's time to live, and that a job is stopped meanwhile is likely."""
+        """Simulates a long outage: TTL checks expire, and a job is stopped meanwhile."""
         agent, consul = self.agent, self.consul
         for name in ("web", "old"):
             agent.cli("job", "run", agent.job_file(consul_job(name=name)))
@@ -167,13 +165,13 @@ consul {{
         agent.cli("job", "run", "-detach", agent.job_file(READER))
         wait_for("the task waits", lambda: "Missing: kv.block(app/color)" in str(agent.allocs("reader")))
         consul.put_key("app/color", "blue")
-        # `ls` does not wait for keys, so the task may have begun without them, and once more with them.
+        # `ls` does not block on missing keys, so the task may have started without them and then restarted.
         wait_for("the key", lambda: said().endswith("key=blue or=usual color \n"))
         consul.put_key("app/color", "red")
         consul.put_key("app/size", "7")
         wait_for("the new key", lambda: said().endswith("key=red or=usual color size \n"))
 
-        # It asks as who it is, by a token that nobody has when it is over.
+        # Templates use a Consul token from the task's workload identity, which is revoked when the task ends.
         [(token, claims)] = self.proxy.logins.items()
         self.assertEqual((claims["nomad_job_id"], claims["aud"]), ("reader", "consul.io"))
         self.assertEqual(self.proxy.tokens_used("/v1/kv/app/color"), {token})

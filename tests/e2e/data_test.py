@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tasks' data on a cluster of two nodes: host volumes that are made while it runs, disks that stay on their node or
-move with their allocation, and tasks that run on while their node is not heard of."""
+"""Task data on two nodes: dynamic host volumes, sticky and migrating disks, and disconnected clients."""
 import os
 import signal
 import stat
@@ -64,7 +63,7 @@ class TwoNodes(unittest.TestCase):
         self.ids = wait_for("both nodes", nodes)
 
     def next_alloc(self, name: str, *known: Any) -> Any:
-        """The one that runs and is none of those."""
+        """Waits for a running allocation that is not in `known`."""
         old = {one["ID"] for one in known}
         return wait_for("another allocation", lambda: next(
             (a for a in self.server.allocs(name) if a["ClientStatus"] == "running" and a["ID"] not in old), None))
@@ -85,7 +84,7 @@ class Volumes(TwoNodes):
         path = server.get(f"/v1/volume/host/{made['ID']}")["HostPath"]
         self.assertTrue(path.startswith(second.data_dir), path)
         self.assertEqual(stat.S_IMODE(os.stat(path).st_mode), 0o777)
-        alloc = self.next_alloc("db")  # it has waited for the volume
+        alloc = self.next_alloc("db")  # placement was blocked until the volume existed
         wait_for("what the task wrote", lambda: content(path + "/file") == "kept\n")
         self.assertIn(alloc["ID"][:8], server.cli("volume", "status", "data").stdout)
         self.assertIn("db.g[0]", server.cli("volume", "claim", "list").stdout)
@@ -93,7 +92,7 @@ class Volumes(TwoNodes):
 
         server.cli("job", "stop", "-detach", "db")
         server.wait_status("db", "complete")
-        second.kill9()  # it does what it has missed when it is back
+        second.kill9()  # the client must carry out the deletion after its restart
         server.delete(f"/v1/volume/host/{made['ID']}")
         self.assertTrue(os.path.exists(path))
         second.start()
@@ -133,7 +132,7 @@ class Volumes(TwoNodes):
         third = self.next_alloc("cache", first, second)
         self.assertNotEqual(third["NodeID"], first["NodeID"])
         wait_lists(third, "1\n2\n2\n")
-        with self.assertRaises(ApiError) as refused:  # it is for the node that has the token
+        with self.assertRaises(ApiError) as refused:  # requires the migration token
             self.agents[second["NodeName"]].get(f"/v1/client/allocation/{second['ID']}/snapshot")
         self.assertEqual(refused.exception.code, 403)
 

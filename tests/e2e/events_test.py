@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The event stream as programs read it: a line for each thing that happened, from any agent of the cluster."""
+"""The event stream delivers a job's events as JSON lines, also through a client agent."""
 import json
 import os
 import sys
@@ -13,7 +13,7 @@ from drover import Agent, job, task  # noqa: E402
 
 
 def read_until(stream: Any, kind: str, status: str) -> list[tuple[str, str]]:
-    """(type, topic) of what is told until an object of this kind has this status."""
+    """Returns each event's (type, topic) until an object of this kind has this status."""
     told = []
     for line in stream:
         for event in json.loads(line).get("Events", []):

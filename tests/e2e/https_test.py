@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The HTTP port by TLS, as docs/operating/tls.md has it: a server and a client that want certificates, and curl,
-openssl and the command line in front of them.
-"""
+"""The HTTP API with mutual TLS (docs/operating/tls.md), accessed with curl, openssl and the CLI."""
 import os
 import select
 import shutil
@@ -30,7 +28,7 @@ class SecureServer(Server):
 
 
 class Https(unittest.TestCase):
-    folder: str  # of the certificates
+    folder: str  # holds the certificates
     cli_files: list[str]
     server: SecureServer
     client: Any
@@ -69,7 +67,7 @@ class Https(unittest.TestCase):
                               stdin=subprocess.DEVNULL)
 
     def follow(self, *args: str) -> Any:
-        """A verb that streams; the test ends it."""
+        """Starts a streaming command, which the test's cleanup kills."""
         process = subprocess.Popen([DROVER, *args], env=dict(self.server.env, **self.environment()), text=True,
                                    stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         self.addCleanup(process.wait)
@@ -81,7 +79,7 @@ class Https(unittest.TestCase):
         return subprocess.run(["curl", "-sS", "-m", "30", *args], capture_output=True, text=True)
 
     def serial(self) -> int:
-        """Of the certificate that the server shows."""
+        """Returns the serial number of the server's certificate."""
         ca, cert, key = self.cli_files
         address = self.server.address.removeprefix("https://")
         shown = subprocess.run(f"openssl s_client -connect {address} -CAfile {ca} -cert {cert} -key {key} "
@@ -120,7 +118,7 @@ class Https(unittest.TestCase):
             monitor = self.follow("monitor", "-log-level=DEBUG", *of)
 
             def said() -> bool:
-                """Of a request that both agents see; those from before it listened are not shown."""
+                """Makes both agents log a request. The monitor shows only lines logged after it connected."""
                 self.drover("alloc", "fs", self.alloc)
                 return bool(select.select([monitor.stdout], [], [], 0)[0])
             wait_for("a line of the log", said)

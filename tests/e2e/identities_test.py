@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tasks with signed identities: what they open in the cluster, that others can check them, and that they are renewed
-whatever is killed in between."""
+"""Workload identities: their API access, verification by third parties, and renewal across agent crashes."""
 import base64
 import hashlib
 import json
@@ -15,7 +14,7 @@ from drover import Agent, ApiError, job, task, wait_for  # noqa: E402
 
 ISSUER = "https://drover.example"
 BANK = "bank.example"
-# Asks the API as itself, then says when it is told of a new token.
+# Calls the API with the task's identity, then prints a line for each renewal signal.
 SCRIPT = """
 ask() { echo "$1 $(curl -s -o /dev/null -w '%{http_code}' -H "X-Nomad-Token: $NOMAD_TOKEN" "$API/v1/$1")"; }
 trap 'echo told' HUP
@@ -40,7 +39,7 @@ def unpack(text: str) -> bytes:
 
 
 def verified(token: str, keys: dict[str, Any]) -> dict[str, Any]:
-    """The claims of a token that a key of this set has signed, by the arithmetic of RS256."""
+    """Verifies the token's RS256 signature against the JWKS, and returns its claims."""
     header, claims, signature = token.split(".")
     key = next(key for key in keys["keys"] if key["kid"] == json.loads(unpack(header))["kid"])
     modulus, exponent = (int.from_bytes(unpack(key[part]), "big") for part in ("n", "e"))
@@ -70,7 +69,7 @@ class Identities(unittest.TestCase):
         return str(done.stdout + done.stderr)
 
     def run_task(self, name: str) -> str:
-        """Its allocation."""
+        """Runs the job and returns its allocation ID."""
         identities = [{"Name": "bank", "Audience": [BANK], "File": True, "TTL": 4 * 10**9, "ChangeMode": "signal",
                        "ChangeSignal": "SIGHUP", "ExtraClaims": ["place", "not-offered"]}]
         spec = job(name, [task(command="/bin/sh", args=["-c", SCRIPT], Env={"API": self.agent.address},
@@ -87,7 +86,7 @@ class Identities(unittest.TestCase):
             return secret.read()
 
     def at_socket(self, alloc: str, path: str, token: str = "") -> str:
-        """The status of an answer at the task's own socket."""
+        """Returns the HTTP status of a request to the Task API socket."""
         done = subprocess.run(["curl", "-s", "-o", "/dev/null", "-w", "%{http_code}", "--unix-socket", "api.sock",
                                "-H", f"X-Nomad-Token: {token}", f"http://task{path}"],
                               cwd=os.path.join(self.agent.alloc_dir(alloc), "t", "secrets"), capture_output=True,
@@ -95,7 +94,7 @@ class Identities(unittest.TestCase):
         return done.stdout
 
     def checked(self, token: str) -> dict[str, Any]:
-        """What a bank that knows the issuer's address makes of it."""
+        """Verifies the token through OIDC discovery, as a third party would, and returns its claims."""
         place = self.agent.get("/.well-known/openid-configuration")
         self.assertEqual(place["jwks_uri"], f"{ISSUER}/.well-known/jwks.json")
         claims = verified(token, self.agent.get("/.well-known/jwks.json"))

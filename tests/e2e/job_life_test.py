@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What people do to a job after `job run`: stop and start it, restart it, pause it, run its actions, tag its
-versions. And what jobs do to one another where room is short: preemption, the batch queue, gangs."""
+"""Job lifecycle commands (stop, start, restart, pause, actions, version tags), and scheduling on a full node
+(preemption, the batch queue, gangs)."""
 import json
 import os
 import sys
@@ -49,7 +49,7 @@ job "web" {
 
 
 def large(name: str, kind: str = "batch", priority: int = 50, count: int = 1, **group: Any) -> dict[str, Any]:
-    """The node has room for one of its allocations."""
+    """Returns a job of which only one allocation fits on the node."""
     one = task(Resources={"CPU": 60000, "MemoryMB": 16})
     return dict(job(name, [one], kind, count, **group), Priority=priority)
 
@@ -76,7 +76,7 @@ class Pauses(unittest.TestCase):
         self.agent.start()
 
     def submit(self, start: str) -> None:
-        """From `start` until twelve hours from now, so that no end comes during a test."""
+        """Schedules the task from `start` until twelve hours from now, so that the window stays open in the test."""
         hours = {"Start": start, "End": f"0 {(time.gmtime().tm_hour + 12) % 24}", "Timezone": "UTC"}
         self.agent.run_job(job("shop", [task(args=["3611"], Schedule={"Cron": hours})],
                                Update={"MaxParallel": 1, "MinHealthyTime": 10**8}))
@@ -211,7 +211,7 @@ class Life(OnOneAgent):
         for count in (1, 2, 3):
             agent.cli("job", "periodic", "force", "-detach", "nightly")
             wait_for("the run's end", lambda: len(runs()) == count)
-            time.sleep(1)  # a run is named after its second
+            time.sleep(1)  # child job IDs have a resolution of one second
         last = runs()[1:]
         wait_for("the first is gone", lambda: agent.cli("system", "gc") and runs() == last)
         self.assertEqual(len(agent.allocs(last[0])), 1)

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Logins: a program shows the JWT of its issuer, a person goes to an OIDC provider with a browser, and both get a token
-that does what binding rules say. Whoever should get none is told why."""
+"""JWT and OIDC logins create tokens according to binding rules, and rejected logins report the reason."""
 import json
 import os
 import subprocess
@@ -78,7 +77,7 @@ class Login(unittest.TestCase):
         self.refused(provider.token(team="web", exp=int(time.time()) - 100), 401, "expired")
         self.refused(provider.token(team="web", iat=int(time.time()) + 1000), 401, "clocks")
 
-        # Keys are asked for again when they do not fit; an issuer that is away does no harm to those that are known.
+        # An unknown key ID refreshes the JWKS. Cached keys keep working while the issuer is unreachable.
         provider.key = type(provider.key)()
         wait_for("the new key is known", lambda: self.login(provider.token(**claims)).returncode == 0)
         self.refused(good, 401, "not known")
@@ -109,13 +108,13 @@ class Login(unittest.TestCase):
                               env=dict(self.agent.env, NOMAD_ADDR=self.agent.address)) as login:
             assert login.stdout and login.stderr
             url = next(line.strip() for line in login.stderr if "/login?" in line)
-            with urllib.request.urlopen(url, timeout=30) as page:  # to the provider, and back to `drover login`
+            with urllib.request.urlopen(url, timeout=30) as page:  # redirects to `drover login`
                 self.assertIn("go back to the terminal", page.read().decode())
             made = json.loads(login.stdout.read())
         self.assertEqual((made["Name"], made["Policies"]), ("OIDC-oidc", ["look"]))
         self.cli(made["SecretID"], "job", "status", ok=True)
 
-        # What was brought back is good for the login that asked for it, once.
+        # The callback is rejected if its nonce, code, state or redirect URI does not match the login.
         begun = {"AuthMethodName": "oidc", "RedirectURI": f"http://{callback}/oidc/callback", "ClientNonce": "one"}
         url = self.agent.put("/v1/acl/oidc/auth-url", begun)["AuthURL"]
         state = urllib.parse.parse_qs(urllib.parse.urlparse(url).query)["state"][0]

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Servers that know one another, as an operator sees them: members, join, force-leave, keys, a goodbye."""
+"""Gossip membership from the CLI: members, join, force-leave, key rotation and graceful leave."""
 import os
 import signal
 import sys
@@ -13,7 +13,7 @@ KEY = "r2hx145VXgE2Hltf86XTI2/QIi8qXuj2nFpo/ryXOcw="
 
 
 class Server(Agent):  # type: ignore[misc]
-    """One that waits for others to found a cluster with: those of two clusters would not mix."""
+    """A server that never bootstraps, since servers of different clusters refuse to join each other."""
 
     def __init__(self, name: str, more: str = "", region: str = "global") -> None:
         super().__init__(client=False, extra=f'name = "{name}"\nregion = "{region}"\nleave_on_interrupt = true\n'

@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Consul's mesh, as far as it is drover's work: what Consul is told, what a proxy is started with, its way to Consul
-from a network of its own, and the rules of a transparent proxy. Consul is real, behind fake_consul_proxy.py. Envoy and
-the command that writes its configuration are fakes; real_mesh.py runs the real ones. Moves into a network namespace of
-its own, as network_test.py does.
+"""drover's part of Consul service mesh: registrations, proxy bootstrap, access to Consul from a network namespace, and
+transparent proxy rules. Consul is real, behind fake_consul_proxy.py. Envoy and its bootstrap command are fakes;
+real_mesh.py runs the real ones.
+
+Runs in its own network namespace, like network_test.py.
 """
 import json
 import os
@@ -20,14 +21,14 @@ from consul import VERSION_CONSTRAINT, Consul  # noqa: E402
 from drover import Agent, wait_for  # noqa: E402
 from fake_consul_proxy import ENVOY_VERSION, REGISTER, FakeConsulProxy  # noqa: E402
 
-# In the place of `consul connect envoy -bootstrap`: writes what it was asked.
+# A fake `consul connect envoy -bootstrap` that prints its flags and environment.
 CONSUL_PROGRAM = """
 import json, os, sys
 if os.path.exists(os.path.dirname(sys.argv[0]) + "/broken"):
     sys.exit("no such proxy")
 print(json.dumps(dict([word[1:].split("=", 1) for word in sys.argv if "=" in word], env=dict(os.environ))))
 """
-# In Envoy's place: listens, and reports again and again whether the gRPC address speaks HTTP/2 or echoes.
+# A fake Envoy that listens on its ports, and repeatedly reports whether the gRPC address speaks HTTP/2 or echoes.
 PROXY = """
 import json, os, socket, sys, time
 print(sys.argv[1], open("secrets/envoy_bootstrap.json").read(), end="", flush=True)
@@ -185,7 +186,7 @@ consul {{
         self.assertEqual(self.proxy.logins[json.loads(asked)["env"]["CONSUL_HTTP_TOKEN"]]["nomad_service"], "api")
         self.assertNotIn(consul.token, asked)
 
-        # The next agent leads the same proxy to Consul, and leaves its service where it is.
+        # A restarted agent restores the proxy's gRPC relay, and does not deregister its service.
         calls = len(self.proxy.requests)
         agent.kill9()
         agent.start()
@@ -193,7 +194,7 @@ consul {{
         wait_for("more echoes", lambda: self.said(alloc, "connect-proxy-api", "echo").count("echo 100000") > echoes + 1)
         self.assertEqual([call for call in self.proxy.requests[calls:] if "deregister/_nomad-task" in call.path], [])
 
-        # Other tags need no new tasks, and what `job inspect` shows can be run as it is.
+        # A tag change is an in-place update, and the output of `job inspect` plans without a diff.
         self.run_job(job(upstream, main, ports="${NOMAD_PORT_connect_proxy_api}").replace("v1", "v2"))
         wait_for("the new tags", lambda: [one["Tags"] for one in consul.named("api-sidecar-proxy")] == [["v2"]])
         again = agent.put("/v1/job/api/plan", dict(json.loads(agent.cli("job", "inspect", "api").stdout), Diff=True))
@@ -244,7 +245,7 @@ time.sleep(3600)""")
         self.assertEqual([task["Restarts"] for task in agent.allocs("api")[0]["TaskStates"].values()], [0, 0])
 
         agent.kill9()
-        agent.start(env={"DROVER_FAILPOINT": "hook/connect:2"})  # it hears that the proxy runs, then of its end
+        agent.start(env={"DROVER_FAILPOINT": "hook/connect:2"})  # crashes when the proxy is being stopped
         agent.cli("job", "stop", "-detach", "api", ok=False)
         agent.process.wait(60)
         agent.start()

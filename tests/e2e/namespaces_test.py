@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A namespace with a quota, as its operator and its user meet it: a job waits for room, says so, and goes on.
-And the overviews across namespaces: the statuses of jobs, and who is in a node pool."""
+"""Namespace quotas block and unblock placements. Also tests job statuses and node pool lists across namespaces."""
 import json
 import os
 import sys
@@ -73,7 +72,7 @@ class Namespaces(unittest.TestCase):
         self.assertIn('waiting for room in quota "small"', cli("job", "status", "-namespace", "team", "second").stdout)
         self.assertIn("20 / 30", cli("namespace", "status", "team").stdout)
 
-        self.agent.kill9()  # the next agent knows what waits
+        self.agent.kill9()  # the blocked evaluation must survive a restart
         self.agent.start()
         cli("quota", "apply", "-", stdin=QUOTA % 40)
         wait_for("the second job", lambda: self.running("second") == 1)

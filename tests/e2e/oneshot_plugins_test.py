@@ -18,7 +18,7 @@ case "$1 $2" in
 "fetch slow") echo $$ > "$0.pid"; exec sleep 600 ;;
 esac
 """
-# Notes each call beside itself; files there tell it to wait or to fail.
+# Logs each call to $0.calls. The files $0.wait and $0.fail make it block or fail.
 VOLUMES = """
 [ "$1" = fingerprint ] && echo '{"version": "0.1.0"}' && exit
 echo "$1 begins" >> "$0.calls"
@@ -155,7 +155,7 @@ class Volumes(WithPlugins):
         agent.start()
         os.remove(self.plugin + ".wait")
         path = self.volume("ready")["HostPath"]
-        self.assertEqual(content(calls), "create begins\ncreate ends\n" * 2)  # one after the other
+        self.assertEqual(content(calls), "create begins\ncreate ends\n" * 2)  # the calls do not overlap
 
         reader = task(driver="exec", VolumeMounts=[{"Volume": "v", "Destination": "/data"}])
         agent.run_job(job("db", [reader], Volumes={"v": {"Name": "v", "Type": "host", "Source": "data"}}, **ONCE))

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""`alloc port-forward` and `alloc cp` with real tasks. The command line talks to a server, which passes all on to the
-node; both have access control."""
+"""`alloc port-forward` and `alloc cp` with real tasks and ACLs, through a server that forwards to the client."""
 import base64
 import hashlib
 import json
@@ -18,7 +17,7 @@ from typing import Any
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from drover import Agent, job, task, wait_for  # noqa: E402
 
-# Sends back what it gets, and after the end of that, its hash.
+# Echoes its input, and appends the input's SHA-256 at EOF.
 ECHO = """
 import hashlib, os, socketserver
 class Echo(socketserver.BaseRequestHandler):
@@ -45,8 +44,8 @@ def echoed(port: int, sent: bytes) -> bytes:
 
 
 def exec_with_handshake(agent: Any, alloc: str, token: str) -> str:
-    """As a page written for Nomad does it, which sends its input right behind the token. What `cat` gives back, or the
-    code and reason of the close frame."""
+    """Runs `cat` like a Nomad web client, which sends input right after the token message. Returns the output, or the
+    close frame's code and reason."""
     with socket.create_connection(("127.0.0.1", agent.http), 60) as peer, peer.makefile("rb") as answer:
         peer.sendall(f"GET /v1/client/allocation/{alloc}/exec?task=t&ws_handshake=true&command=%5B%22/bin/cat%22%5D "
                      "HTTP/1.1\r\nHost: agent\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
@@ -72,7 +71,7 @@ class Reach(unittest.TestCase):
     server: Any
     node: Any
     root: str
-    host: str  # allocations: in the host's network, and in one of its own
+    host: str  # allocation IDs: `host` uses the host network, `own` a network namespace
     own: str
 
     @classmethod
@@ -116,7 +115,7 @@ class Reach(unittest.TestCase):
 
     @classmethod
     def serving(cls, name: str) -> str:
-        def listening() -> str:  # of the allocation that runs now: another may have had its port
+        def listening() -> str:  # looks up the allocation each time: a port conflict may have replaced it
             alloc = cls.running(name)
             return alloc if Path(cls.node.alloc_dir(alloc), "alloc/data/port").read_text() else ""
         return str(wait_for(f"{name} listens", listening, every=0.1))

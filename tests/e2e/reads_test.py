@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What the servers of a cluster answer that do not lead: how old it may be, what they wait for, and what becomes of
-those who wait when servers come and go."""
+"""Reads on followers: staleness headers, and blocking queries across leader loss and shutdown."""
 import concurrent.futures
 import json
 import os
@@ -18,7 +17,7 @@ from servers import Server, agree  # noqa: E402
 
 
 def ask(server: Server, path: str) -> Any:
-    """The answer to a GET, once its head is there; also when it is a refusal."""
+    """Sends a GET and returns the response once its headers arrive, also for an error status."""
     try:
         return urllib.request.urlopen(server.address + path, timeout=120)
     except urllib.error.HTTPError as refused:
@@ -46,7 +45,7 @@ class Reads(unittest.TestCase):
             asked, other = [server for server in servers if server is not leader]
 
             def waits(path: str) -> "concurrent.futures.Future[tuple[int, dict[str, str], str]]":
-                """For what comes after all that is there now."""
+                """Starts a blocking query at the current index."""
                 index = answer(asked, "/v1/jobs?stale")[1]["x-nomad-index"]
                 return pool.submit(answer, asked, f"{path}{'&' if '?' in path else '?'}index={index}")
 
@@ -62,7 +61,7 @@ class Reads(unittest.TestCase):
             self.assertLess(int(head["x-nomad-lastcontact"]), 5000)
             self.assertEqual(names(answer(other, "/v1/jobs?consistent")[2]), ["one"])
 
-            # All of these outlive the leader. The scheduler's word on the first job would end them too soon.
+            # These queries must survive a failover. Wait for the job summary first, or its update would end them.
             wait_for("it is queued", lambda: all(
                 group["Queued"] for group in asked.get("/v1/job/one/summary?stale")["Summary"].values()))
             questions = [waits("/v1/jobs"), waits("/v1/jobs?stale")]
@@ -74,7 +73,7 @@ class Reads(unittest.TestCase):
                     self.assertEqual(names(question.result()[2]), ["one", "two"])
                 self.assertEqual(self.next_job(events, "two")["Type"], "JobRegistered")
 
-            # Alone: what it knows, and for how long it has known nothing new.
+            # Without a quorum, the server serves only stale reads, and reports the time since its last leader contact.
             other.kill9()
             wait_for("it misses the leader", lambda: answer(
                 asked, "/v1/jobs?stale")[1]["x-nomad-knownleader"] == "false")
@@ -92,7 +91,7 @@ class Reads(unittest.TestCase):
             self.assertEqual(last.result()[::2], (503, "the agent is shutting down"))
 
     def next_job(self, events: Any, name: str) -> dict[str, Any]:
-        """The first event about it."""
+        """Returns the next event for the named job."""
         while line := events.readline():
             for event in json.loads(line).get("Events") or ():
                 if event["Key"] == name:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The mesh with a real Consul (with ACLs) and a real Envoy, of which Debian has neither. By hand, as root:
+"""Tests the service mesh with a real Consul (with ACLs) and Envoy, which Debian lacks. Run it manually, as root:
 
     PATH=FOLDER_WITH_consul_AND_envoy:$PATH python3 tests/e2e/real_mesh.py
 """
@@ -18,7 +18,7 @@ from network_test import setUpModule, tearDownModule  # noqa: F401
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from drover import Agent, wait_for  # noqa: E402
 
-HOST = "10.99.0.1"  # of network_test's namespace
+HOST = "10.99.0.1"  # the host's address in network_test's namespace
 ROOT_TOKEN = "the-root"
 CONSUL = f"""
 disable_update_check = true
@@ -161,7 +161,7 @@ consul {{
         self.assertEqual((far["ServiceKind"], far["ServiceTaggedAddresses"]["lan"]["Port"]),
                          ("mesh-gateway", far["ServicePort"]))
 
-        # Without an agent the mesh goes on, and by the next one the same proxies hear of changes.
+        # The mesh works while the agent is down, and the same proxies receive updates after its restart.
         proxies = agent.find_processes("envoy_bootstrap")
         agent.kill9()
         self.assertEqual(urllib.request.urlopen(f"http://{HOST}:8080/", timeout=5).status, 200)

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Access control in two regions: what is written in the authoritative one holds in the other, which goes on with it
-while the first is away."""
+"""ACLs replicate from the authoritative region, and keep working while that region is unreachable."""
 import json
 import os
 import sys
@@ -33,7 +32,7 @@ server {{
         self.west.start(ready=False)
         self.east.start(ready=False)
         wait_for("both regions are known", lambda: self.east.get("/v1/regions") == ["east", "west"])
-        # Asked of the east, made in the west.
+        # East forwards the bootstrap to west.
         wait_for("bootstrap", lambda: self.cli(self.east, "", "acl", "bootstrap", "-", stdin=SECRET).returncode == 0)
 
     def cli(self, agent: Agent, token: str, *args: str, ok: bool = False, stdin: str | None = None) -> Any:
@@ -60,7 +59,7 @@ server {{
         for agent in (west, east):
             wait_for("the namespace", lambda: "shop" in self.cli(agent, SECRET, "namespace", "list").stdout)
 
-        # The east goes on alone, also after a start; what changes in the west meanwhile arrives later.
+        # East works without west, also after a restart, and replication resumes when west returns.
         west.kill9()
         east.kill9()
         east.start(ready=False)

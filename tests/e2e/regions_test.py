@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Two regions that know one another: whichever agent is asked, the region that is meant answers. One is lost and comes
-back, and the other one does not notice."""
+"""Two federated regions: any agent forwards to the requested region, and one's outage does not affect the other."""
 import contextlib
 import os
 import sys
@@ -49,7 +48,7 @@ IN_BOTH = """
 
 
 class Region:
-    """One server, one client, and what is common to both."""
+    """A region with one server and one client."""
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -64,7 +63,7 @@ class Region:
 
 @contextlib.contextmanager
 def two_regions() -> Iterator[tuple[Region, Region]]:
-    """Both run, and know one another."""
+    """Yields two running, federated regions."""
     west, east = Region("west"), Region("east")
     with contextlib.ExitStack() as stack:
         for region in (west, east):
@@ -78,7 +77,7 @@ def two_regions() -> Iterator[tuple[Region, Region]]:
 
 
 def run(agent: Agent, name: str, region: str = "", *flags: str) -> str:
-    """`job run`, until it is placed; the allocation's id."""
+    """Runs a job, waits for its task, and returns the allocation ID."""
     written = f'region = "{region}"' if region else ""
     path = agent.job_file(JOB % {"name": name, "region": written})
     followed = agent.cli("job", "run", *flags, path).stdout
@@ -111,7 +110,7 @@ class Regions(unittest.TestCase):
             self.assertEqual([one["ID"] for one in west.server.get("/v1/jobs")], [])
             self.assertEqual([one["ID"] for one in east.client.get("/v1/jobs")], ["far", "near"])
             self.assertEqual(west.client.get("/v1/job/far?region=east")["Region"], "east")
-            # A namespace stays as long as one region has something in it.
+            # A namespace cannot be deleted while any region has objects in it.
             for region in ("west", "east"):
                 west.client.cli("namespace", "apply", "-region", region, "team")
             west.client.cli("var", "put", "-region", "east", "-namespace", "team", "a", "b=c")
@@ -119,7 +118,7 @@ class Regions(unittest.TestCase):
             self.assertIn("has variables associated with it in regions: east", refused.stderr)
 
     def ask(self, agent: Agent, alloc: str) -> None:
-        """All that one may want to know of an allocation in the region east, or do with it."""
+        """Runs the allocation, node and status requests against region east through this agent."""
         east = ("-region", "east")
         self.assertIn("far", agent.cli("job", "status", *east).stdout)
         self.assertIn("far", agent.cli("job", "status", env={"NOMAD_REGION": "east"}).stdout)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""docs/operating/acls.md, command by command as it stands there, on a machine with the package's configuration."""
+"""Runs every command of docs/operating/acls.md verbatim with the package's configuration."""
 import os
 import re
 import sys
@@ -8,7 +8,7 @@ import unittest
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from checkout import SOURCE, Checkout  # noqa: E402
 
-# In place of systemd's: the same command line as in packaging/drover.service, and its wait for READY=1.
+# A fake systemctl that runs the command line of packaging/drover.service and waits for READY=1.
 SYSTEMCTL = r"""#!/usr/bin/python3
 import os, socket, subprocess, sys
 assert sys.argv[1:] == ["restart", "drover"], sys.argv
@@ -35,7 +35,7 @@ class SecurityPage(unittest.TestCase):
         *commands, stranger = "".join(re.findall(r"```sh\n(.*?)```", page, re.DOTALL)).splitlines()
         self.assertLessEqual(len(commands) + 1, 10)
         for name, text in (("secure.hcl", secure), ("people.policy", people),
-                           # No groups and plugins, which would outlive it.
+                           # A client's cgroups and plugins would outlive the test.
                            ("quiet.hcl", "client { enabled = false }\n")):
             self.checkout.write(name, text, 0o600)
         self.checkout.write("bin/systemctl", SYSTEMCTL, 0o755)

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Servers whose state is in etcd: any of them may die, etcd may be away, and a server's own log can go there."""
+"""The etcd log engine: server crashes, etcd outages, snapshot restore and migration from Raft."""
 import contextlib
 import os
 import shutil
@@ -16,7 +16,7 @@ from servers import Server, agree, wait_voters  # noqa: E402
 
 
 def keep_in(etcd: Etcd, server: Server) -> None:
-    """What its configuration says from the next start on."""
+    """Edits the configuration file. The change applies at the next start."""
     with open(server.config) as file:
         text = file.read()
     with open(server.config, "w") as file:
@@ -78,7 +78,7 @@ class InEtcd(unittest.TestCase):
                 keep_in(etcd, server)
                 server.start(ready=False)
             wait_voters(servers, 3)
-            for member in range(3):  # also the one that leads etcd, and those that the servers are connected to
+            for member in range(3):  # covers etcd's leader and the members that the servers are connected to
                 etcd.kill9(member)
                 name = f"without-{member}"
                 wait_for("a write is done", lambda: agree(servers).run_job(job(name, [task()])))
@@ -110,7 +110,7 @@ class InEtcd(unittest.TestCase):
             for server in servers:
                 wait_for("each server goes back", lambda: server.knows("early") and not server.knows("late"))
 
-            etcd.kill9()  # and all is lost
+            etcd.kill9()  # lose all data
             shutil.rmtree(f"{etcd.dir}/data0")
             for server in servers:
                 server.kill9()
@@ -123,7 +123,7 @@ class InEtcd(unittest.TestCase):
             follower.cli("operator", "snapshot", "restore", saved)
             follower.run_job(job("late", [task(args=["3601"])]))
             client.wait_processes("sleep 3601", 1)
-            for server in servers:  # etcd has it, not only their memory
+            for server in servers:  # the restored state must survive a restart
                 server.kill9()
             for server in servers:
                 server.start(ready=False)
@@ -152,7 +152,7 @@ class InEtcd(unittest.TestCase):
             self.assertEqual(new[0].get("/v1/job/early")["Status"], "running")
             self.assertEqual(process_start(pid), began)
 
-            # Without the block it would go on from its state of long ago.
+            # Switching back to Raft must fail, since the local log is outdated.
             with open(old.config) as file:
                 text = file.read()
             with open(old.config, "w") as file:

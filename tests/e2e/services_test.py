@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A service from its start to its end: a real web server that is found, falls silent, begins anew and goes, while the
-agent is killed in between.
-"""
+"""The lifecycle of a service: registration, failing checks, restart and deregistration, across agent crashes."""
 import os
 import signal
 import sys
@@ -30,7 +28,7 @@ class Services(unittest.TestCase):
         return self.agent.wait_processes(r"http\.server --bind", 1)[0]
 
     def test_a_web_server_from_start_to_end(self) -> None:
-        # Ends when the deployment does, which waits for the checks.
+        # Returns when the deployment ends, which requires passing checks.
         self.agent.cli("job", "run", self.agent.job_file(web_job("nomad", check_restart=True)))
         one = self.wait_status("passing")
         self.assertEqual((one["Tags"], one["Provider"]), (["in=dc1"], "nomad"))
@@ -42,7 +40,7 @@ class Services(unittest.TestCase):
         status = self.agent.cli("alloc", "status", short).stdout
         self.assertRegex(status, r"(?m)^web +\(group\) +.* +healthiness +success$")
 
-        # Nobody is sent away while the agent begins anew.
+        # An agent restart leaves the registration unchanged.
         before, index = self.server(), one["ModifyIndex"]
         self.agent.kill9()
         self.agent.start()

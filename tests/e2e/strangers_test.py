@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What reaches the ports of servers by mistake, or from a server that does not belong there: it is told why it is
-refused, and the cluster goes on as if nothing had happened."""
+"""Servers reject malformed traffic and agents of other clusters with a reason, and the cluster is undisturbed."""
 import contextlib
 import os
 import socket
@@ -18,7 +17,7 @@ HTTP2 = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
 
 def said(port: int, data: bytes) -> str:
-    """What a TCP port answers to these bytes until it closes the connection."""
+    """Sends the bytes to a TCP port, and returns everything received until the connection closes."""
     answer = b""
     with socket.create_connection(("127.0.0.1", port), timeout=60) as stream, contextlib.suppress(ConnectionError):
         stream.sendall(data)
@@ -64,7 +63,7 @@ class Strangers(unittest.TestCase):
 
     def send_noise(self, server: Server, open_ones: contextlib.ExitStack) -> None:
         for port in (server.http, server.rpc, server.serf):
-            for _ in range(20):  # these say a little, and then nothing
+            for _ in range(20):  # connections that stall after two bytes
                 half = open_ones.enter_context(socket.create_connection(("127.0.0.1", port)))
                 half.send(b"\0P")
             said(port, NOISE)

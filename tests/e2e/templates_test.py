@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A task that lives on a variable and a list of servers: it waits for them, and what changes reaches it, also after the
-agent was killed.
-"""
+"""Templates wait for variables and services, and deliver changes to the task, also after an agent crash."""
 import contextlib
 import os
 import signal
@@ -56,7 +54,7 @@ job "app" {
 }
 """
 
-# It runs only with a good value.
+# The task exits unless the variable contains "good".
 GROUP = """
 job "many" {
   group "g" {
@@ -90,7 +88,7 @@ job "many" {
 }
 """
 
-# Each way in which a driver keeps what it starts.
+# One task per driver, since each driver stores launch state differently.
 SECRET = """
 job "secret" {
   group "g" {
@@ -189,7 +187,7 @@ class Templates(unittest.TestCase):
         before = agent.wait_processes("^sleep 4714", 2)
         self.assertEqual(files_with(secret, agent.dir), [])
 
-        # Whoever comes after them knows it all the same.
+        # The task's environment is still available after the agent and its helper processes restart.
         agent.kill9()
         for pid in agent.find_processes("drover-(shim|driver|logd)"):
             with contextlib.suppress(ProcessLookupError):  # it may have exited since the listing

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A cluster whose agents prove by certificate who they are, as docs/operating/tls.md has it."""
+"""Mutual TLS between agents, as described in docs/operating/tls.md."""
 import contextlib
 import os
 import shutil
@@ -50,7 +50,7 @@ class Tls(unittest.TestCase):
             for role in ("server", "client"):
                 self.assertEqual(tls(f"{folder}/new", "cert", "create", f"-{role}").returncode, 0)
             follower = next(server for server in servers if server is not leader)
-            # What is not in order changes nothing, and is named.
+            # A reload with a mismatched key is rejected and logged.
             shutil.copy(f"{folder}/new/global-server-nomad.pem", f"{follower.dir}/cert.pem")
             follower.process.send_signal(signal.SIGHUP)
             wait_for("the wrong key is noticed", lambda: "it is not the key of the certificate" in follower.log())
@@ -65,7 +65,7 @@ class Tls(unittest.TestCase):
                 shell=True, capture_output=True, text=True).stdout
             self.assertEqual(int(shown.strip().removeprefix("serial="), 16), int(serial))
 
-            self.assertIs(agree(servers), leader)  # nobody was missed
+            self.assertIs(agree(servers), leader)  # the reload caused no election
             leader.kill9()
             others = [server for server in servers if server is not leader]
             agree(others, but=leader.rpc_address)
@@ -123,7 +123,7 @@ class Tls(unittest.TestCase):
         chosen = "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305"
 
         def spoken(server: Server, *options: str) -> str:
-            """Version and cipher of a connection; empty: there is none."""
+            """Returns the negotiated TLS version and cipher, with "(NONE)" if the handshake fails."""
             shown = subprocess.run(["openssl", "s_client", "-connect", server.rpc_address, *options], text=True,
                                    stdin=subprocess.DEVNULL, capture_output=True).stdout
             return " ".join(next(line for line in shown.splitlines() if line.startswith("New, ")).split()[1:])
@@ -148,7 +148,7 @@ class Tls(unittest.TestCase):
             client.run_job(job("one", [task()]))
             client.wait_running("one", 1)
             with open(f"/proc/{client.wait_processes('sleep 3600', 1)[0]}/environ") as environment:
-                self.assertNotIn("GRPC_SSL_CIPHER_SUITES", environment.read())  # by which gRPC is told
+                self.assertNotIn("GRPC_SSL_CIPHER_SUITES", environment.read())  # the agent sets it for gRPC
             server.stop()
             configure(server, folder, "server", 'rpc = true\n  tls_min_version = "tls10"')
             server.start(ready=False)

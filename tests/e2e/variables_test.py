@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A variable's way through a whole server that is killed again and again; its text is in no file."""
+"""Variables survive server crashes and key rotation, and are never stored in plaintext."""
 import json
 import os
 import subprocess
@@ -59,7 +59,7 @@ class Variables(unittest.TestCase):
         self.restart()
         self.assertEqual(agent.put("/v1/var/nomad/jobs/web?lock-renew", {"Lock": lock})["Lock"], lock)
         self.assertIn("is locked", agent.cli("var", "put", "-force", "nomad/jobs/web", "a=b", ok=False).stderr)
-        # As the Go client of Nomad says that it has nothing to say.
+        # Nomad's Go client sends empty strings for unset durations.
         agent.put("/v1/var/nomad/jobs/web?lock-release", {"Lock": {"ID": lock["ID"], "TTL": "", "LockDelay": ""}})
 
         old = next(iter(self.keys()))
@@ -71,7 +71,7 @@ class Variables(unittest.TestCase):
         self.assertEqual(self.password(), SECRET)
         self.assertEqual(os.listdir(f"{agent.data_dir}/server/keystore"), [f"{next(iter(self.keys()))}.json"])
 
-        # The agent's log is beside its data. What is not in any file at all would be found in none either.
+        # Searches the data and the log. The variable's path is a positive control for the search.
         for text, found in ((SECRET, 1), ("nomad/jobs/web", 0)):
             self.assertEqual(subprocess.run(["grep", "-rqaF", text, agent.dir], check=False).returncode, found, text)
 

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A task that lives on Vault: it logs in as who it is, has its secrets in files, environment and arguments, and keeps
-them while Vault is away and the agent is killed; in the end nothing of it is good any more.
-"""
+"""Vault integration: a task logs in with its workload identity, and gets secrets in files, environment and arguments.
+They survive Vault outages and agent crashes, and are revoked when the task ends."""
 import os
 import sys
 import unittest
@@ -84,7 +83,7 @@ vault {{
         return str(self.agent.allocs("app"))
 
     def said(self) -> list[list[str]]:
-        """Each start's words: the secrets, and the token from the file and from the environment."""
+        """Returns the words printed at each start: both secrets, then the token from the file and the environment."""
         log = self.agent.cli("alloc", "logs", self.agent.allocs("app")[0]["ID"], ok=False).stdout
         return [line.split() for line in log.splitlines()]
 
@@ -113,7 +112,7 @@ vault {{
         self.assertEqual(self.consul.get(f"/v1/acl/token/{consul_accessor}")["SecretID"], consul_token)
         self.assertIn(f"{consul_token}\n12345678 api \n-----BEGIN CERTIFICATE-----\n", made)
 
-        # Neither a killed agent nor a Vault that is away for a while takes anything from it.
+        # The token and secrets survive an agent crash during a Vault outage.
         vault.update_role(token_period="40s")
         [state] = Path(agent.data_dir, "client", "tokens").glob("*[0-9a-f]")
         before = state.read_bytes()
@@ -129,12 +128,12 @@ vault {{
         self.assertEqual((vault.token_accessors(), self.files()), ([accessor], made))
         self.assertEqual(agent.find_processes("^sleep 4721"), [task])
 
-        # What is secret is on no disk and in no log; of what the task prints itself it is in the files of its output.
+        # Secrets appear in no file except the task's own output.
         for secret in (token, consul_token):
             left = [path for path in files_with(secret, agent.dir) if "/alloc/logs/" not in path]
             self.assertEqual(left, [])
 
-        # It ends while Vault is away, and the agent dies before that is back.
+        # Stop the task during a Vault outage, and kill the agent before Vault returns.
         vault.stop()
         agent.cli("job", "stop", "app")
         agent.wait_status("app", "complete")

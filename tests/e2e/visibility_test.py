@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What a token may not see is absent from lists, searches, events, metrics and errors."""
+"""Lists, searches, events, metrics and errors reveal no objects that the token cannot read."""
 import json
 import os
 import re
@@ -12,7 +12,7 @@ from typing import Any
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from drover import Agent, job, task, wait_for  # noqa: E402
 
-# All that there is stands in the namespace "default".
+# All test objects are in the namespace "default".
 POLICIES = {
     "nothing": 'quota { policy = "read" }',
     "elsewhere": """namespace "team" {
@@ -31,7 +31,7 @@ WHO = (*POLICIES, "everything")
 REFUSED = (403, "Permission denied")
 MISSING = "8e0f2a4c-0000-4000-8000-000000000001"
 
-# A list, with what the callers above see in it: of the namespace "default", and of all ("*"). None: they are refused.
+# Expected list contents for each token in WHO, for the namespaces "default" and "*". None means 403.
 STRICT = ((None, None, "some", "some"), (None, "none", "some", "some"))
 SOFT = ((None, None, "some", "some"), ("none", "none", "some", "some"))
 OPEN = (("none", "none", "some", "some"),) * 2
@@ -45,7 +45,7 @@ LISTS = {"/v1/jobs": STRICT, "/v1/allocations": STRICT, "/v1/evaluations": STRIC
          "/v1/node/pool/gpu/jobs": ((None, "none", None, "none"),) * 2,
          "/v1/acl/tokens": ((None, None, None, "some"),) * 2}
 
-# One object by its name, and one that is not there, for who may not read it.
+# For a token without access, these routes must respond the same whether or not the object exists.
 OBJECTS = ("/v1/job/{web}", "/v1/job/{web}/summary", "/v1/job/{web}/allocations", "/v1/job/{web}/versions",
            "/v1/allocation/{alloc}", "/v1/client/fs/ls/{alloc}?path=/", "/v1/client/allocation/{alloc}/stats",
            "/v1/evaluation/{eval}", "/v1/evaluation/{eval}/allocations", "/v1/deployment/{deployment}",
@@ -93,7 +93,7 @@ class Visibility(unittest.TestCase):
         return json.loads(self.ask("everything", path)[1])
 
     def names(self, who: str, text: str) -> Any:
-        """What has the text in its name."""
+        """Returns the fuzzy search matches for the text."""
         return json.loads(self.ask(who, "/v1/search/fuzzy", {"Text": text})[1])["Matches"]
 
     def test_what_each_token_sees(self) -> None:

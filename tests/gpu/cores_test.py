@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""No task runs on the cores that another has reserved: not one that ran before, not one that comes later, and not
-after the agent's death."""
+"""Reserved cores exclude all other tasks, whether started earlier or later, and are released after an agent crash."""
 import os
 import sys
 import unittest

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The real plugin, agent, scheduler and command line over GPUs. `AnyMachine` holds for every NVIDIA card, and runs on
-this machine's where it has one; all else needs machines/, which stand in for NVIDIA's library and for the topology."""
+"""GPUs with the real plugin, agent, scheduler and CLI. `AnyMachine` applies to any NVIDIA GPU, and also runs on real
+hardware if present. The other tests use the fake NVML data and topologies in machines/."""
 import os
 import re
 import shutil
@@ -36,7 +36,7 @@ class Machines(unittest.TestCase):
         return agent
 
     def change(self, agent: Any, pattern: str, new: str) -> None:
-        """Of the file that describes its GPUs."""
+        """Edits the file that describes the agent's fake GPUs."""
         path = agent.env["DROVER_FAKE_GPUS"]
         with open(path) as old, open(path + ".new", "w") as changed:
             text, count = re.subn(pattern, new, old.read())
@@ -117,7 +117,7 @@ class EightH200(Machines):
                                 r".*gpu 0000:11:00.0  nvidia/gpu/NVIDIA H200\[GPU-0\], nvlink0  ← training/train ")
         self.assertRegex(drawn, r"(?s)NUMA node 0, .*\[GPU-3\].*NUMA node 1, .*\[GPU-4\]")
 
-        # A replacement has the rank of the one that it replaces, and the other is told where it is.
+        # A replacement inherits its predecessor's rank, and the other gang member learns its address.
         first.cli("alloc", "stop", "-detach", workers[0]["ID"])
         new, = wait_for("another", lambda: [a for a in first.wait_running("training", 2) if a["ID"] != workers[0]["ID"]
                                             and a["Name"] == workers[0]["Name"]])

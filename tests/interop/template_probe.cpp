@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Reads lines of JSON, each a template with what Go's text/template made of it (template/main.go), and prints
-// those where lib/template makes something else. Of errors only that there is one is compared: their texts
-// change with Go's versions.
+// Reads templates and Go's output for them (template/main.go), and prints those that lib/template renders
+// differently. Error messages are not compared, since they vary between Go versions.
 #include <iostream>
 
 #include "template/json.h"

@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Templates print what Go's own text/template prints: random ones from fixed seeds, made and rendered by
-template/main.go, rendered again by lib/template (template_probe).
-"""
+"""Compares lib/template (template_probe) with Go's text/template (template/main.go) on seeded random templates."""
 import os
 import subprocess
 import sys

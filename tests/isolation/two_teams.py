@@ -42,7 +42,7 @@ def java_shell_template() -> dict[str, Any]:
 
 
 class Team:
-    """A namespace, and a token with every ordinary right in it."""
+    """A namespace, and a token with every ordinary capability in it."""
 
     def __init__(self, agent: SecureAgent, name: str) -> None:
         self.agent, self.name = agent, name

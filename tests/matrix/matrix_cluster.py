@@ -19,7 +19,7 @@ from storage import Storage
 from vault import Vault
 
 CNI_PATH = "/usr/lib/cni"
-# Of Vault tokens and leases, in seconds. They are renewed at half of it, so an outage must be shorter than that.
+# The TTL of Vault tokens and leases, in seconds. They are renewed at half of it, so outages must be shorter than that.
 VAULT_TTL = 160
 
 CLIENT = """

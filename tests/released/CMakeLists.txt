@@ -1,4 +1,4 @@
 # SPDX-License-Identifier: Apache-2.0
-# What released versions stored and promised still holds.
+# Compatibility with the data, commands and SDK of released versions.
 drover_python_test(NAME released LABEL compiling SCRIPT released_test.py TIMEOUT 600 PROCESSORS 2)
 drover_python_test(NAME released_cluster LABEL e2e SCRIPT released_cluster_test.py TIMEOUT 600)

@@ -65,7 +65,7 @@ class Released(unittest.TestCase):
         self.assertEqual(differences(self.agent), [])
 
     def test_the_client_goes_on(self) -> None:
-        """All processes of the old version are gone, as after a reboot: its tasks are started again where they were."""
+        """The old version's processes are gone, as after a reboot. Its tasks restart in the same allocations."""
         self.start(client=True)
         self.assertEqual([node["ID"] for node in self.agent.get("/v1/nodes")],
                          [node["ID"] for node in RELEASE.response("nodes")])
@@ -84,7 +84,7 @@ class Released(unittest.TestCase):
         ended = RELEASE.response("job_once_allocations")[0]["ID"]
         with open(self.agent.log_files(ended, "t")[0], "rb") as file:
             self.assertEqual(self.agent.get(f"/v1/client/fs/logs/{ended}?task=t&type=stdout&plain=true"), file.read())
-        # What it runs can be stopped and goes away whole.
+        # The restored tasks can be stopped, and leave no shim behind.
         for name in ("web", "everywhere"):
             self.agent.delete(f"/v1/job/{name}?purge=true")
         wait_for("the tasks' end", lambda: not self.agent.find_processes("drover-shim"))

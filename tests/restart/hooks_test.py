@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""One job that uses every hook of tasks and allocations, and an agent that is killed at each turn of each of them
-(agent/common/failpoint.h): while the job begins, when it is taken over, while it is changed and while it ends. The task runs
-once, with all that it was to have, and in the end nothing is left.
-"""
+"""Runs a job that uses every task and allocation hook, and crashes the agent at each hook failpoint (failpoint.h)
+during start, recovery, update and stop. The task must run exactly once, with all its inputs, and leave nothing
+behind."""
 import http.client
 import http.server
 import os
@@ -137,7 +136,7 @@ plugin "mock" {{
         shutil.copy(os.path.join(BUILD, "lib", "drover", "test-plugins", "drover-device-mock"), plugins)
 
     def offers(self, tag: Optional[str]) -> bool:
-        """Whether exactly the two services are there, checked by this agent; None: none, and all has ended."""
+        """Returns whether both services have this tag and pass their check or, for None, the job has ended."""
         found = {row["ServiceName"]: row for name in ("front", "back") for row in self.agent.get(f"/v1/service/{name}")}
         if tag is None:
             return not found and {alloc["ClientStatus"] for alloc in self.agent.allocs("all")} == {"complete"}
@@ -147,25 +146,25 @@ plugin "mock" {{
         return [check["Status"] for check in checks.values()] == ["success"]
 
     def start(self, turn: int) -> None:
-        """An agent that dies when it comes to this turn of a hook, of all turns of all hooks."""
+        """Starts an agent that crashes at the given failpoint, counted over all hooks."""
         self.agent.start(ready=False, env={"DROVER_FAILPOINT": f"hook:{turn}"})
 
     def lives(self, until: Callable[[], bool]) -> bool:
-        """Waits for that, or for the agent's end."""
+        """Returns True once the condition holds, or False if the agent exits first."""
         def either() -> Optional[str]:
             if self.agent.process.poll() is not None:
                 return "dead"
             try:
                 return "there" if until() else None
             except (OSError, ApiError, Failure, http.client.HTTPException, LookupError):
-                return None  # it is beginning, or dies while it is asked
+                return None  # the agent is starting, or crashed during the request
         try:
             return bool(wait_for("the agent's end, or what it is to do", either) == "there")
         except Failure as failure:
             raise Failure(f"{failure}\n{self.agent.log()[-5000:]}") from None
 
     def walk(self, until: Callable[[], bool]) -> int:
-        """Agents die at their first turn, at their second, ... Returns the first one that nobody came to."""
+        """Crashes the agent at failpoint 1, 2, ... until the condition holds. Returns the first one not reached."""
         for turn in range(1, 200):
             self.start(turn)
             if self.lives(until):
@@ -181,8 +180,8 @@ plugin "mock" {{
         return self.lives(lambda: self.begin(tag)) and self.lives(lambda: self.offers(tag))
 
     def die_in_an_update(self, turn: int) -> str:
-        """Returns the tag of that update. `turn` is a guess: the services may be there before the last turn of a
-        takeover."""
+        """Crashes the agent during an update, and returns that update's tag. `turn` is only a first guess, since the
+        services can appear before recovery has passed its last failpoint."""
         tag = "first"
         for attempt in range(50):
             self.start(turn)
@@ -203,7 +202,7 @@ plugin "mock" {{
         return bool(self.agent.delete("/v1/job/all"))
 
     def check_and_purge(self) -> None:
-        """It ran once, had all that it needs, ended in order, and leaves nothing. So does the agent."""
+        """Checks that the task ran once with its inputs and exited cleanly, and that a purge leaves nothing behind."""
         if self.agent.process.poll() is not None:
             self.agent.start()
         alloc, = self.agent.allocs("all")
@@ -238,7 +237,7 @@ plugin "mock" {{
 
         self.check_and_purge()
 
-        # It ends only once, so each turn of the end needs an allocation of its own.
+        # An allocation stops only once, so each failpoint during the stop needs a new one.
         for turn in range(began, 200):
             self.start(turn)
             runs = self.runs("again")
@@ -256,8 +255,8 @@ plugin "mock" {{
         for table in ("agent/task/hooks/order.cpp", "agent/alloc/hooks/hooks.cpp"):
             with open(os.path.join(SOURCE, table)) as f:
                 hooks |= set(re.findall(r'(?m)^ *{"(\w+)", ', f.read()))
-        hooks -= {"csi", "csi_plugin"}  # they need a storage plugin: tests/csi walks them
-        hooks -= {"connect", "transparent_proxy"}  # and these a network of their own: tests/e2e/mesh_test.py
+        hooks -= {"csi", "csi_plugin"}  # covered by tests/csi, since they need a CSI plugin
+        hooks -= {"connect", "transparent_proxy"}  # covered by tests/e2e/mesh_test.py
         walked = re.findall(r"(?m)^failpoint: hook (\w+) (.*)", agent.log())
         self.assertEqual({hook for hook, _ in walked}, hooks, "the job has to use every hook")
         turns = {"before prestart", "after prestart", "check", "running", "updated", "before_kill", "exited", "stop"}

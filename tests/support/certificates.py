@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Certificates for the agents of a test, made by `drover tls` as docs/operating/tls.md has it."""
+"""Creates certificates for test agents with `drover tls`, as described in docs/operating/tls.md."""
 import contextlib
 import shutil
 import subprocess
@@ -15,7 +15,7 @@ def tls(folder: str, *args: str) -> "subprocess.CompletedProcess[str]":
 
 @contextlib.contextmanager
 def certificates() -> Iterator[str]:
-    """A folder with an authority, and a certificate for servers and one for clients."""
+    """Yields a directory with a CA, a server certificate and a client certificate."""
     with tempfile.TemporaryDirectory(prefix="drover-test-") as folder:
         for args in (("ca", "create"), ("cert", "create", "-server"), ("cert", "create", "-client")):
             done = tls(folder, *args)
@@ -24,7 +24,7 @@ def certificates() -> Iterator[str]:
 
 
 def configure(agent: Any, folder: str, role: str, more: str = "rpc = true") -> None:
-    """The agent's files are its own: a new certificate takes their place. `more` replaces what was there before."""
+    """Copies the role's certificate into the agent's directory, and replaces its `tls` block, adding `more`."""
     for ours, theirs in (("ca", "nomad-agent-ca.pem"), ("cert", f"global-{role}-nomad.pem"),
                          ("key", f"global-{role}-nomad-key.pem")):
         shutil.copy(f"{folder}/{theirs}", f"{agent.dir}/{ours}.pem")

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A fresh checkout whose scripts a test runs as they are: packages and the build are taken as done. Network, mounts and
-processes are the test's own, so the usual ports are free and nothing outlives it.
+"""A minimal checkout for running the repository's scripts unmodified, with setup and build stubbed out.
+
+Scripts run in new network, mount and PID namespaces, so the default ports are free and nothing outlives the test.
 """
 import os
 import shutil
@@ -30,7 +31,7 @@ class Checkout:
         os.chmod(f"{self.dir}/{name}", mode)
 
     def run(self, text: str, seconds: float) -> str:
-        """Runs lines of sh as root; returns what was printed, and fails with that when one of them does."""
+        """Runs a shell script as root and returns its output. Fails at the first failing command."""
         self.write("script", f"""set -e
 ip link set lo up
 ip link add eth0 type bridge

@@ -11,7 +11,7 @@ from ports import free_ports
 
 
 class Etcd:
-    """One of its own on this machine, with so many members."""
+    """A local etcd cluster with the given number of members."""
 
     def __init__(self, members: int = 1, quota_mb: int = 0) -> None:
         self.quota_mb = quota_mb  # 0: etcd's default

@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Where on a disk a secret was left."""
+"""Searches a directory for leaked secrets."""
 import contextlib
 import os
 
 
 def files_with(text: str, folder: str) -> list[str]:
-    """Files on the disk that hold it; what is mounted below the folder is in memory."""
+    """Returns the files that contain the text. Skips mounts below the folder, which are in memory."""
     found = []
     for root, folders, names in os.walk(folder):
         folders[:] = [name for name in folders if not os.path.ismount(os.path.join(root, name))]

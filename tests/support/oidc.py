@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Stands in for an OIDC provider, as the OpenID Connect specifications describe it: discovery, login with PKCE, tokens,
-userinfo. Its keys can be rotated, and it may be away.
-"""
+"""A fake OIDC provider with discovery, PKCE login, tokens and userinfo. Tests can rotate its key and stop it."""
 import base64
 import hashlib
 import json
@@ -20,7 +18,7 @@ def encoded(data: bytes) -> str:
 
 
 class SigningKey:
-    """RS256, by the openssl program."""
+    """An RS256 key that signs with the openssl command."""
 
     def __init__(self) -> None:
         self.id = secrets.token_hex(4)
@@ -53,8 +51,8 @@ class Provider:
 
     def __init__(self) -> None:
         self.key = SigningKey()
-        self.people: dict[str, Any] = {}  # what is claimed of who logs in
-        self.codes: dict[str, dict[str, str]] = {}  # of logins that are under way: what they asked with
+        self.people: dict[str, Any] = {}  # claims of the user who logs in
+        self.codes: dict[str, dict[str, str]] = {}  # parameters of pending logins, by authorization code
         self.asked: list[str] = []
         self.server: ThreadingHTTPServer | None = None
         self.port = 0
@@ -88,7 +86,7 @@ class Provider:
         return f"http://127.0.0.1:{self.port}"
 
     def token(self, **claims: Any) -> str:
-        """Signed, good for ten minutes."""
+        """Returns a signed JWT that is valid for ten minutes."""
         now = int(time.time())
         return self.key.sign({"iss": self.url, "aud": self.CLIENT, "iat": now, "exp": now + 600, **claims})
 
@@ -103,7 +101,7 @@ class Provider:
                     "token_endpoint": self.url + "/token", "userinfo_endpoint": self.url + "/userinfo"}
         elif url.path == "/keys":
             said = {"keys": [self.key.public()]}
-        elif url.path == "/login":  # somebody has typed the password
+        elif url.path == "/login":  # always succeeds
             code = secrets.token_hex(8)
             self.codes[code] = fields
             status = 302

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A port for a program that a test starts later. ports.py has the same range and leases, and says why.
+// Reserves a port for a program that a test starts later. See ports.py for the range and the leases.
 #pragma once
 #include <fmt/format.h>
 #include <gtest/gtest.h>
@@ -14,7 +14,7 @@
 
 namespace drover {
 
-// No other call gets it, in any process, while this process lives. For the test's own thread.
+// Returns a port that is reserved until this process exits. Not thread-safe.
 inline int free_port() {
     constexpr int kFirst = 10'000, kBlock = 50, kBlocks = 160;
     static int turn = 0, next = 0, end = 0;

@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Ports for programs that a test starts later, or starts again.
+"""Reserves ports for programs that a test starts or restarts later.
 
-bind(0) will not do: once that socket is closed, the kernel gives its number to the next who asks or connects. These
-come from a range that neither the kernel (from 32768) nor the scheduler (from 20000) hands out. A test process
-leases a block of it by binding an abstract socket, so the lease ends with the process. ports.h does the same.
+bind(0) is not enough: once that socket is closed, the kernel can reuse its port. These ports come from a range that
+neither the kernel (from 32768) nor the scheduler (from 20000) assigns. A test process leases a block by binding an
+abstract socket, so the lease ends with the process. ports.h does the same.
 """
 import itertools
 import os
@@ -41,6 +41,6 @@ _ports, _lock = _own_ports(), threading.Lock()
 
 
 def free_ports(count: int) -> list[int]:
-    """Free for TCP and UDP. No other call gets them, in any process, while this process lives."""
+    """Returns ports that are free for TCP and UDP, and reserved until this process exits."""
     with _lock:
         return list(itertools.islice(_ports, count))

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A seccomp filter like those of container runtimes, for tests of what runs where newer system calls are
-// refused.
+// A seccomp filter like those of container runtimes, for testing fallbacks when newer system calls fail.
 #pragma once
 #include <linux/filter.h>
 #include <linux/seccomp.h>
@@ -13,8 +12,8 @@
 
 namespace drover {
 
-// `errors`: what each call (SYS_...) is answered. For this thread and all that it starts, for good: never on
-// the test's own. Needs root.
+// Makes each system call in `errors` (SYS_...) fail with the given errno. Applies permanently to the calling
+// thread and its children, so do not call it on the test's main thread. Needs root.
 inline bool refuse_calls(const std::map<int, int>& errors) {
     std::vector<sock_filter> program{BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(seccomp_data, nr))};
     for (const auto& [call, error] : errors) {

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Servers of one cluster, for tests: what each of them knows, and whether they agree."""
+"""Helpers for multi-server tests: a server's local state, and waits for a leader and voters."""
 import json
 from typing import Any, Optional
 
@@ -13,7 +13,7 @@ class Server(Agent):  # type: ignore[misc]
         self.rpc_address = f"{self.ip}:{self.rpc}"
 
     def expect(self, count: int, join: "list[Server]") -> None:
-        """What its configuration says from the next start on."""
+        """Edits the configuration file. The change applies at the next start."""
         with open(self.config) as file:
             text = file.read()
         addresses = ", ".join(f'"{server.ip}:{server.serf}"' for server in join)
@@ -23,15 +23,15 @@ class Server(Agent):  # type: ignore[misc]
             file.write(text)
 
     def leader(self) -> str:
-        """Whom it takes for the leader."""
+        """Returns the leader's address according to this server, or an empty string."""
         return str(self.get("/v1/status/leader") or "")
 
     def knows(self, job_id: str) -> bool:
-        """By itself, without asking the leader."""
+        """Returns whether the job is in this server's local state."""
         return any(one["ID"] == job_id for one in self.get("/v1/jobs?stale"))
 
     def voters(self) -> int:
-        """As its own log has them."""
+        """Counts the voters in this server's Raft configuration."""
         return str(self.cli("agent-info", ok=False).stdout).count("{Suffrage:Voter ")
 
 
@@ -44,7 +44,7 @@ def health(agent: Agent, role: str) -> tuple[int, str]:
 
 
 def agree(servers: list[Server], but: str = "") -> Server:
-    """Once all of them name the same leader, another one than `but`: that one."""
+    """Waits until all servers report the same leader, other than the address `but`, and returns it."""
     def named() -> Optional[Server]:
         names = {server.leader() for server in servers}
         found = [server for server in servers if names == {server.rpc_address} - {but}]

@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A web server with a check by HTTP and one by a program in the task: the job for tests of services, wherever they are
-registered.
-"""
+"""The job for service tests with either provider: a web server with an HTTP check and a script check."""
 
 # The grace period covers the server's start, and the timeout a slow response, on a busy machine.
 CHECK_RESTART = """timeout  = "5s"
@@ -12,7 +10,7 @@ CHECK_RESTART = """timeout  = "5s"
 
 
 def web_job(provider: str = "", name: str = "web", check_restart: bool = False) -> str:
-    """Without a provider as most job files are: it is Consul then."""
+    """Returns the job file. An empty provider is omitted, which selects Consul."""
     said = f'provider = "{provider}"' if provider else ""
     return f"""
 job "{name}" {{

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""`operator debug` on a cluster with a secret planted wherever people put them: the archive tells of the cluster and
-has none of them."""
+"""`operator debug` on a cluster with planted secrets: the archive describes the cluster and contains none of them."""
 import base64
 import json
 import os
@@ -57,7 +56,7 @@ job "shop" {
   }
 }
 """
-# Their errors quote the value of a variable, and an address with a password.
+# These tasks fail with errors that quote a variable's value and a URL with a password.
 FAILING = """
 job "fails/often" {
   type = "batch"

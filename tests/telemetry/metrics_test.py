@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The metrics of real agents with real tasks, as Debian's Prometheus reads them; the dashboard and the alerts of
-packaging/ on that Prometheus; and the calls by which `nomad_sd_configs` finds services."""
+"""Tests agent metrics, the packaged dashboard and alerts with a real Prometheus, and the API of `nomad_sd_configs`."""
 import json
 import os
 import re
@@ -177,7 +176,7 @@ scrape_configs:
         self.holds('ALERTS{alertname="DroverJobWaits",exported_job="nowhere"}')
 
     def test_every_alert_fires_for_its_trouble_and_not_before(self) -> None:
-        """Prometheus' own rule engine on series that are well for 20 minutes, then ill for 20."""
+        """Runs promtool on series that are healthy for 20 minutes, then faulty for 20."""
         rises = "0+1x20"
         troubles = {
             "AgentDown": ('up{job="drover"}', 1, "0x20"), "NoLeader": ("nomad_raft_leading", 1, "0x20"),
@@ -229,7 +228,7 @@ class Asked(unittest.TestCase):
             self.assertEqual(" ".join(what for what, mark in marks.items() if mark in text), sees, who)
             self.assertEqual("client.host.memory.total" in text, "node" in sees, who)
             self.assertNotIn("readable", text)
-        server.kill9()  # nobody can say any more who may
+        server.kill9()  # the client can no longer resolve tokens
         self.assertNotIn("nomad.client.", json.dumps(ask(client, "/v1/metrics")))
 
     def test_what_is_not_asked_for_is_not_published(self) -> None:
@@ -256,7 +255,7 @@ class Asked(unittest.TestCase):
         wait_for("its restart", lambda: figures(agent, "client.plugin.restarts", plugin="java") == [1])
 
     def test_the_calls_of_nomad_sd_configs(self) -> None:
-        """One by one, since Debian builds its Prometheus without this discovery."""
+        """Replays the requests, since Debian builds Prometheus without Nomad service discovery."""
         agent = self.agent("")
         agent.wait_ready()
         agent.put("/v1/namespace/team", {"Name": "team"})
@@ -280,7 +279,7 @@ class Asked(unittest.TestCase):
                                 "ServiceName": "web"}
                     self.assertEqual({key: one[key] for key in expected}, expected)
                     self.assertIn(alloc["ID"], one["ID"])
-                # A service may go between the two calls, and Go's client refuses an answer without these headers.
+                # A service can disappear between the two requests, and the Go client requires these headers.
                 self.assertEqual(agent.get("/v1/service/gone" + query), [])
                 for path in "/v1/services", "/v1/service/web":
                     with urllib.request.urlopen(agent.address + path + query, timeout=60) as answer:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Traces of a real agent, as a collector gets them by OTLP over HTTP; and a collector that hangs or refuses."""
+"""Trace export over OTLP/HTTP from a real agent, also to a collector that hangs or returns errors."""
 import http.server
 import json
 import os
@@ -60,7 +60,7 @@ class Traces(unittest.TestCase):
         return [span for span in self.collector.spans if span["traceId"] == alloc["ID"].replace("-", "")]
 
     def trace(self, alloc: Any) -> tuple[Any, list[Any]]:
-        """The root and its parts, which follow one another without a gap."""
+        """Returns the root span and its children, and checks that they cover it without gaps."""
         root, *parts = wait_for("the trace", lambda: self.spans(alloc))
         self.assertNotIn("parentSpanId", root)
         self.assertEqual({span["parentSpanId"] for span in parts}, {root["spanId"]})

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# The page at /ui in Chromium, on real agents.
+# The web UI in Chromium, on real agents.
 drover_python_test(NAME ui_pages LABEL e2e SCRIPT pages_test.py TIMEOUT 900)
 drover_python_test(NAME ui_tokens LABEL e2e SCRIPT tokens_test.py TIMEOUT 600)
 drover_python_test(NAME ui_weight LABEL e2e SCRIPT weight_test.py TIMEOUT 900)

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Chromium without a window, driven over WebDriver as a person would: it looks for what is written, clicks and types.
+"""Drives headless Chromium over WebDriver: finds elements by their text, clicks and types.
 
-Whatever looks for something waits until it is there. Elements are found anew each time, since the page is live.
+Lookups wait until the element exists. Elements are never cached, since the web UI updates live.
 """
 import base64
 import json
@@ -25,7 +25,7 @@ CONTROLS = "a, button"
 FLAGS = ["--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-proxy-server",
          "--disable-background-networking", "--disable-component-update",
          "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
-# Of the open dialog if there is one. What says just that comes before what has it among other words.
+# Finds an element, within the open dialog if there is one. An exact text match wins over a substring.
 FIND = """const [selector, text] = arguments;
 const all = [...(document.querySelector('dialog[open]') ?? document).querySelectorAll(selector)]
     .filter((element) => element.checkVisibility() && element.innerText.includes(text));
@@ -98,7 +98,7 @@ class Browser:
             page = f"{self.text('body')[:3000]}\n{self.console()}" if self.session else ""
             raise AssertionError(f"{failure}\n{page}") from None
 
-    # -- looking
+    # -- Inspecting the page
 
     def open(self, address: str) -> None:
         self.call("POST", "/url", {"url": address})
@@ -119,7 +119,7 @@ class Browser:
         self.until(f"no {text!r} in {within}", lambda: text not in self.text(within))
 
     def fetched(self) -> list[dict[str, Any]]:
-        """The requests of this document that have ended: name, encodedBodySize and responseEnd."""
+        """Returns the document's finished requests, with name, encodedBodySize and responseEnd."""
         return list(self.script("return performance.getEntries().filter((e) => 'encodedBodySize' in e)"
                                 ".map((e) => e.toJSON())"))
 
@@ -130,17 +130,17 @@ class Browser:
         self.until(f"{part!r} in the download {name}", has)
 
     def console(self) -> list[dict[str, str]]:
-        """What has been written there since the last call."""
+        """Returns the console messages since the last call."""
         return list(self.call("POST", "/se/log", {"type": "browser"}))
 
     def complaints(self) -> list[str]:
-        """Exceptions and breaches of the content security policy since the last call. Not the API's refusals."""
+        """Returns the exceptions and content security policy violations since the last call. Ignores HTTP errors."""
         return [each["message"] for each in self.console() if each["level"] == "SEVERE" and each["source"] != "network"]
 
     def picture(self) -> bytes:
         return base64.b64decode(self.call("GET", "/screenshot"))
 
-    # -- doing
+    # -- User input
 
     def click(self, text: str, selector: str = CONTROLS) -> None:
         def clicked() -> bool:
@@ -151,14 +151,14 @@ class Browser:
         self.until(f"a click on {selector} {text!r}", clicked)
 
     def type(self, keys: str, held: str = "") -> None:
-        """To whatever has the focus."""
+        """Sends keystrokes to the focused element."""
         strokes = [{"type": kind, "value": key} for key in keys for kind in ("keyDown", "keyUp")]
         if held:
             strokes = [{"type": "keyDown", "value": held}, *strokes, {"type": "keyUp", "value": held}]
         self.call("POST", "/actions", {"actions": [{"type": "key", "id": "keys", "actions": strokes}]})
 
     def paste(self, text: str) -> None:
-        """In place of all that the field with the focus holds."""
+        """Replaces the content of the focused field."""
         self.type("a", held=CONTROL)
         self.type(BACKSPACE)
         self.devtools("Input.insertText", text=text)
@@ -177,6 +177,6 @@ class Browser:
         self.until(f"Tab reaches {selector} {text!r}", lambda: any(reached() for _ in range(10)))
 
     def press(self, text: str, selector: str = CONTROLS) -> None:
-        """What click() does, by the keyboard alone."""
+        """Activates a control with Tab and Enter."""
         self.tab_to(text, selector)
         self.type(ENTER)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Each page on a real agent with real jobs: by mouse, by keyboard, with HTML in all that it shows, over a restart."""
+"""Tests each web UI page on a real agent: mouse and keyboard use, HTML escaping, and an agent restart."""
 import os
 import re
 from typing import Any
@@ -8,7 +8,7 @@ from browser import CONTROL, DOWN, ENTER, ESCAPE, RIGHT
 from scene import HTML, PageTest, client_of, gpus, job, main, node, shell, start, task, wait_for, wait_nodes
 
 HERE = [{"LTarget": "${node.unique.name}", "Operand": "=", "RTarget": "alpha"}]
-# Writes a file, says some lines, and then whatever the test appends to local/say.
+# Writes a file, prints some lines, and then prints whatever the test appends to local/say.
 TALK = """echo "$TEXT" > "$NOMAD_TASK_DIR/note.html"; seq -f 'line %g' 300; echo "$TEXT"; echo grumble >&2
 touch "$NOMAD_TASK_DIR/say"; exec tail -f "$NOMAD_TASK_DIR/say" """
 FILE = """variable "word" {}

@@ -58,7 +58,7 @@ def run(server: Any, name: str, count: int, cpu: int, gigabytes: int, device: An
 
 
 def with_more_cores(folder: str) -> dict[str, str]:
-    """The machine with eight GPUs has one core in each socket, so that tests can reserve them anywhere. This has 8."""
+    """Returns the environment of the eight-GPU test machine with eight cores per socket instead of one."""
     def part(kind: str, first: int, threads: int, inside: str = "", more: str = "") -> str:
         cpus, nodes = hex(2**threads - 1 << first), hex(1 << first // 16)
         return (f'<object type="{kind}" os_index="{first}" cpuset="{cpus}" complete_cpuset="{cpus}" nodeset="{nodes}" '

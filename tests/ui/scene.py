@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the tests of the page and its pictures share: agents, jobs, and a test case with a browser."""
+"""Fixtures for the web UI tests and screenshots: agents, jobs, and a test case with a browser."""
 import contextlib
 import json
 import os
@@ -19,12 +19,12 @@ job: Any = drover.job
 task: Any = drover.task
 wait_for: Any = drover.wait_for
 
-# Would show as a picture, and change the title, if it were ever taken for HTML.
+# Adds an image and changes the title if it is rendered without escaping.
 HTML = "<img src=x onerror=document.title=1><b>bold</b>"
-# No node is taken for down: not on a busy machine, and not when a test has killed its agent.
+# Keeps nodes from being marked down on a busy machine, or after a test has killed their agent.
 PATIENT = '\nserver {\n heartbeat_grace = "1h"\n}\n'
 MACHINES = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "gpu", "machines")
-# With this environment an agent and its plugin for NVIDIA's cards see the machine of tests/gpu.
+# Makes an agent and its NVIDIA plugin see the fake machine from tests/gpu.
 EIGHT_GPUS = {"LD_LIBRARY_PATH": f"{drover.BUILD}/lib/drover/fake-nvml",
               "DROVER_FAKE_GPUS": f"{MACHINES}/eight-h200.txt", "HWLOC_XMLFILE": f"{MACHINES}/eight-gpus.xml"}
 
@@ -40,7 +40,7 @@ def node(name: str, datacenter: str, rack: str, more: str = "") -> str:
 
 
 def start(stack: contextlib.ExitStack, extra: str, **more: Any) -> Any:
-    """An agent that may not be ready yet, and goes with the stack."""
+    """Starts an agent without waiting for it. Closing the stack destroys it."""
     agent = Agent(extra + (PATIENT if more.get("server", True) else ""), **more)
     stack.callback(agent.destroy)
     if 'plugin "mock"' in extra:
@@ -65,7 +65,7 @@ def shell(script: str, name: str = "t", **more: Any) -> Any:
 
 
 class PageTest(unittest.TestCase):
-    """One browser for all tests of a class. None of them may end with an exception or a breach of the policy in it."""
+    """Shares one browser per class. A JavaScript exception or content security policy violation fails the test."""
     stack: contextlib.ExitStack
     browser: Browser
     agent: Any

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The page under access control. It is served by a server alone, so logs, graphs and the terminal are passed on."""
+"""The web UI with ACLs, on a server-only agent that forwards logs, statistics and exec sessions to the client."""
 import json
 import urllib.request
 from typing import Any

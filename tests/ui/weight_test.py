@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the page costs: the bytes of a first visit, and requests and elements with 10,000 allocations.
+"""Measures the web UI's download size, and its requests and DOM size with 10,000 allocations.
 
-Those are placed by the real scheduler on a real node, whose agent is killed before it could start them. Times are
-printed and not judged, since they depend on the machine's load.
+The allocations are placed on nodes whose agents have been killed, so none starts. Times are printed but not asserted,
+since they depend on the machine's load.
 """
 import contextlib
 import urllib.error
@@ -87,7 +87,7 @@ class Weight(PageTest):
         page.type(DOWN + END)
         page.until("End is at the last row", lambda: page.text(":focus") == "herd-9.g[999]")
 
-        # One more comes by its event: the list is not read again, and nothing else is asked for meanwhile.
+        # A new allocation arrives as an event, without any further API request.
         asked = self.requests("/v1/")
         self.agent.run_job(job("stray", [task()]))
         page.see("10,001 allocations")

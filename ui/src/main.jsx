@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The frame of the page: navigation, keys, theme, and which page an address means.
+// The application shell: navigation, keyboard shortcuts, theme and routes.
 import './styles/base.css';
 import './styles/parts.css';
 import './styles/pages.css';
@@ -23,7 +23,7 @@ import { Dialog, Toast } from './parts/action.jsx';
 import { Empty, Head } from './parts/basics.jsx';
 import { nextTheme, theme } from './parts/theme.js';
 
-// `key` follows g. `List` is shown at the path itself, `One` for what stands behind it.
+// The shortcut is g, then `key`. `List` renders the path itself, and `One` the paths below it.
 const SECTIONS = [
   { path: '', name: 'Cluster', key: 'c', List: Cluster },
   { path: 'jobs', name: 'Jobs', key: 'j', List: Jobs, One: Job, tabs: JOB_TABS },

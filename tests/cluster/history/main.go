@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Checks what clients of a cluster have written down (clients.py): a file with one operation on a variable as JSON a line.
-// Writes and consistent reads must be linearizable, which porcupine finds out for each variable. Other reads may be answered
-// with what was, but never with what nobody had begun to write. Exits 1 and tells the operation that cannot be.
+// Checks a history recorded by clients.py, which has one JSON operation per line. Writes and consistent reads must be
+// linearizable (checked by porcupine, per variable). Other reads may return stale values, but never a value whose write
+// had not started. On a violation, prints the operation and exits 1.
 package main
 
 import (
@@ -16,16 +16,16 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// Each value is written once. The empty one: there is no such variable.
+// Each value is written once. An empty value means that the variable does not exist.
 type operation struct {
 	Key    string
-	Kind   string // "put"; "cas": if the value is Expect; "get"; "old", a read that may be answered with what was
+	Kind   string // "put", "cas" (writes if the value is Expect), "get" or "old" (a read that may be stale)
 	Value  string `json:",omitempty"` // to be written
 	Expect string `json:",omitempty"`
 	Begin  int64
-	End    int64  `json:",omitempty"` // 0: nobody knows whether it was done, or will be
-	Done   bool   `json:",omitempty"` // a "cas" that has written
-	Seen   string `json:",omitempty"` // the answer of a read, and of a "cas" that has not written
+	End    int64  `json:",omitempty"` // 0 if the outcome is unknown
+	Done   bool   `json:",omitempty"` // whether a "cas" succeeded
+	Seen   string `json:",omitempty"` // the value returned by a read or a failed "cas"
 	Index  uint64 `json:",omitempty"` // of the value that was written or seen
 }
 
@@ -70,7 +70,7 @@ func read(path string) ([]operation, error) {
 	return all, nil
 }
 
-// A value has one index, whoever answers, and was not seen before somebody began to write it.
+// checkValues checks that each value has the same index on all servers, and was not read before its write started.
 func checkValues(all []operation) error {
 	written := map[string]operation{"": {}}
 	for _, o := range all {

@@ -117,7 +117,7 @@ func (plugin) ControllerPublishVolume(_ context.Context, r *csi.ControllerPublis
 
 func (plugin) ControllerUnpublishVolume(_ context.Context, r *csi.ControllerUnpublishVolumeRequest) (*csi.ControllerUnpublishVolumeResponse, error) {
 	if exists(at("volumes", r.VolumeId, "staged", r.NodeId)) {
-		note("cut", "%s from %s", r.VolumeId, r.NodeId) // right only for a node that is lost
+		note("cut", "%s from %s", r.VolumeId, r.NodeId) // a forced detach, valid only for a lost node
 	}
 	return &csi.ControllerUnpublishVolumeResponse{}, os.RemoveAll(at("volumes", r.VolumeId, "attached", r.NodeId))
 }

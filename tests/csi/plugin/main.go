@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// A storage plugin for the tests, on the Go package of the CSI specification: drover's own messages are checked
-// against it. The "storage system" is a directory that all its processes share, a volume is a directory there, and
-// mounts are real. It refuses calls that come in the wrong order, and notes them in the file "faults".
+// A CSI plugin for tests. It uses the specification's Go package, which checks drover's messages independently. The
+// storage backend is a directory shared by all instances, each volume is a subdirectory, and mounts are real. Calls in
+// the wrong order are rejected and logged in the file "faults".
 //
-// Files in the directory steer it: "fail.METHOD" has the number of the code that the method answers with.
+// To inject an error, write a gRPC status code to the file "fail.METHOD" in that directory.
 package main
 
 import (
@@ -62,7 +62,7 @@ func note(file, format string, args ...any) {
 	fmt.Fprintf(out, format+"\n", args...)
 }
 
-// What the specification forbids an orchestrator.
+// fault records and rejects a call that violates the CSI specification.
 func fault(format string, args ...any) error {
 	note("faults", format, args...)
 	return status.Errorf(codes.FailedPrecondition, format, args...)

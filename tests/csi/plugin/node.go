@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A stage is a bind mount of the volume's directory, and a target one of the stage.
+// The node service. Staging bind-mounts the volume's directory, and publishing bind-mounts the staging path.
 package main
 
 import (

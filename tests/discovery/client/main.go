@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Asks for services by Consul's own client, as programs that find services do. Each line of the output is one answer, as
-// the client has understood it.
+// Queries services with Consul's Go client, and prints each decoded response as a line of JSON.
 package main
 
 import (
@@ -21,7 +20,7 @@ func show(what string, value interface{}, err error) {
 	fmt.Println(string(text))
 }
 
-// What a client does with an instance: connect to it.
+// addresses returns the address, port and health of each instance.
 func addresses(entries []*api.ServiceEntry) []string {
 	list := []string{}
 	for _, entry := range entries {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Random templates from a seed, and what Go's text/template makes of them: a line of JSON each, for template_probe.
-// Only what Go 1.19 has, too.
+// Generates random templates from a seed, renders them with text/template, and prints one JSON line each for
+// template_probe. Uses only features of Go 1.19.
 package main
 
 import (

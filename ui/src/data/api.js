@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Requests to /v1 of the agent that served the page, with the token that the reader has given.
+// Sends API requests with the user's ACL token to the agent that serves the web UI.
 import { signal } from './signal.js';
 
 export const token = signal(localStorage.getItem('drover.token') ?? '');
@@ -13,10 +13,10 @@ export class Refusal extends Error {
   }
 }
 
-// Whether asking again may help by itself.
+// Whether a retry may succeed.
 export const passing = (error) => !error.status || error.status >= 500 || error.status === 429;
 
-// A template tag that escapes what is put in: v1`job/${id}?namespace=${namespace}`.
+// A template tag that URL-encodes its values: v1`job/${id}?namespace=${namespace}`.
 export const v1 = (texts, ...values) => `/v1/${String.raw({ raw: texts }, ...values.map(encodeURIComponent))}`;
 
 export async function request(path, { method, body, abort, secret = token.get(), also } = {}) {
@@ -49,7 +49,7 @@ export async function* records(response) {
   }
 }
 
-// A plain link would go without the token.
+// Downloads with fetch, since a plain link would not send the token.
 export async function download(path, name) {
   const bytes = await (await request(path)).blob();
   const href = URL.createObjectURL(new Blob([bytes], { type: 'application/octet-stream' }));

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Answers of the API that stay true. None of these asks again because time has passed: only after an event, by a
-// blocking query, or to get over a failure.
+// Hooks that keep API responses up to date. They never poll: they refetch after an event, use blocking queries, or
+// retry after an error.
 import { useState } from 'preact/hooks';
 import { passing, request, token } from './api.js';
 import { pause, useWork } from './signal.js';
@@ -9,7 +9,7 @@ import { link, onEvent } from './stream.js';
 const RETRY_MS = 2000;
 const DRAW_MS = 200;
 
-// Runs `work(abort, live)` while the agent can be reached, and from its beginning after each interruption.
+// Runs `work(abort, live)` while the agent is reachable, and restarts it after each reconnect.
 export function useLinked(work, inputs) {
   const now = link.use();
   useWork(
@@ -20,7 +20,7 @@ export function useLinked(work, inputs) {
   );
 }
 
-// What was read for another path or token is never shown; what was read before an interruption is.
+// Holds the latest response. It survives transient errors, but not a change of path or token.
 function useAnswer(path) {
   const key = `${token.use()} ${path}`;
   const [answer, setAnswer] = useState({});
@@ -31,7 +31,7 @@ function useAnswer(path) {
   ];
 }
 
-// Lets one loop sleep until it is rung for; a ring in between is not lost.
+// Wakes up one loop. A ring() between arm() and wait() is not lost.
 function bell() {
   let ring;
   let rung;
@@ -67,13 +67,13 @@ async function keepReading({ path, abort, changed, also, got, failed }) {
       }
       if (!changed) return;
     }
-    // In a storm of changes, a long list is read less often than a short one.
+    // Throttles refetching in proportion to the response size.
     await pause(Math.min(5000, DRAW_MS + size / 1000), abort);
     await changed?.wait();
   }
 }
 
-// {data, error, reload}. With `when`, it is read again after each event that this accepts; else by blocking queries.
+// Returns {data, error, reload}. Refetches after each event that `when` accepts; without `when`, uses blocking queries.
 export function useQuery(path, when, { also } = {}) {
   const [answer, show] = useAnswer(path);
   const [round, setRound] = useState(0);
@@ -101,7 +101,7 @@ export const ofJob =
     event.Namespace === namespace &&
     (event.Key === id || event.FilterKeys?.includes(id));
 
-// The last few lists, to show while they are read anew: going back to a large one takes no time.
+// Caches the last few lists, so that returning to a large one shows it at once while it reloads.
 const KEPT_MAX = 4;
 const kept = new Map();
 token.on(() => kept.clear());
@@ -113,14 +113,14 @@ function keep(path, data) {
   return data;
 }
 
-// A list of allocations that is read once and then kept up by the events themselves, so that one change among ten
-// thousand costs one. `mine` picks those that belong in it; `again` the events after which it is read anew.
+// Fetches an allocation list once, then applies events to it, so that a change needs no refetch. `mine` selects the
+// allocations that belong in the list, and `again` the events that do require a refetch.
 export function useAllocs(path, mine = () => true, again = (event) => event.Type === 'JobDeregistered') {
   const [answer, show] = useAnswer(path);
   useLinked(
     (abort, live) => {
       const changed = live ? bell() : null;
-      const told = new Map(); // by events, and perhaps newer than the list that is on its way
+      const told = new Map(); // updates from events, possibly newer than the list being fetched
       let rows;
       let listed = 0;
       let timer;

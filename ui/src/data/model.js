@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the API's objects mean: sums, states and words. No requests and no drawing.
+// Pure functions that derive totals, states and labels from API objects.
 export const entries = (map) => Object.entries(map ?? {}).sort(([a], [b]) => compare(a, b));
 export const sum = (list, of) => list.reduce((total, item) => total + (of(item) ?? 0), 0);
 export const compare = new Intl.Collator('en', { numeric: true }).compare;
@@ -21,7 +21,7 @@ export const bytes = (value) => scaled(value, 1024, ['B', 'KiB', 'MiB', 'GiB', '
 export const megabytes = (value) => bytes(value * 2 ** 20);
 export const megahertz = (value) => scaled(value, 1000, ['MHz', 'GHz', 'THz']);
 
-// Milliseconds of a time as the API has it, in nanoseconds or as text; 0 for none.
+// Converts an API timestamp (nanoseconds or a string) to milliseconds; 0 if unset.
 export const moment = (time) => Math.max(0, (typeof time === 'string' ? Date.parse(time) : time / 1e6) || 0);
 
 export function duration(ms) {
@@ -84,7 +84,7 @@ export const devicesOf = (alloc) =>
 
 export const shareText = ({ share, memory }) => (memory ? megabytes(memory) : percent(share, 1));
 
-// As the scheduler counts: tasks that run before or after the main ones need no room beside them.
+// Counts like the scheduler: prestart and poststop tasks do not run at the same time as the main tasks.
 function peak(alloc, of) {
   const phases = { always: 0, prestart: 0, main: 0, poststop: 0 };
   for (const [name, task] of Object.entries(alloc.AllocatedResources?.Tasks ?? {})) {
@@ -107,7 +107,7 @@ export function takes(alloc) {
   return taken.get(alloc);
 }
 
-// In the order of the bus, so that the instances of one card stand together.
+// Devices sort by PCI bus ID, which keeps the instances of one card together.
 const slot = (device) => device.Locality?.PciBusID ?? '';
 export const nodeDevices = (node) =>
   (node.NodeResources?.Devices ?? [])
@@ -136,7 +136,7 @@ export const holders = (allocs) =>
 
 export const jobKey = (alloc) => `${alloc.JobID}@${alloc.Namespace}`;
 
-// The eight jobs that take most get a colour each. Those go by name, so that a change of rank repaints nothing.
+// Colours the eight largest jobs. Colours are assigned in name order, so that a change in rank keeps them.
 export function jobColours(allocs) {
   const weight = (list) => sum(list, (alloc) => takes(alloc).memory + takes(alloc).cpu + 1e4 * takes(alloc).gpu);
   const jobs = [...groupBy(allocs, jobKey)].map(([key, list]) => ({ key, allocs: list, weight: weight(list) }));

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The nodes with what runs on them, for the pages that show how full they are.
+// Joins nodes with their allocations, for the pages that show utilization.
 import { useMemo, useRef, useState } from 'preact/hooks';
 import { json, v1 } from './api.js';
 import { topics, useAllocs, useLinked, useQuery } from './live.js';
@@ -14,7 +14,7 @@ export function load(node, allocs) {
   return { ...node, allocs, whole: capacity(node), used: Object.fromEntries(['cpu', 'memory', 'gpu'].map(used)) };
 }
 
-// `nodes.data` has each node with `allocs`, `used` and `whole`; `running` is all that holds a place.
+// Adds `allocs`, `used` and `whole` (capacity) to each node. `running` lists all non-terminal allocations.
 export function useLoadedNodes() {
   const nodes = useQuery('/v1/nodes?resources=true', topics('Node'));
   const allocs = useAllocs(ALL_ALLOCS);
@@ -29,7 +29,7 @@ export function useLoadedNodes() {
 const known = new Map(); // node id -> {rack, index}
 const learn = (node) => known.set(node.ID, { rack: node.Meta?.rack ?? '', index: node.ModifyIndex });
 
-// The list of nodes has no meta, so each node is asked once for its rack; after that its events tell.
+// The node list has no metadata, so this fetches each node's rack once, and then follows node events.
 export function useRacks(nodes) {
   const [, redraw] = useState();
   const drawn = useRef(0);

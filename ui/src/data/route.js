@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Where in the page the reader is, and the addresses of things. They are those that the command line's hints name.
+// Client-side routing and the URLs of objects. The CLI's hints link to the same URLs.
 import { signal } from './signal.js';
 
 const here = () => ({ path: location.pathname.replace(/^\/ui\/?/, ''), query: new URLSearchParams(location.search) });
@@ -10,7 +10,7 @@ export function go(href, { replace } = {}) {
   place.set(here());
 }
 
-// A parameter of the address as a component's state: it survives a reload and can be sent to a colleague.
+// Stores component state in a query parameter, so that it survives a reload and can be shared.
 export function useParam(name, fallback = '') {
   const set = (value) => {
     const query = new URLSearchParams(location.search);
@@ -38,7 +38,7 @@ function decode(text) {
   }
 }
 
-// "web@prod/versions"; the id may have slashes, and the namespace may be left out.
+// Parses a path such as "web@prod/versions". The ID may contain slashes, and the namespace is optional.
 export function named(rest, tabs = []) {
   const last = rest.slice(rest.lastIndexOf('/') + 1);
   const tab = rest.includes('/') && tabs.includes(last) ? last : '';

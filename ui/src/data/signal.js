@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A value that components follow, and waits that end when their owner has gone.
+// An observable value for components, and abortable sleeps and effects.
 import { useEffect, useState } from 'preact/hooks';
 
 export function signal(value) {
@@ -39,7 +39,7 @@ export function pause(ms, abort) {
   });
 }
 
-// Runs `work(abort)` while the component is there, and anew when one of `inputs` changes.
+// Runs `work(abort)` while the component is mounted, and restarts it when one of `inputs` changes.
 export function useWork(work, inputs) {
   useEffect(() => {
     const controller = new AbortController();

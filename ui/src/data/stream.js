@@ -1,15 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// The tab's one event stream. A browser has six connections to an agent for all its tabs, so a tab that nobody sees
-// gives its own back, and catches up when it is looked at again.
+// The tab's single event stream. Browsers allow six connections per host across all tabs, so a hidden tab closes its
+// stream, and catches up when it becomes visible.
 import { records, request, token } from './api.js';
 import { pause, signal } from './signal.js';
 
-// `state` is connecting, live, refused (this token gets no events), troubled (the agent answers with an error, which is
-// the `reason`), away (it does not answer) or hidden.
-// Each new value means that events may have been missed: whoever follows reads anew.
+// `state` is connecting, live, refused (the token may not read events), failing (the agent returns the error in
+// `reason`), unreachable or hidden. Each change means that events may have been missed, so subscribers refetch.
 export const link = signal({ state: 'connecting' });
 
-const SILENCE_MS_MAX = 75_000; // the agent says something every 30 s
+const SILENCE_MS_MAX = 75_000; // the agent sends a heartbeat every 30 s
 const listeners = new Set();
 
 export function onEvent(listener, abort) {
@@ -17,8 +16,8 @@ export function onEvent(listener, abort) {
   abort.addEventListener('abort', () => listeners.delete(listener));
 }
 
-// Without an index the stream begins with the last hundred changes, which may be thousands of allocations. Any index
-// that has been reached will do instead, since all lists are read after the stream has begun.
+// Without an index, the stream replays the last hundred changes, which can hold thousands of allocations. Any index
+// already reached is safe to start from, since all lists are fetched after the stream has opened.
 async function reachedIndex(abort) {
   const indexOf = (response) => Number(response.headers.get('X-Nomad-Index'));
   const ask = (list) => request(`/v1/${list}?namespace=*&prefix=00000000`, { abort }).then(indexOf, () => 0);

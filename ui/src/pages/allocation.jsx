@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// All allocations, and one of them: its tasks, what they use, and the ways into them.
+// The allocation list and detail pages: tasks, resource usage, logs, files and terminal.
 import { useMemo } from 'preact/hooks';
 import { put, v1 } from '../data/api.js';
 import { useAllocs, useQuery } from '../data/live.js';

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The cluster as a picture: datacenters, their racks (`meta.rack`), and nodes filled with the colours of their jobs.
+// The cluster map: datacenters, racks (`meta.rack`), and nodes coloured by the jobs that they run.
 import { useMemo } from 'preact/hooks';
 import {
   RESOURCES,
@@ -23,7 +23,7 @@ import { to, useParam } from '../data/route.js';
 import { Bar, Card, Empty, Facts, Gauge, Head, Loaded, Problem, Search, Status, Swatch } from '../parts/basics.jsx';
 
 const JOBS_LISTED_MAX = 30;
-const ROOMY_NODES_MAX = 60; // more are drawn small
+const ROOMY_NODES_MAX = 60; // larger clusters use compact tiles
 const inOrder = (groups) => [...groups].sort(([a], [b]) => compare(a, b));
 const taken = (allocs, key) => sum(allocs, (alloc) => takes(alloc)[key]);
 const byColour = (allocs, colour) => inOrder(groupBy(allocs, (alloc) => colour(jobKey(alloc))));
@@ -86,7 +86,7 @@ function Tile({ node, colour, picked, faded, onPick }) {
   );
 }
 
-// The arrows go to the nearest node in their direction.
+// An arrow key focuses the nearest node in its direction.
 function moveFocus(event) {
   const [dx, dy] = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] }[event.key] ?? [];
   if (dx === undefined) return;

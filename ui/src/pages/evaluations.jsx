@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The scheduler's decisions, and why something waits.
+// The evaluations page, with the reasons for blocked and pending evaluations.
 import { v1 } from '../data/api.js';
 import { topics, useQuery } from '../data/live.js';
 import { entries, matcher, moment, short } from '../data/model.js';
@@ -24,7 +24,7 @@ function why(evaluation) {
   return FailedTGAllocs ? `Not all found a place${what}` : (evaluation.StatusDescription ?? '');
 }
 
-// What waits comes before all else, then the newest.
+// Sorts blocked and pending evaluations first, then the newest.
 const urgency = (each) => each.CreateIndex + (['blocked', 'pending'].includes(each.Status) ? 2 ** 50 : 0);
 
 const COLUMNS = [
@@ -61,7 +61,7 @@ const evalLink = (id) =>
     </a>
   );
 
-// One that is blocked may leave the reasons to the one that made it.
+// A blocked evaluation's placement failures may be recorded only in the evaluation that created it.
 function Explained({ of, onClose }) {
   const before = useEval(of.Status === 'blocked' && !of.FailedTGAllocs && of.PreviousEval).data;
   const failures = of.FailedTGAllocs ?? before?.FailedTGAllocs;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// One job: its groups, what keeps it from running, and its past.
+// The job page: task groups, placement failures and history.
 import { useState } from 'preact/hooks';
 import { put, remove, v1 } from '../data/api.js';
 import { jobHealth, jobJson, submissionOf, useJobs } from '../data/jobs.js';
@@ -22,7 +22,7 @@ const pathOf = (job, part = '') => `${v1`job/${job.ID}`}${part}?namespace=${enco
 const usePart = (job, part, ...names) => useQuery(pathOf(job, part), ofJob(job.ID, job.Namespace, 'Job', ...names));
 const newest = (list) => (list ?? []).toSorted((a, b) => b.CreateIndex - a.CreateIndex);
 
-// An allocation's event does not say which version it is of: after a plan the list is read anew.
+// Allocation events lack the job version, so the list is refetched after each plan result.
 function useJobAllocs(job) {
   const own = ofJob(job.ID, job.Namespace, 'Job', 'Allocation');
   return useAllocs(

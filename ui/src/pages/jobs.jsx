@@ -37,7 +37,7 @@ export const JobTable = ({ jobs, ...more }) => (
   />
 );
 
-// By a blocking query: no event tells of a job's summary, or that an old job has been forgotten.
+// Uses a blocking query, since there are no events for job summaries or for garbage-collected jobs.
 export function Jobs() {
   const query = useJobs('/v1/jobs?namespace=*');
   const [search, setSearch] = useParam('q');

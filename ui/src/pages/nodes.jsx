@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// All nodes, and one of them: how it is built, who holds what, and its drain.
+// The node list and detail pages: topology, devices, allocations and drain status.
 import { useMemo } from 'preact/hooks';
 import { put, v1 } from '../data/api.js';
 import { useAllocs, useQuery } from '../data/live.js';
@@ -147,7 +147,7 @@ function Drain({ node, allocs }) {
 
 function Devices({ node }) {
   const held = holders(node.allocs);
-  // A row for each holder: a shared card has more of them than a line takes.
+  // One row per allocation, since those of a shared GPU do not fit on one line.
   const rows = nodeDevices(node).flatMap((device) =>
     (held.get(device.ID) ?? [null]).map((holder) => ({ ...device, holder })),
   );

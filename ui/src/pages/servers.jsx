@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// The servers as their leader sees them. Their health is not part of the cluster's state and has no events.
+// The servers page. Autopilot health is not replicated state and has no events, so refreshing is manual.
 import { never, useQuery } from '../data/live.js';
 import { count, versionText } from '../data/model.js';
 import { Ago, Facts, Head, Loaded, Status, Tags } from '../parts/basics.jsx';
 import { Table } from '../parts/table.jsx';
 
-const UNHEALTHY = 429; // with the same answer as 200
+const UNHEALTHY = 429; // has the same body as 200
 
 function reason(server, leader) {
   if (server.Healthy) return '';

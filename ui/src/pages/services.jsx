@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Services, their addresses, and what their checks say.
+// The service pages: addresses and check results.
 import { v1 } from '../data/api.js';
 import { topics, useQuery } from '../data/live.js';
 import { matcher } from '../data/model.js';

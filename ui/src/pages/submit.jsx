@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A job file with its plan beside it. What is run is what was planned: a change of the text asks for a new plan, and a
-// job that somebody else has changed meanwhile is refused.
+// The job editor with its plan. Only a planned job can be run: an edit requires a new plan, and a concurrent change to
+// the job rejects the submission.
 import { useRef, useState } from 'preact/hooks';
 import { json, put, token, v1 } from '../data/api.js';
 import { jobJson, submissionOf } from '../data/jobs.js';
@@ -46,7 +46,7 @@ const EFFECTS = {
   Ignore: 'unchanged',
 };
 
-// A flag of the command line is text, unless it is written as a list or an object.
+// A -var flag is a string, unless it is written as a list or an object.
 const assignment = ([name, value]) =>
   `${name} = ${/^\s*[[{]/.test(value) ? value : JSON.stringify(value).replace(/([$%])\{/g, '$1$1{')}`;
 

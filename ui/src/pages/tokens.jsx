@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The reader's own token, and for a management token all others.
+// The tokens page: sign-in, the user's token and, for a management token, all other tokens.
 import { useState } from 'preact/hooks';
 import { json, put, remove, token, v1 } from '../data/api.js';
 import { never, useQuery } from '../data/live.js';

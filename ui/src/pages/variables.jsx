@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Variables. Their values stay hidden until somebody asks, and a change never overwrites that of somebody else.
+// The variable pages. Values are hidden until requested, and writes use check-and-set.
 import { useState } from 'preact/hooks';
 import { put, remove, v1 } from '../data/api.js';
 import { topics, useQuery } from '../data/live.js';
@@ -110,7 +110,7 @@ function Items({ variable }) {
   );
 }
 
-// By a blocking query: a token may be allowed to read a variable and not to list it, and then it gets no events of it.
+// Uses a blocking query, since a token that may read a variable but not list it gets no events for it.
 export function Variable({ id, namespace }) {
   const query = useQuery(pathOf({ Path: id, Namespace: namespace }));
   const destroy = () => unlessChanged(query.data, remove).then(() => go('/ui/variables'));

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Buttons that change something: they ask first where it hurts, and say what came of it.
+// Action buttons, with confirmation dialogs and toasts for the result.
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { signal } from '../data/signal.js';
 
@@ -38,7 +38,7 @@ export function Dialog({ title, onClose, children }) {
 
 const CELL_CHARS_MAX = 40;
 
-// Text in a cell that may be too narrow for it: a long one opens.
+// Text in a table cell. Clicking a long text opens it in a dialog.
 export function Long({ text }) {
   const [open, setOpen] = useState(false);
   if (!(text?.length > CELL_CHARS_MAX)) return text;

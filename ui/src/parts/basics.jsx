@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The small things that every page is made of.
+// Small components shared by all pages.
 import { useEffect, useState } from 'preact/hooks';
 import { token } from '../data/api.js';
 import { duration, moment, number, percent, short, tone } from '../data/model.js';
@@ -105,7 +105,7 @@ export const Choice = ({ label, of, value, onPick }) => (
   </div>
 );
 
-// One element however many `parts` ([amount, colour]) it has: a cluster has thousands of these.
+// Draws all `parts` ([amount, colour]) as one gradient, since a large cluster has thousands of bars.
 export function Bar({ parts, whole, label }) {
   let at = 0;
   const stops = parts
@@ -119,7 +119,7 @@ export function Bar({ parts, whole, label }) {
   return <span class="bar" role="img" aria-label={label} title={label} style={{ background }} />;
 }
 
-// Of counts by status: {running: 3, failed: 1}.
+// A bar of counts by status, such as {running: 3, failed: 1}.
 export function Counts({ of, whole = 0 }) {
   const some = Object.entries(of).filter(([, amount]) => amount > 0);
   const all = some.reduce((total, [, amount]) => total + amount, 0);
@@ -161,7 +161,7 @@ export function Problem({ error, what }) {
   );
 }
 
-// Draws children(data) once there is an answer, and until then why there is none.
+// Renders children(data) once the query has data; until then, its error or a loading message.
 export function Loaded({ query, what, children }) {
   if (query.data !== undefined) return children(query.data);
   return query.error ? (
@@ -199,5 +199,5 @@ export function lazy(load) {
   };
 }
 
-// For the libraries that write style elements.
+// The content security policy nonce, for libraries that create style elements.
 export const nonce = document.querySelector('link[nonce]').nonce;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How far a version of a job has been rolled out, and what an operator can do about it.
+// A deployment's progress, with buttons to promote, pause or fail it.
 import { put, v1 } from '../data/api.js';
 import { entries, moment } from '../data/model.js';
 import { Action } from './action.jsx';

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The difference between two versions of a job, as the API gives it: a tree of which only the changed twigs are shown.
+// Renders the changed parts of a job diff from the API.
 import { Empty } from './basics.jsx';
 
 const SIGNS = { Added: '+', Deleted: '−', Edited: '~' };

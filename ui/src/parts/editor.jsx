@@ -51,7 +51,7 @@ const colours = HighlightStyle.define(
   })),
 );
 
-// Tab is not taken: it leaves the editor, as it leaves everything else. `jump` is {line} to put the cursor there.
+// Tab is not bound, so it moves the focus out of the editor. `jump` ({line}) moves the cursor.
 export default function Editor({ initial, onChange, onPlan, jump }) {
   const box = useRef();
   const view = useRef();

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Why groups of a job found no place, in words and numbers: of an evaluation, or of a plan.
+// Explains the placement failures of an evaluation or a plan.
 import { count, entries, number } from '../data/model.js';
 import { to } from '../data/route.js';
 import { Bar } from './basics.jsx';

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The directory of an allocation. A file is only ever shown as text, whatever it is called.
+// The allocation file browser. Files are always shown as plain text, whatever their extension.
 import { useState } from 'preact/hooks';
 import { download, request, v1 } from '../data/api.js';
 import { never, useLinked, useQuery } from '../data/live.js';

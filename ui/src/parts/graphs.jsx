@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What an allocation uses, second by second, from the moment the page was opened. Loaded on demand, with uPlot.
+// Live CPU and memory graphs of an allocation, starting when the page opens. Loaded on demand, with uPlot.
 import 'uplot/dist/uPlot.min.css';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import UPlot from 'uplot';

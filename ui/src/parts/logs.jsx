@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The end of a task's output, and what it writes from now on.
+// The log viewer, which tails a task's output.
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { download, passing, pieces, request, v1 } from '../data/api.js';
 import { useLinked } from '../data/live.js';
@@ -12,11 +12,11 @@ import { useWindow } from './table.jsx';
 
 const TAIL_BYTES = 1 << 20;
 const LINES_MAX = 50_000;
-const LINE_CHARS_MAX = 4000; // a longer one is broken
+const LINE_CHARS_MAX = 4000; // longer lines are split
 const LINE_PX = 20; // as in the style sheet
 const ESCAPES = /\x1b\[[0-9;?]*[A-Za-z]|\r/g;
 
-// Adds a piece to `lines`, whose last is the one that has not ended yet.
+// Appends a chunk to `lines`, whose last element is the unfinished line.
 function append(lines, piece) {
   for (const line of (lines.pop() + piece).split('\n')) {
     const plain = line.replace(ESCAPES, '');
@@ -25,8 +25,8 @@ function append(lines, piece) {
   }
 }
 
-// After an interruption the end is read anew, so no line is shown twice. While `held`, the oldest lines stay, up to
-// twice the limit: the reader may be looking at them.
+// A reconnect reloads the tail, so no line appears twice. While `held`, up to twice the line limit is kept, since the
+// user may be reading the oldest lines.
 function useLines(path, state, held) {
   const [answer, setAnswer] = useState({});
   useLinked(

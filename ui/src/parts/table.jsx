@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Lists of any length: only the rows in sight are in the document. A table is one stop for the Tab key; the arrows go
-// through its rows.
+// Virtualized tables: only visible rows are in the DOM. A table is one tab stop, and arrow keys move between rows.
 import { Virtualizer, elementScroll, observeElementOffset, observeElementRect } from '@tanstack/virtual-core';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { compare } from '../data/model.js';
@@ -40,8 +39,8 @@ function sorted(rows, column, sign) {
   return keyed.map(([, row]) => row);
 }
 
-// A column is {name, by, cell, width}: `by` gives what it is sorted by, and what is shown when there is no `cell`.
-// `href` makes the row a link; `order` is a column's name, with "-" before it for the largest first.
+// A column is {name, by, cell, width}. `by` returns the sort key, which is also shown if there is no `cell`. `href`
+// makes each row a link. `order` is a column name, prefixed with "-" for descending order.
 export function Table({ label, columns, rows, href, order: firstOrder = '', empty, tall }) {
   const [order, setOrder] = useState(firstOrder);
   const [cursor, setCursor] = useState(0);

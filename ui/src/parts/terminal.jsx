@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A command in a task, on a terminal: xterm.js at one end of the WebSocket of `alloc exec`. Loaded on demand.
+// The task terminal: connects xterm.js to the `alloc exec` WebSocket. Loaded on demand.
 import '@xterm/xterm/css/xterm.css';
 import { FitAddon } from '@xterm/addon-fit';
 import { Terminal } from '@xterm/xterm';
@@ -11,9 +11,9 @@ import { colourOf } from './theme.js';
 const HEARTBEAT_MS = 10_000;
 const PIECE_BYTES = 16 << 10;
 
-// xterm.js knows nothing of the content security policy, and its scroll bar and its rows go past `documentOverride`. So
-// while it is open this is the document's createElement: style elements get the nonce, and style attributes go through
-// the object model, which the policy allows.
+// xterm.js does not support a content security policy, and its scroll bar and rows bypass `documentOverride`. This
+// replaces document.createElement while a terminal is open: style elements get the nonce, and style attributes are set
+// through the CSSOM, which the policy allows.
 function createElement(tag) {
   const element = Document.prototype.createElement.call(document, tag);
   if (tag === 'style') element.nonce = nonce;
@@ -24,7 +24,7 @@ function createElement(tag) {
   return element;
 }
 
-// Returns what ends it.
+// Returns a function that disconnects.
 function connect(terminal, path, onEnd) {
   const protocols = ['drover.exec', ...(token.get() ? [`bearer.${token.get()}`] : [])];
   const socket = new WebSocket(location.origin.replace(/^http/, 'ws') + path, protocols);
@@ -63,7 +63,7 @@ function connect(terminal, path, onEnd) {
   };
 }
 
-let screens = 0; // the next may open before the last is gone
+let screens = 0; // a new terminal can open before the previous one is disposed
 
 function Screen({ path, onEnd, onLeave }) {
   const box = useRef();
@@ -98,7 +98,7 @@ function Screen({ path, onEnd, onLeave }) {
   );
 }
 
-// Nothing is run by following a link: the reader has to ask.
+// The command starts only on submit, so that following a link never runs anything.
 export default function TaskTerminal({ id, task, state, children }) {
   const [session, setSession] = useState();
   const [ending, setEnding] = useState();

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Dark or light: as the system is, unless the reader has chosen.
+// The dark or light theme. Follows the system setting unless the user has chosen one.
 import { signal } from '../data/signal.js';
 
 const THEMES = ['system', 'dark', 'light'];
@@ -22,5 +22,5 @@ export function nextTheme() {
   localStorage.setItem('drover.theme', theme.get());
 }
 
-// For what is drawn on a canvas.
+// Reads a CSS variable, for drawing on a canvas.
 export const colourOf = (name) => getComputedStyle(document.documentElement).getPropertyValue(`--${name}`).trim();
