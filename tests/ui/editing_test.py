@@ -2,7 +2,7 @@
 """Changing jobs and variables in the web UI: concurrent edits, the job file, and the health that results."""
 from typing import Any
 
-from scene import PageTest, job, main, node, shell, start, task, wait_for, wait_nodes
+from ui_fixture import PageTest, job, main, node, shell, start, task, wait_for, wait_nodes
 
 SOURCE = """# A comment that only the file has.
 job "filed" {

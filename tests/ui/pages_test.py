@@ -5,7 +5,7 @@ import re
 from typing import Any
 
 from browser import CONTROL, DOWN, ENTER, ESCAPE, RIGHT
-from scene import HTML, PageTest, client_of, gpus, job, main, node, shell, start, task, wait_for, wait_nodes
+from ui_fixture import HTML, PageTest, client_of, gpus, job, main, node, shell, start, task, wait_for, wait_nodes
 
 HERE = [{"LTarget": "${node.unique.name}", "Operand": "=", "RTarget": "alpha"}]
 # Writes a file, prints some lines, and then prints whatever the test appends to local/say.

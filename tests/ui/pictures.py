@@ -11,7 +11,7 @@ import sys
 from typing import Any
 
 from browser import Browser
-from scene import EIGHT_GPUS, client_of, job, node, shell, start, wait_for, wait_nodes
+from ui_fixture import EIGHT_GPUS, client_of, job, node, shell, start, wait_for, wait_nodes
 
 FOLDER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs", "images")
 SERVER = 'name = "server-1"\nserver {\n default_scheduler_config {\n scheduler_algorithm = "spread"\n }\n}'

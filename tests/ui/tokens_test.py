@@ -5,7 +5,7 @@ import urllib.request
 from typing import Any
 
 from browser import ENTER, Browser
-from scene import PageTest, client_of, job, main, node, shell, start, wait_for
+from ui_fixture import PageTest, client_of, job, main, node, shell, start, wait_for
 
 ACL = "acl {\n enabled = true\n}\n"
 

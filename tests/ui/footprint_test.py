@@ -9,7 +9,7 @@ import urllib.error
 import urllib.request
 
 from browser import DOWN, END
-from scene import PageTest, client_of, job, main, node, start, task, wait_for, wait_nodes
+from ui_fixture import PageTest, client_of, job, main, node, start, task, wait_for, wait_nodes
 
 FIRST_PAGE_BYTES_MAX = 150_000
 ROOMY = "disk_total_mb = 9000000\n disk_free_mb = 9000000"
