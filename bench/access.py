@@ -51,7 +51,7 @@ node {
 }
 """
 # A wrk script that sends each request with the next token.
-ASKER = """
+WRK_SCRIPT = """
 local count = 0
 request = function()
   count = (count + 7919) %% %d
@@ -81,7 +81,7 @@ def put(agent: Agent, management: str, wanted: "list[tuple[str, dict[str, Any]]]
         list(pool.map(some, range(WRITERS)))
 
 
-def guard(agent: Agent) -> str:
+def create_acls(agent: Agent) -> str:
     """Creates the policies and tokens, and allows anonymous job submission. Returns the management token."""
     wait_for("a leader", lambda: agent.get("/v1/status/leader"))
     management = str(wait_for("the first token", lambda: agent.put("/v1/acl/bootstrap"))["SecretID"])
@@ -122,13 +122,13 @@ def reads() -> None:
         for agent in (free, guarded):
             stack.push(agent)
             agent.start(ready=False)
-        management = guard(guarded)
+        management = create_acls(guarded)
         for agent in (free, guarded):
             agent.wait_ready(120)
         allocs = fill(free), fill(guarded)
         script = os.path.join(free.dir, "asker.lua")
         with open(script, "w", encoding="utf-8") as file:
-            file.write(ASKER % TOKENS)
+            file.write(WRK_SCRIPT % TOKENS)
         asked = {name: path for name, path in (SMALL | LISTS).items() if name != "leader"}
         for what, path in asked.items():
             compare(f"{what}: CPU each", free, guarded, (path.format(allocs[0]), path.format(allocs[1])), script)

@@ -77,7 +77,7 @@ def fill(agent: Agent) -> str:
 
 
 @contextlib.contextmanager
-def used(program: str) -> Iterator[tuple[Agent, str]]:
+def populated_agent(program: str) -> Iterator[tuple[Agent, str]]:
     agent = Agent()
     agent.program = program
     with contextlib.ExitStack() as stack:
@@ -88,7 +88,7 @@ def used(program: str) -> Iterator[tuple[Agent, str]]:
 
 
 def reads(peer: str) -> None:
-    with used(DROVER) as (ours, our_alloc), used(peer) as (theirs, their_alloc):
+    with populated_agent(DROVER) as (ours, our_alloc), populated_agent(peer) as (theirs, their_alloc):
         for paths, promised in ((SMALL, ">= 1 x"), (LISTS, ">= 2 x")):
             for what, path in paths.items():
                 for connections in (1, 8):
@@ -100,7 +100,7 @@ def reads(peer: str) -> None:
 # -- three servers each ------------------------------------------------------------------------------------------------
 
 @contextlib.contextmanager
-def three(program: str) -> Iterator[list[Server]]:
+def three_servers(program: str) -> Iterator[list[Server]]:
     servers = [Server(name) for name in ("a", "b", "c")]
     with contextlib.ExitStack() as stack:
         for server in servers:
@@ -135,7 +135,7 @@ def registers(peer: str) -> None:
         first = agree(servers)
         return wrk([first, *(server for server in servers if server is not first)], "/", connections, 3,
                    writer(first.dir, waits))
-    with three(DROVER) as ours, three(peer) as theirs:
+    with three_servers(DROVER) as ours, three_servers(peer) as theirs:
         for waits, what in ((True, "parameterized jobs"), (False, "jobs to be placed")):
             for connections in (1, 32):
                 compare(f"registers of {what}, {connections} at a time",
@@ -148,14 +148,14 @@ def first_write(servers: list[Server], name: str) -> float:
     others = [server for server in servers if server is not leader]
     written: list[float] = []
 
-    def insist(server: Server) -> None:
+    def retry_write(server: Server) -> None:
         while not written:
             try:
                 server.run_job(job(name, [task()], kind="batch") | {"ParameterizedJob": {"Payload": "optional"}})
                 written.append(time.monotonic())
             except (ApiError, OSError):
                 time.sleep(0.005)
-    threads = [threading.Thread(target=insist, args=(server,)) for server in others]
+    threads = [threading.Thread(target=retry_write, args=(server,)) for server in others]
     begin = time.monotonic()
     leader.kill9()
     for thread in threads:
@@ -169,7 +169,7 @@ def first_write(servers: list[Server], name: str) -> float:
 
 
 def failover(peer: str) -> None:
-    with three(DROVER) as ours, three(peer) as theirs:
+    with three_servers(DROVER) as ours, three_servers(peer) as theirs:
         times = [(first_write(ours, f"after-{i}"), first_write(theirs, f"after-{i}")) for i in range(7)]
     row("kill -9 of the leader to the first write, s", times, "<= 0.33 x", 2)
 
@@ -196,11 +196,11 @@ def clients() -> None:
         pid = [server.process.pid]
         empty, cpu, begin = common.pss_kb(pid), common.cpu_seconds(pid), time.monotonic()
         command = [os.path.join(BUILD, "bench", "cluster_clients"), str(CLIENTS), str(server.rpc)]
-        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as players:
-            assert players.stdin and players.stdout
-            players.stdin.write(json.dumps(node))
-            players.stdin.close()
-            if players.stdout.readline() != "ready\n":
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as simulator:
+            assert simulator.stdin and simulator.stdout
+            simulator.stdin.write(json.dumps(node))
+            simulator.stdin.close()
+            if simulator.stdout.readline() != "ready\n":
                 raise RuntimeError("the clients are not known to the server")
             common.row(f"{CLIENTS:,} clients register, s", f"{time.monotonic() - begin:.0f}", "-", "-")
             used_before, begin = common.cpu_seconds(pid), time.monotonic()
@@ -209,7 +209,7 @@ def clients() -> None:
             busy = (common.cpu_seconds(pid) - used_before) / (time.monotonic() - begin)
             common.row("they heartbeat and poll: CPU of the server, % of a core", f"{100 * busy:.1f}", "100", "-")
             common.row("  its memory (PSS) for each, KB", f"{(common.pss_kb(pid) - empty) / CLIENTS:.1f}", "-", "-")
-            players.kill()
+            simulator.kill()
 
 
 def main() -> int:

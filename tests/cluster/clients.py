@@ -54,16 +54,16 @@ class Client:
     """Sends one HTTP request at a time. After an error it reconnects to a random address."""
 
     def __init__(self, history: History, addresses: list[tuple[str, int]], seed: float, writes: float) -> None:
-        self.history, self.addresses, self.chance = history, addresses, random.Random(seed)
+        self.history, self.addresses, self.rng = history, addresses, random.Random(seed)
         self.writes = writes  # fraction of operations that are writes
         self.tried = 0
         self.connection: Optional[http.client.HTTPConnection] = None
         self.seen: dict[str, tuple[str, int]] = {}  # the last value of a key and its index
 
-    def ask(self, method: str, path: str, body: Optional[object] = None) -> Optional[tuple[int, Any]]:
+    def request(self, method: str, path: str, body: Optional[object] = None) -> Optional[tuple[int, Any]]:
         """Returns status and body, or None if the outcome is unknown. Raises ConnectionRefusedError if not sent."""
         if not self.connection:
-            self.connection = http.client.HTTPConnection(*self.chance.choice(self.addresses), timeout=READ_SECONDS)
+            self.connection = http.client.HTTPConnection(*self.rng.choice(self.addresses), timeout=READ_SECONDS)
             try:
                 self.connection.connect()
             except OSError as error:
@@ -84,7 +84,7 @@ class Client:
 
     def read(self, key: str, how: str) -> bool:
         begin = time.monotonic_ns()
-        answer = self.ask("GET", f"/v1/var/{key}?{how}")
+        answer = self.request("GET", f"/v1/var/{key}?{how}")
         if not answer:
             return False
         value, index = self.value_of(answer[1])
@@ -97,7 +97,7 @@ class Client:
         expect, at = self.seen.get(key, ("", 0))
         kind, how = ("cas", f"?cas={at}") if compare else ("put", "")
         operation = dict(Key=key, Kind=kind, Value=value, Expect=expect, Begin=time.monotonic_ns())
-        answer = self.ask("PUT", f"/v1/var/{key}{how}", {"Path": key, "Items": {"v": value}})
+        answer = self.request("PUT", f"/v1/var/{key}{how}", {"Path": key, "Items": {"v": value}})
         if answer:
             now, index = self.seen[key] = self.value_of(answer[1])
             operation.update(End=time.monotonic_ns(), Done=answer[0] == 200, Seen=now, Index=index)
@@ -107,14 +107,14 @@ class Client:
     def value_of(variable: Any) -> tuple[str, int]:
         return (variable["Items"]["v"], variable["ModifyIndex"]) if variable and variable["ModifyIndex"] else ("", 0)
 
-    def something(self) -> None:
+    def run_operation(self) -> None:
         self.tried += 1
         key = self.history.key
         try:
-            if self.chance.random() < self.writes:
-                self.write(key, compare=self.chance.random() < 0.6)
+            if self.rng.random() < self.writes:
+                self.write(key, compare=self.rng.random() < 0.6)
             else:
-                self.read(key, self.chance.choice(list(READS)))
+                self.read(key, self.rng.choice(list(READS)))
         except ConnectionRefusedError:
             pass
 
@@ -128,7 +128,7 @@ class Load:
 
     def run(self, client: Client) -> None:
         while not self.over.is_set():
-            client.something()
+            client.run_operation()
             if not client.connection:
                 self.over.wait(0.05)  # back off after an error
 

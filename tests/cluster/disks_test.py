@@ -95,7 +95,7 @@ class Disks(unittest.TestCase):
             wait_voters(servers, 3)
             works(servers, "after")
 
-    def test_a_newer_release_has_written_there(self) -> None:
+    def test_data_in_a_newer_format_is_refused(self) -> None:
         with cluster() as servers:
             for server in servers:
                 server.start(ready=False)

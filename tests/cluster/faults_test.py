@@ -24,7 +24,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "support"))
 from clients import Client, History, Load  # noqa: E402
 from drover import DROVER, Agent, job, process_start, task, wait_for  # noqa: E402
-from network import Host, Network, parted, run  # noqa: E402
+from network import Host, Network, partitioned, run  # noqa: E402
 from require import require, require_prepared  # noqa: E402
 from servers import Server, agree, wait_voters  # noqa: E402
 
@@ -34,7 +34,7 @@ DISK_MB = 64  # per server
 ENOUGH = 20  # acknowledged writes that count as progress
 # Frequent snapshots and a short log force a lagging server to install a snapshot.
 LOG = "raft_snapshot_threshold = 100\nraft_trailing_logs = 20"
-Trouble = Callable[[Server], contextlib.AbstractContextManager[None]]
+Fault = Callable[[Server], contextlib.AbstractContextManager[None]]
 
 
 @contextlib.contextmanager
@@ -52,7 +52,7 @@ def stopped(server: Server) -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def full(server: Server) -> Iterator[None]:
+def disk_full(server: Server) -> Iterator[None]:
     """Fills the server's disk for the duration of the block."""
     ballast = f"{server.data_dir}/ballast"
     with contextlib.suppress(OSError), open(ballast, "wb", buffering=0) as file:
@@ -63,11 +63,11 @@ def full(server: Server) -> Iterator[None]:
 
 
 class Faults(unittest.TestCase):
-    chance = random.Random()
+    rng = random.Random()
     numbers = itertools.count(1)
     first_program: str  # the servers' binary until the rolling restart
     node_program: str
-    life: contextlib.ExitStack
+    stack: contextlib.ExitStack
     node: Any  # the client agent that runs the task
     folder: str
     checker: str
@@ -78,15 +78,15 @@ class Faults(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls) -> None:
-        with contextlib.ExitStack() as life:
-            cls.folder = life.enter_context(tempfile.TemporaryDirectory(prefix="drover-faults-"))
+        with contextlib.ExitStack() as stack:
+            cls.folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="drover-faults-"))
             cls.checker = require_prepared("go/check-history")
             *hosts, last = Network(SERVERS + 1).hosts
             cls.hosts = set(hosts)
             cls.servers = [Server(f"s{number}", host, LOG) for number, host in enumerate(hosts, 1)]
             cls.node = Agent(server=False, host=last, servers=[server.rpc_address for server in cls.servers])
             for agent in (*cls.servers, cls.node):
-                life.push(agent)
+                stack.push(agent)
             for server in cls.servers:
                 server.program = cls.first_program
                 os.mkdir(server.data_dir)
@@ -100,11 +100,11 @@ class Faults(unittest.TestCase):
             cls.node.wait_running("steady", 1)
             pid = cls.node.wait_processes("sleep 3600", 1)[0]
             cls.task = pid, process_start(pid)
-            cls.life = life.pop_all()
+            cls.stack = stack.pop_all()
 
     @classmethod
     def tearDownClass(cls) -> None:
-        cls.life.close()
+        cls.stack.close()
 
     @contextlib.contextmanager
     def clients(self) -> Iterator[tuple[Server, list[Server]]]:
@@ -113,34 +113,34 @@ class Faults(unittest.TestCase):
         name = f"{next(self.numbers)}-{self._testMethodName}"
         self.history = History(f"{self.folder}/{name}", name)
         places = [(server.ip, server.http) for server in self.servers]
-        clients = [Client(self.history, places, self.chance.random(), writes=0.5) for _ in range(WRITERS)]
+        clients = [Client(self.history, places, self.rng.random(), writes=0.5) for _ in range(WRITERS)]
         # Writers leave a partitioned server, so each server also gets a dedicated reader.
-        self.readers = [Client(self.history, [place], self.chance.random(), writes=0) for place in places]
+        self.readers = [Client(self.history, [place], self.rng.random(), writes=0) for place in places]
         with Load(clients + self.readers):
-            self.writes_go_on()
-            yield leader, self.chance.sample([server for server in self.servers if server is not leader], SERVERS - 1)
-            self.works_again()
+            self.wait_writes()
+            yield leader, self.rng.sample([server for server in self.servers if server is not leader], SERVERS - 1)
+            self.wait_recovered()
         for key in self.history.keys():
             wait_for(f"the last value of {key}", lambda: clients[0].read(key, "consistent"))
         done = subprocess.run([self.checker, self.history.path], capture_output=True, text=True, check=False)
         self.assertEqual(done.returncode, 0, done.stdout)
-        self.nothing_is_lost()
+        self.assert_no_loss()
 
-    def writes_go_on(self) -> None:
+    def wait_writes(self) -> None:
         goal = self.history.acknowledged + ENOUGH
         wait_for("writes are acknowledged", lambda: self.history.acknowledged >= goal)
 
-    def all_are_read(self) -> None:
+    def wait_reads(self) -> None:
         """Waits until reads were attempted on every server, successful or not."""
         goals = [reader.tried + 4 for reader in self.readers]
         wait_for("reads of each server", lambda: all(r.tried >= goal for r, goal in zip(self.readers, goals)))
 
-    def works_again(self) -> None:
+    def wait_recovered(self) -> None:
         agree(self.servers)
-        self.writes_go_on()
+        self.wait_writes()
         self.assertEqual(process_start(self.task[0]), self.task[1])
 
-    def nothing_is_lost(self) -> None:
+    def assert_no_loss(self) -> None:
         """Checks that every server's local state has the variables of this test and all earlier ones."""
         def known_to_all() -> Optional[dict[str, int]]:
             first, *others = [{one["Path"]: one["ModifyIndex"] for one in server.get("/v1/vars?stale")}
@@ -151,31 +151,31 @@ class Faults(unittest.TestCase):
         type(self).kept = now
 
     @contextlib.contextmanager
-    def deaf(self, server: Server) -> Iterator[None]:
-        with server.host.deaf_to(self.hosts - {server.host}):
+    def drop_inbound(self, server: Server) -> Iterator[None]:
+        with server.host.drop_from(self.hosts - {server.host}):
             yield
 
     @contextlib.contextmanager
-    def mute(self, server: Server) -> Iterator[None]:
+    def drop_outbound(self, server: Server) -> Iterator[None]:
         with contextlib.ExitStack() as cuts:
             for host in self.hosts - {server.host}:
-                cuts.enter_context(host.deaf_to({server.host}))
+                cuts.enter_context(host.drop_from({server.host}))
             yield
 
-    def leader_meets(self, trouble: Trouble) -> None:
+    def check_leader_fault(self, fault: Fault) -> None:
         with self.clients() as (leader, others):
-            with trouble(leader):
+            with fault(leader):
                 agree(others, but=leader.rpc_address)
-                self.writes_go_on()
-                self.all_are_read()
+                self.wait_writes()
+                self.wait_reads()
 
     def test_the_leader_is_killed(self) -> None:
-        self.leader_meets(killed)
+        self.check_leader_fault(killed)
 
     def test_the_leader_is_stopped_for_a_while(self) -> None:
-        self.leader_meets(stopped)
+        self.check_leader_fault(stopped)
 
-    def test_the_leader_has_no_room(self) -> None:
+    def test_the_leader_has_a_full_disk(self) -> None:
         with self.clients() as (leader, others):
             def another_leads() -> bool:
                 # Large writes use up the space that the log has already allocated.
@@ -184,19 +184,19 @@ class Faults(unittest.TestCase):
             # Create the variable first: the clients may fill the log before any large write succeeds.
             wait_for("a write", lambda: leader.put("/v1/var/large", {"Items": {"of": "x"}}))
             wait_for("it is applied", lambda: leader.get("/v1/var/large?stale"))
-            with full(leader):
+            with disk_full(leader):
                 wait_for("another one leads", another_leads)
                 agree(self.servers, but=leader.rpc_address)
                 for how in ("consistent", "stale"):  # it still serves reads
                     self.assertEqual(leader.get(f"/v1/var/large?{how}")["Path"], "large")
-                self.writes_go_on()
+                self.wait_writes()
 
     def test_each_follower_is_killed(self) -> None:
         with self.clients() as (_, others):
             for server in others:
                 with killed(server):
-                    self.writes_go_on()
-                self.works_again()
+                    self.wait_writes()
+                self.wait_recovered()
 
     def test_all_are_killed_at_once(self) -> None:
         with self.clients(), contextlib.ExitStack() as dead:
@@ -209,48 +209,48 @@ class Faults(unittest.TestCase):
                 server.stop()
                 server.program = DROVER
                 server.start(ready=False)
-                self.works_again()
+                self.wait_recovered()
 
     def test_the_leader_is_cut_off(self) -> None:
-        self.leader_meets(lambda leader: parted({leader.host}, self.hosts - {leader.host}))
+        self.check_leader_fault(lambda leader: partitioned({leader.host}, self.hosts - {leader.host}))
 
     def test_the_leader_is_in_a_minority(self) -> None:
         with self.clients() as (leader, (friend, *others)):
-            with parted({leader.host, friend.host}, {server.host for server in others}):
+            with partitioned({leader.host, friend.host}, {server.host for server in others}):
                 agree(others, but=leader.rpc_address)
-                self.writes_go_on()
-                self.all_are_read()
+                self.wait_writes()
+                self.wait_reads()
 
     def test_one_server_sees_both_halves(self) -> None:
         with self.clients() as (leader, (middle, *others)):
-            with parted({leader.host, middle.host}, self.hosts - {leader.host}):
+            with partitioned({leader.host, middle.host}, self.hosts - {leader.host}):
                 agree([middle, *others], but=leader.rpc_address)
-                self.writes_go_on()
-                self.all_are_read()
+                self.wait_writes()
+                self.wait_reads()
 
-    def test_the_leader_hears_nobody(self) -> None:
-        self.leader_meets(self.deaf)
+    def test_the_leader_has_no_inbound_traffic(self) -> None:
+        self.check_leader_fault(self.drop_inbound)
 
-    def test_nobody_hears_the_leader(self) -> None:
-        self.leader_meets(self.mute)
+    def test_no_packets_leave_the_leader(self) -> None:
+        self.check_leader_fault(self.drop_outbound)
 
     def test_a_node_hears_from_some_servers_only(self) -> None:
         with self.clients() as (leader, (other, *_)):
-            with self.node.host.deaf_to({leader.host, other.host}):
+            with self.node.host.drop_from({leader.host, other.host}):
                 self.node.run_job(job("once", [task(command="/bin/true", args=[])], kind="batch"))
                 # The client closes a silent connection after 40 s.
                 self.node.wait_status("once", "complete", seconds=150)
             self.node.delete("/v1/job/once?purge=true")
 
-    def test_one_trouble_upon_another(self) -> None:
+    def test_overlapping_faults(self) -> None:
         with self.clients():
             for _ in range(3):  # three faulty servers can block progress until one recovers
-                with contextlib.ExitStack() as troubles:
-                    for server in self.chance.sample(self.servers, 3):
-                        trouble = self.chance.choice((killed, stopped, full, self.deaf, self.mute))
-                        troubles.enter_context(trouble(server))
-                    self.all_are_read()
-                self.works_again()
+                with contextlib.ExitStack() as faults:
+                    for server in self.rng.sample(self.servers, 3):
+                        fault = self.rng.choice((killed, stopped, disk_full, self.drop_inbound, self.drop_outbound))
+                        faults.enter_context(fault(server))
+                    self.wait_reads()
+                self.wait_recovered()
 
 
 def main() -> int:
@@ -260,14 +260,14 @@ def main() -> int:
     parser.add_argument("--servers", default=DROVER)
     parser.add_argument("--node", default=DROVER)
     parser.add_argument("tests", nargs="*", help="some of them; each as often as it is named")
-    asked = parser.parse_args()
+    args = parser.parse_args()
     require(os.geteuid() == 0, "needs root")
-    Faults.first_program, Faults.node_program = asked.servers, asked.node
-    Faults.chance.seed(asked.seed)
-    tests = asked.tests or list(unittest.defaultTestLoader.getTestCaseNames(Faults))
+    Faults.first_program, Faults.node_program = args.servers, args.node
+    Faults.rng.seed(args.seed)
+    tests = args.tests or list(unittest.defaultTestLoader.getTestCaseNames(Faults))
     suite = unittest.TestSuite()
-    for _ in range(asked.rounds):
-        suite.addTests(map(Faults, Faults.chance.sample(tests, len(tests))))
+    for _ in range(args.rounds):
+        suite.addTests(map(Faults, Faults.rng.sample(tests, len(tests))))
     return 0 if unittest.TextTestRunner(verbosity=2, failfast=True).run(suite).wasSuccessful() else 1
 
 

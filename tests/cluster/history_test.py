@@ -28,7 +28,7 @@ def read(seen: str, begin: int, end: int, kind: str = "get") -> dict[str, Any]:
     return dict(Kind=kind, Seen=seen, Begin=begin, End=end, Index=int(seen or 0))
 
 
-CAN_BE = {
+VALID = {
     "one after the other": [read("", 1, 2), put("1", 3, 4), read("1", 5, 6), cas("1", "2", 7, 8), read("2", 9, 10)],
     "a read beside a write": [put("1", 1, 2), put("2", 3, 9), read("2", 4, 5), read("2", 6, 7)],
     "an old answer to who may get one": [put("1", 1, 2), put("2", 3, 4), read("1", 5, 6, "old"), read("", 7, 8, "old")],
@@ -36,7 +36,7 @@ CAN_BE = {
     "a write without an answer was not done": [put("1", 1, 2), cas("1", "2", 3), read("1", 4, 5), put("3", 6, 7)],
     "a comparison that failed": [put("1", 1, 2), put("2", 3, 4), cas("1", "3", 5, 6, seen="2"), read("2", 7, 8)],
 }
-CANNOT_BE = {
+INVALID = {
     "a stale read": [put("1", 1, 2), put("2", 3, 4), read("1", 5, 6)],
     "a lost write": [put("1", 1, 2), cas("1", "2", 3, 4), cas("1", "3", 5, 6)],
     "a lost first write": [put("1", 1, 2), read("", 3, 4)],
@@ -49,11 +49,11 @@ CANNOT_BE = {
 
 
 class Histories(unittest.TestCase):
-    def test_what_can_be_and_what_cannot(self) -> None:
+    def test_accepts_valid_and_rejects_invalid_histories(self) -> None:
         with tempfile.TemporaryDirectory(prefix="drover-history-") as folder:
             checker = require_prepared("go/check-history")
-            for stories, code in ((CAN_BE, 0), (CANNOT_BE, 1)):
-                for name, history in stories.items():
+            for histories, code in ((VALID, 0), (INVALID, 1)):
+                for name, history in histories.items():
                     with self.subTest(name), open(f"{folder}/history", "w", encoding="utf-8") as file:
                         file.writelines(json.dumps(dict(operation, Key=name)) + "\n" for operation in history)
                         file.flush()

@@ -9,7 +9,7 @@ from pathlib import Path
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from drover import Agent, job, task, wait_for  # noqa: E402
-from network import Network, parted  # noqa: E402
+from network import Network, partitioned  # noqa: E402
 from require import require  # noqa: E402
 from servers import Server, agree, health, wait_voters  # noqa: E402
 
@@ -35,7 +35,7 @@ class IsolatedServer(unittest.TestCase):
             pids = client.wait_processes("^/bin/sleep 3600", 1)
             wait_for("the job is replicated", lambda: isolated.knows("reader"))
 
-            with parted({isolated.host}, {server.host for server in others}):
+            with partitioned({isolated.host}, {server.host for server in others}):
                 leader = agree(others)
                 leader.put("/v1/var/nomad/jobs", {"Items": {"value": "after"}})
                 leader.run_job(job("late", [task(args=["3601"])]))

@@ -8,7 +8,7 @@ import unittest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from drover import job, task, wait_for  # noqa: E402
-from network import Network, parted  # noqa: E402
+from network import Network, partitioned  # noqa: E402
 from require import require  # noqa: E402
 from servers import Server, agree, wait_voters  # noqa: E402
 
@@ -31,7 +31,7 @@ class Keepalive(unittest.TestCase):
         outgoing = " or ".join(f"dst {server.rpc_address}" for server in servers)
         incoming = f"src {leader.rpc_address}"
         wait_for("connections", lambda: send_queues(leader, outgoing) and send_queues(leader, incoming))
-        with parted(*({server.host} for server in servers)):
+        with partitioned(*({server.host} for server in servers)):
             wait_for("the leader steps down", lambda: not leader.leader())
             wait_for("no connection retransmits", lambda: not any(send_queues(leader, outgoing)), every=0.5)
             wait_for("accepted connections are closed", lambda: not send_queues(leader, incoming), every=0.5)

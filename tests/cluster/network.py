@@ -44,7 +44,7 @@ class Host:
         self.namespace = os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
 
     @contextlib.contextmanager
-    def deaf_to(self, others: "set[Host]") -> Iterator[None]:
+    def drop_from(self, others: "set[Host]") -> Iterator[None]:
         """Drops incoming packets from these hosts."""
         drop = ["INPUT", "-s", ",".join(sorted(other.address for other in others)), "-j", "DROP"]
         run(*self.enter, "iptables", "-w", "-A", *drop)
@@ -65,11 +65,11 @@ class Network:
 
 
 @contextlib.contextmanager
-def parted(*groups: set[Host]) -> Iterator[None]:
+def partitioned(*groups: set[Host]) -> Iterator[None]:
     """Partitions the hosts: two can communicate only if they share a group. Groups may overlap."""
     everybody = set().union(*groups)
     with contextlib.ExitStack() as cuts:
         for host in everybody:
-            if strangers := everybody.difference(*(group for group in groups if host in group)):
-                cuts.enter_context(host.deaf_to(strangers))
+            if blocked := everybody.difference(*(group for group in groups if host in group)):
+                cuts.enter_context(host.drop_from(blocked))
         yield

@@ -71,7 +71,7 @@ class OneNode(WithStorage):
         super().setUp()
         self.agent = self.make('name = "one"').start()
 
-    def test_the_life_of_a_volume(self) -> None:
+    def test_volume_lifecycle(self) -> None:
         agent, storage = self.agent, self.storage
         self.assertIn('no node runs a controller of plugin "dirs"',
                       self.refusal("volume", "create", "-", stdin=volume_file("db")))
@@ -120,7 +120,7 @@ class OneNode(WithStorage):
         wait_for("the plugin is gone", lambda: agent.get("/v1/plugins?type=csi") == [])
         self.assertEqual([name for _, _, names in os.walk(agent.data_dir + "/client/csi") for name in names], [])
 
-    def test_snapshots_copies_and_volumes_that_exist(self) -> None:
+    def test_snapshots_clones_and_registered_volumes(self) -> None:
         agent, storage = self.agent, self.storage
         storage.run(agent)
         self.create("db")
@@ -165,7 +165,7 @@ class OneNode(WithStorage):
         agent.cli("volume", "init", "-type", "csi", example)
         self.assertIn('no node runs a controller of plugin "ebs"', self.refusal("volume", "create", example))
 
-    def test_allocations_of_a_node_share_the_stage(self) -> None:
+    def test_allocations_on_a_node_share_one_staging_mount(self) -> None:
         self.storage.run(self.agent)
         self.create("all", mode=MANY)
         self.agent.run_job(user("web", "all", "touch /data/$NOMAD_ALLOC_INDEX; sleep 3600", MANY, count=3))
@@ -207,7 +207,7 @@ class OneNode(WithStorage):
         wait_for("the volume is free", lambda: self.is_free("db"))
         self.assertEqual(storage.read("cut"), "")
 
-    def lives(self, until: Callable[[], Any]) -> bool:
+    def survives(self, until: Callable[[], Any]) -> bool:
         """Returns True once the condition holds, or False if the agent exits first."""
         def either() -> str:
             if self.agent.process.poll() is not None:
@@ -218,7 +218,7 @@ class OneNode(WithStorage):
                 return ""
         return bool(wait_for("the agent's end, or what it is to do", either) == "there")
 
-    def test_an_agent_that_dies_at_each_step(self) -> None:
+    def test_agent_crash_at_each_mount_step(self) -> None:
         agent, storage = self.agent, self.storage
         storage.run(agent)
         self.create("db")
@@ -231,7 +231,7 @@ class OneNode(WithStorage):
                 agent.start(env={"DROVER_FAILPOINT": f"{place}:{step}"})
                 with contextlib.suppress(OSError, http.client.HTTPException):  # the failpoint can precede the response
                     agent.run_job(user(name, "db", f"echo {runs} >> /data/file", kind="batch"))
-                self.assertFalse(self.lives(lambda: False))
+                self.assertFalse(self.survives(lambda: False))
                 agent.start()
                 agent.wait_status(name, "complete")
                 wait_for("the volume is free", lambda: self.is_free("db"))
@@ -241,7 +241,7 @@ class OneNode(WithStorage):
         self.assertEqual(storage.read("cut"), "")
         self.assertEqual([path for path in agent.mounts() if "/csi/" in path], [])
 
-    def test_an_agent_that_dies_at_each_turn_of_its_hooks(self) -> None:
+    def test_agent_crash_at_each_hook_failpoint(self) -> None:
         agent, storage = self.agent, self.storage
         storage.run(agent)
         self.create("db")
@@ -251,7 +251,7 @@ class OneNode(WithStorage):
         agent.kill9()
         for place in ("csi:1", "csi:2", "csi:3", "csi_plugin:1"):  # before and after prestart, and on running
             agent.start(ready=False, env={"DROVER_FAILPOINT": "hook/" + place})
-            self.assertFalse(self.lives(lambda: False))
+            self.assertFalse(self.survives(lambda: False))
         agent.start()
         self.assertEqual([alloc["TaskStates"]["t"]["Restarts"] for alloc in agent.allocs("db")], [0])
         self.assertEqual(storage.calls(), calls)
@@ -265,7 +265,7 @@ class OneNode(WithStorage):
                 "RequestedCapabilities": [{"AccessMode": "single-node-writer", "AttachmentMode": "file-system"}]}
 
 
-class Others(WithStorage):
+class OtherSetups(WithStorage):
     def test_a_volume_follows_its_allocation(self) -> None:
         storage = self.storage
         server = self.agent = self.make('server {\n min_heartbeat_ttl = "1s"\n heartbeat_grace = "8s"\n}', client=False)
@@ -320,7 +320,7 @@ class Others(WithStorage):
         self.assertEqual(self.storage.calls(), ["NodePublishVolume", "NodeUnpublishVolume"])
         self.assertEqual(self.storage.read("volumes/export/data/file"), "mine\n")
 
-    def test_rights(self) -> None:
+    def test_acl_capabilities(self) -> None:
         agent = self.agent = self.make("acl { enabled = true }").start(ready=False)
         root = json.loads(wait_for("bootstrap", lambda: agent.cli("acl", "bootstrap", "-json", ok=False).stdout))
 

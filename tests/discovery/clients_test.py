@@ -127,7 +127,7 @@ discovery {{
         found = [self.agent.get(f"/v1/allocation/{a['ID']}") for a in allocs]
         return {a["AllocatedResources"]["Shared"]["Ports"][0]["Value"]: a["ID"] for a in found}
 
-    def fall_ill(self, group: str, ill: bool = True) -> None:
+    def set_unhealthy(self, group: str, ill: bool = True) -> None:
         alloc, = self.instances(group).values()
         path = os.path.join(self.agent.alloc_dir(alloc), "server", "local", "ill")
         if ill:
@@ -141,32 +141,32 @@ discovery {{
     def test_consuls_go_client(self) -> None:
         program = require_prepared("go/consul-client")
         # Checks start as critical, and their results can reach the catalog after the deployment has ended.
-        wait_for("all checks pass", lambda: len(self.ask_consul("/v1/health/service/web?passing")) == 3)
-        self.fall_ill("new")
-        wait_for("the change", lambda: len(self.ask_consul("/v1/health/state/critical")) == 1)
+        wait_for("all checks pass", lambda: len(self.consul_get("/v1/health/service/web?passing")) == 3)
+        self.set_unhealthy("new")
+        wait_for("the change", lambda: len(self.consul_get("/v1/health/state/critical")) == 1)
         client = self.start([program, f"127.0.0.1:{self.consul}"],
                             stdout=subprocess.PIPE, text=True)
         assert client.stdout
-        said: Dict[str, Any] = {}
-        while "waiting" not in said:
-            said.update(json.loads(client.stdout.readline()))
+        results: Dict[str, Any] = {}
+        while "waiting" not in results:
+            results.update(json.loads(client.stdout.readline()))
         first, second, third = (next(iter(self.instances(name))) for name in ("first", "blue", "new"))
         up = [f"127.0.0.1:{first} passing", f"127.0.0.1:{second} passing"]
-        self.assertIn("no key-value store", said.pop("kv"))
-        in_order = {name: sorted(value) if isinstance(value, list) else value for name, value in said.items()}
+        self.assertIn("no key-value store", results.pop("kv"))
+        in_order = {name: sorted(value) if isinstance(value, list) else value for name, value in results.items()}
         self.assertEqual(in_order, {
             "self": "dc1", "datacenters": ["dc1"], "nodes": 1, "services": {"web": ["blue", "v1", "v2"]},
             "instances": 2, "all": sorted(up + [f"127.0.0.1:{third} critical"]), "passing": sorted(up),
             "filtered": [up[1]], "critical": 1, "node": 3, "waiting": True})
-        self.fall_ill("new", False)
+        self.set_unhealthy("new", False)
         changed = json.loads(client.stdout.readline())["changed"]
         self.assertEqual(sorted(changed), sorted(up + [f"127.0.0.1:{third} passing"]))
 
-    def ask_consul(self, path: str) -> Any:
+    def consul_get(self, path: str) -> Any:
         with urllib.request.urlopen(f"http://127.0.0.1:{self.consul}{path}", timeout=30) as answer:
             return json.load(answer)
 
-    def test_haproxy_balances_over_what_is_healthy(self) -> None:
+    def test_haproxy_balances_over_healthy_instances(self) -> None:
         program = require_program("haproxy")
         port, = free_ports(1)
         config = self.write("haproxy.cfg", f"""
@@ -203,13 +203,13 @@ backend web
             return ports
         wait_for("every instance", lambda: reached() == self.healthy("first", "blue", "new"))
         self.run_job(3)
-        self.fall_ill("first")
+        self.set_unhealthy("first")
         self.assertEqual(len(self.healthy("blue", "new")), 4)
         wait_for("every healthy one, and no other", lambda: reached() == self.healthy("blue", "new"))
         self.run_job(0, "-detach")
         wait_for("the one that is left", lambda: reached() == self.healthy("blue"))
 
-    def test_prometheus_scrapes_them(self) -> None:
+    def test_prometheus_scrapes_healthy_instances(self) -> None:
         program = require_program("prometheus")
         port, = free_ports(1)
         config = self.write("prometheus.yml", """
@@ -235,7 +235,7 @@ scrape_configs:
         wait_for("every instance", lambda: scraped("all") == self.healthy("first", "blue", "new"))
         wait_for("those with the tag", lambda: scraped("tagged") == self.healthy("new"))
         self.run_job(3)
-        self.fall_ill("first")
+        self.set_unhealthy("first")
         wait_for("the healthy ones", lambda: scraped("all") == self.healthy("blue", "new"))
         wait_for("the new ones with the tag", lambda: scraped("tagged") == self.healthy("new"))
 

@@ -44,13 +44,13 @@ class Access(unittest.TestCase):
                                                    "-policy", name, "-json", ok=True).stdout)
         return made
 
-    def test_a_token_opens_what_its_policies_say(self) -> None:
+    def test_a_token_grants_what_its_policies_allow(self) -> None:
         again = self.cli("", "acl", "bootstrap")
         self.assertIn("ACL bootstrap already done (reset index: ", again.stderr)
         for token in ("", "00000000-0000-4000-8000-000000000000"):
-            for verb in (["job", "status"], ["node", "status"], ["agent-info"], ["server", "members"],
+            for argv in (["job", "status"], ["node", "status"], ["agent-info"], ["server", "members"],
                          ["operator", "raft", "list-peers"], ["var", "get", "app/key"]):
-                self.refused(token, *verb)
+                self.refused(token, *argv)
 
         def node_ready() -> bool:
             nodes = json.loads(self.cli(self.management, "node", "status", "-json").stdout or "[]")
@@ -67,9 +67,9 @@ class Access(unittest.TestCase):
         found = wait_for("a running allocation", lambda: [one["ID"] for one in json.loads(
             self.cli(reader, "job", "allocs", "-json", "web", ok=True).stdout) if one["ClientStatus"] == "running"])[0]
         wait_for("its log", lambda: "hello" in self.cli(reader, "alloc", "logs", found).stdout)
-        for verb in (["alloc", "fs", found], ["alloc", "exec", found, "/bin/true"], ["alloc", "stop", found],
+        for argv in (["alloc", "fs", found], ["alloc", "exec", found, "/bin/true"], ["alloc", "stop", found],
                      ["job", "stop", "-yes", "web"], ["node", "status"], ["acl", "token", "list"], ["system", "gc"]):
-            self.refused(reader, *verb)
+            self.refused(reader, *argv)
 
         # raw_exec has no isolation, so exec also requires alloc-node-exec.
         inside = 'namespace "default" { capabilities = ["read-job", "alloc-exec"%s] }'
@@ -98,7 +98,7 @@ class Access(unittest.TestCase):
         self.cli(self.management, "acl", "token", "delete", accessor, ok=True)
         self.refused(reader, "node", "status")
 
-    def test_a_job_mounts_only_the_volumes_that_the_token_may(self) -> None:
+    def test_host_volumes_require_acl_access(self) -> None:
         rules = 'namespace "default" { policy = "write" }\nhost_volume "certs-*" { policy = "read" }'
         token = self.make_token("deployer", rules)["SecretID"]
 
@@ -110,7 +110,7 @@ class Access(unittest.TestCase):
         self.refused(token, *run("certs-web", False))
         self.cli(token, *run("certs-web", True), ok=True)
 
-    def test_preemption_and_the_queue_tell_nothing_of_other_namespaces(self) -> None:
+    def test_preemption_and_the_queue_hide_other_namespaces(self) -> None:
         def get(token: str, path: str) -> Any:
             return json.loads(self.cli(token, "operator", "api", path, ok=True).stdout)
 
@@ -160,7 +160,7 @@ class Access(unittest.TestCase):
         wait_for("both in the queue", lambda: place(self.management, "low", "second") == [(2, 2)])
         self.assertEqual(place(tokens["low"], "low", "second"), [(1, 1)])
 
-    def test_roles_and_mistakes(self) -> None:
+    def test_roles_and_invalid_input(self) -> None:
         wrong = self.cli(self.management, "acl", "policy", "apply", "typo", "-",
                          stdin='namespace "default" {\n  capabilities = ["submit-jobs"]\n}')
         self.assertIn("submit-job", wrong.stderr)

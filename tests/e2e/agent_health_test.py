@@ -15,7 +15,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from drover import Agent, ApiError, wait_for  # noqa: E402
 from require import require, require_program  # noqa: E402
 from servers import Server, agree, health, wait_configured, wait_voters  # noqa: E402
-from servers_in_etcd_test import cluster, keep_in  # noqa: E402
+from servers_in_etcd_test import cluster, use_etcd  # noqa: E402
 
 OK = (200, "ok")
 AUTOPILOT = "/v1/operator/autopilot"
@@ -87,7 +87,7 @@ class AgentHealth(unittest.TestCase):
         require_program("etcd")
         with cluster() as (etcd, servers, _):
             for server in servers:
-                keep_in(etcd, server)
+                use_etcd(etcd, server)
                 server.start(ready=False)
             wait_voters(servers, 3)
             leader = agree(servers)

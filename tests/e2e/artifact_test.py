@@ -36,7 +36,7 @@ class Server(http.server.ThreadingHTTPServer):
     def __init__(self) -> None:
         super().__init__(("127.0.0.1", 0), Handler)
         self.files = {"/run": PROGRAM, "/app.tar.gz": archive(), "/large": LARGE}
-        self.asked: list[str] = []
+        self.requests: list[str] = []
         self.go_on = threading.Event()
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
@@ -51,7 +51,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         content = self.server.files[self.path]
         found = re.match(r"bytes=(\d+)-", self.headers.get("Range", ""))
         first = int(found[1]) if found else 0
-        self.server.asked.append(f"{self.path} from {'the middle' if first else 'the start'}")
+        self.server.requests.append(f"{self.path} from {'the middle' if first else 'the start'}")
         self.send_response(206 if found else 200)
         self.send_header("Content-Length", str(len(content) - first))
         self.send_header("ETag", '"1"')
@@ -88,7 +88,7 @@ class Artifacts(unittest.TestCase):
         self.agent.run_job(job(name, [wanted], RestartPolicy={"Attempts": 0, "Mode": "fail", "Interval": 60 * 10**9,
                                                               "Delay": 10**9}))
 
-    def test_a_task_runs_with_what_it_asked_for(self) -> None:
+    def test_downloads_unpacks_and_verifies_checksums(self) -> None:
         program = {"GetterSource": self.server.url("/run")}
         self.run_job("app", program, {"GetterSource": self.server.url("/app.tar.gz"), "RelativeDest": "local/app"})
         alloc = self.agent.wait_running("app", 1)[0]["ID"]
@@ -102,7 +102,7 @@ class Artifacts(unittest.TestCase):
         self.assertIn(f'Failed Artifact Download: failed to download artifact "{self.server.url("/run")}": '
                       f"the file has another checksum: expected sha256:{sha256}, found sha256:", said)
 
-    def test_an_agent_that_was_killed_goes_on_where_it_was(self) -> None:
+    def test_download_resumes_after_an_agent_crash(self) -> None:
         self.run_job("large", {"GetterSource": self.server.url("/run")}, {"GetterSource": self.server.url("/large")})
         kept = os.path.join(self.agent.data_dir, "client", "artifacts")
         size = functools.partial(lambda: max((os.stat(os.path.join(kept, name)).st_size for name in os.listdir(kept)),
@@ -117,7 +117,7 @@ class Artifacts(unittest.TestCase):
         self.agent.wait_running("large", 1)
         with open(os.path.join(self.agent.alloc_dir(alloc), "t", "local", "large"), "rb") as f:
             self.assertEqual(f.read(), LARGE)
-        self.assertEqual(self.server.asked[2:], ["/large from the middle"], self.server.asked)
+        self.assertEqual(self.server.requests[2:], ["/large from the middle"], self.server.requests)
 
 
 if __name__ == "__main__":

@@ -16,7 +16,7 @@ SECRETS = ("hunter2", "open-sesame")
 REFUSED = "the audit trail cannot be written"
 
 
-def told(text: str) -> "list[dict[str, Any]]":
+def parse_events(text: str) -> "list[dict[str, Any]]":
     return [json.loads(line)["payload"] for line in text.splitlines()]
 
 
@@ -39,9 +39,9 @@ class Audit(unittest.TestCase):
 
     def events(self) -> "list[dict[str, Any]]":
         with open(self.path, encoding="utf-8") as file:
-            return told(file.read())
+            return parse_events(file.read())
 
-    def test_who_did_what_to_which_object(self) -> None:
+    def test_records_caller_operation_and_object(self) -> None:
         agent = self.start('path = "HERE/trail/audit.log"', "acl { enabled = true }")
         agent.start(ready=False)
         wait_for("a leader", lambda: agent.get("/v1/status/leader"))
@@ -99,7 +99,7 @@ class Audit(unittest.TestCase):
             torn = [line for line in file if not line.endswith("}\n")]
         self.assertEqual(torn, ['{"created_at":"20\n'])
 
-    def test_nothing_is_done_on_a_full_disk(self) -> None:
+    def test_a_full_disk_blocks_requests(self) -> None:
         agent = self.start('path = "HERE/trail/audit.log"', client=False)
         folder = os.path.dirname(self.path)
         os.mkdir(folder, 0o700)
@@ -138,7 +138,7 @@ class Audit(unittest.TestCase):
         with connection, connection.makefile() as file:
             yield from file
 
-    def test_a_socket_and_whoever_reads_it(self) -> None:
+    def test_socket_sink_reconnects(self) -> None:
         for guarantee in ("enforced", "best-effort"):
             agent = self.start(f'type = "socket"\npath = "HERE/reader"\ndelivery_guarantee = "{guarantee}"',
                                client=False)
@@ -157,7 +157,7 @@ class Audit(unittest.TestCase):
                     listener.settimeout(30)
                     agent.run_job(job(name, [task()]))
                     lines = self.lines(listener)
-                    self.assertEqual([short(*told(next(lines))) for _ in range(2)],
+                    self.assertEqual([short(*parse_events(next(lines))) for _ in range(2)],
                                      [("", "PUT", name, "OperationReceived"), ("", "PUT", name, 200)])
                     lines.close()  # type: ignore[attr-defined]
                 os.remove(f"{agent.dir}/reader")

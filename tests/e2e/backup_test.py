@@ -35,14 +35,14 @@ def cluster() -> Iterator[tuple[list[Server], Agent]]:
         yield servers, client
 
 
-def runs_more(server: Agent, client: Agent) -> None:
+def run_another_job(server: Agent, client: Agent) -> None:
     server.run_job(job("late", [task(args=["3601"])]))
     server.wait_running("late", 1)
     client.wait_processes("sleep 3601", 1)
 
 
 class Backup(unittest.TestCase):
-    def test_all_servers_are_lost_and_come_back_from_a_file(self) -> None:
+    def test_restore_after_losing_all_servers(self) -> None:
         with cluster() as (servers, client):
             pid = client.wait_processes("sleep 3600", 1)[0]
             began = process_start(pid)
@@ -81,7 +81,7 @@ class Backup(unittest.TestCase):
             self.assertEqual(follower.cli("operator", "snapshot", "restore", saved).stdout, "Snapshot Restored\n")
             for server in servers:
                 wait_for("each server has the state", lambda: server.knows("early"))
-            runs_more(follower, client)
+            run_another_job(follower, client)
             self.assertEqual(follower.wait_running("early", 1)[0]["ClientStatus"], "running")
             self.assertGreater(follower.get("/v1/job/late")["CreateIndex"], index)
             self.assertEqual(process_start(pid), began)
@@ -93,7 +93,7 @@ class Backup(unittest.TestCase):
             self.assertEqual({one["ID"] for one in servers[0].get("/v1/jobs")}, {"early", "late"})
             self.assertEqual(process_start(pid), began)
 
-    def test_a_running_server_goes_back(self) -> None:
+    def test_restore_rolls_back_a_running_server(self) -> None:
         with Agent() as agent:
             agent.run_job(job("early", [task()]))
             agent.wait_running("early", 1)
@@ -101,7 +101,7 @@ class Backup(unittest.TestCase):
             began = process_start(pid)
             saved = os.path.join(agent.dir, "backup.snap")
             agent.cli("operator", "snapshot", "save", saved)
-            runs_more(agent, agent)
+            run_another_job(agent, agent)
             # Only the restore changes this table, so only the restore can end this blocking query.
             answers: list[Any] = []
             waits = threading.Thread(target=lambda: answers.append(agent.get("/v1/vars?index=1&wait=60s", timeout=90)))
@@ -112,11 +112,11 @@ class Backup(unittest.TestCase):
             wait_for("what the state does not have is ended", lambda: not agent.find_processes("sleep 3601"))
             self.assertEqual([one["ID"] for one in agent.get("/v1/jobs")], ["early"])
             self.assertEqual(process_start(pid), began)
-            runs_more(agent, agent)
+            run_another_job(agent, agent)
 
 
 class Repair(unittest.TestCase):
-    def test_one_of_three_is_left(self) -> None:
+    def test_recovery_from_one_surviving_server(self) -> None:
         with cluster() as (servers, client):
             pid = client.wait_processes("sleep 3600", 1)[0]
             began = process_start(pid)
@@ -144,7 +144,7 @@ class Repair(unittest.TestCase):
             self.assertFalse(os.path.exists(peers))
             self.assertTrue(os.path.exists(peers + ".used"))
             self.assertEqual(left.get("/v1/job/early")["Status"], "running")
-            runs_more(left, client)
+            run_another_job(left, client)
             self.assertEqual(process_start(pid), began)
 
             for server in lost:  # start empty replacements

@@ -11,7 +11,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from drover import Agent, job, task, wait_for  # noqa: E402
 from require import require, require_program  # noqa: E402
 from servers import Server, agree, health, wait_configured, wait_voters  # noqa: E402
-from servers_in_etcd_test import Etcd, keep_in  # noqa: E402
+from servers_in_etcd_test import Etcd, use_etcd  # noqa: E402
 
 KEY = "r2hx145VXgE2Hltf86XTI2/QIi8qXuj2nFpo/ryXOcw="
 
@@ -107,7 +107,7 @@ class BootstrapExpect(unittest.TestCase):
         etcd = self.stack.enter_context(Etcd())
         joiner, first = (self.stack.push(Server(name)) for name in "ab")
         for server in (joiner, first):
-            keep_in(etcd, server)
+            use_etcd(etcd, server)
         configure(joiner, "bootstrap_expect = 0")
         joiner.start(ready=False)
         self.assertEqual(wait_for("the agent exits", joiner.process.poll), 1)

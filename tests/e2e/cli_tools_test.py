@@ -57,7 +57,7 @@ class Files(InFolder):
         self.assertEqual([(self.dir / name).read_text() for name in ("bad.hcl", "sub/b.nomad", "notes.txt")],
                          ["a  = = 1\n", TIDY, UNTIDY])
 
-    def test_what_the_package_adds(self) -> None:
+    def test_packaged_completions_and_man_pages(self) -> None:
         subprocess.run(["cmake", "--install", BUILD, "--component", "debian", "--prefix", "/usr"], check=True,
                        env=dict(os.environ, DESTDIR=str(self.dir)), stdout=subprocess.DEVNULL)
         share = self.dir / "usr/share"
@@ -160,11 +160,11 @@ class Cluster(InFolder):
     def complete_in(self, shell: str, argv: "list[str]", setup: str) -> None:
         """Tests completion with a wrapper `drover` that forwards completion requests and echoes other arguments."""
         self.assertTrue(shutil.which(shell), f"{shell} is missing: tools/setup installs it")
-        stand_in = self.dir / "drover"
+        launcher = self.dir / "drover"
         real = os.path.abspath(DROVER)
-        stand_in.write_text(f'#!/bin/sh\ncase $1 in __complete|completion) exec "{real}" "$@";; esac\n'
+        launcher.write_text(f'#!/bin/sh\ncase $1 in __complete|completion) exec "{real}" "$@";; esac\n'
                             'IFS="|"; echo "GOT<$*>"\n')
-        stand_in.chmod(0o755)
+        launcher.chmod(0o755)
         (self.dir / "my.nomad.hcl").touch()
         env = dict(self.agent.env, NOMAD_ADDR=self.agent.address, PATH=f"{self.dir}:{os.environ['PATH']}",
                    TMPDIR=str(self.dir))
@@ -197,7 +197,7 @@ class Cluster(InFolder):
     def test_fish(self) -> None:
         self.complete_in("fish", ["fish", "--private"], "drover completion fish | source")
 
-    def test_completion_says_nothing_when_the_agent_does_not(self) -> None:
+    def test_completion_is_silent_if_the_agent_is_unreachable(self) -> None:
         with socket.create_server(("127.0.0.1", 0)) as silent:
             address = f"-address=http://127.0.0.1:{silent.getsockname()[1]}"
             self.assertEqual(self.drover("__complete", "status", address, ""), (0, "", ""))

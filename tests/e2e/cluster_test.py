@@ -47,7 +47,7 @@ def leaked_keys(server: Server) -> list[str]:
 
 
 class Cluster(unittest.TestCase):
-    def test_the_leader_is_killed_under_a_task(self) -> None:
+    def test_failover_does_not_disturb_a_task(self) -> None:
         with cluster() as (servers, client):
             for server in servers:
                 server.expect(3, servers)

@@ -75,7 +75,7 @@ consul {{
     def wait_statuses(self, name: str, *statuses: str) -> None:
         wait_for(f"{name} is {statuses}", lambda: self.consul.statuses(name) == list(statuses))
 
-    def test_services_from_start_to_end(self) -> None:
+    def test_service_lifecycle(self) -> None:
         agent, consul = self.agent, self.consul
         # Returns when the deployment ends, which requires passing Consul checks.
         agent.cli("job", "run", agent.job_file(consul_job(check_restart=True)))
@@ -116,7 +116,7 @@ consul {{
         agent.stop()
         self.assertEqual(list(consul.services()), ["of-others"])
 
-    def test_consul_is_away_for_an_hour(self) -> None:
+    def test_long_consul_outage(self) -> None:
         """Simulates a long outage: TTL checks expire, and a job is stopped meanwhile."""
         agent, consul = self.agent, self.consul
         for name in ("web", "old"):
@@ -139,7 +139,7 @@ consul {{
         self.assertEqual((now["ID"], now["ClientStatus"], now["TaskStates"]["server"]["Restarts"]),
                          (alloc["ID"], "running", 0))
 
-    def test_consul_comes_back_without_its_memory(self) -> None:
+    def test_services_are_registered_again_after_consul_loses_them(self) -> None:
         agent, consul = self.agent, self.consul
         agent.cli("job", "run", agent.job_file(consul_job()))
         self.wait_statuses("web", "passing")
@@ -155,10 +155,10 @@ consul {{
         self.assertEqual(told, [1, 1])
         self.assertNotIn(consul.token, agent.log())
 
-    def test_templates_ask_consul(self) -> None:
+    def test_templates_query_consul(self) -> None:
         agent, consul = self.agent, self.consul
 
-        def said() -> Any:
+        def task_output() -> Any:
             allocs = agent.allocs("reader")
             return agent.cli("alloc", "logs", allocs[0]["ID"], ok=False).stdout if allocs else ""
 
@@ -166,10 +166,10 @@ consul {{
         wait_for("the task waits", lambda: "Missing: kv.block(app/color)" in str(agent.allocs("reader")))
         consul.put_key("app/color", "blue")
         # `ls` does not block on missing keys, so the task may have started without them and then restarted.
-        wait_for("the key", lambda: said().endswith("key=blue or=usual color \n"))
+        wait_for("the key", lambda: task_output().endswith("key=blue or=usual color \n"))
         consul.put_key("app/color", "red")
         consul.put_key("app/size", "7")
-        wait_for("the new key", lambda: said().endswith("key=red or=usual color size \n"))
+        wait_for("the new key", lambda: task_output().endswith("key=red or=usual color size \n"))
 
         # Templates use a Consul token from the task's workload identity, which is revoked when the task ends.
         [(token, claims)] = self.proxy.logins.items()

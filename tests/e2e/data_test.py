@@ -140,7 +140,7 @@ class Volumes(TwoNodes):
 class Disconnect(TwoNodes):
     SERVER = 'server {\n min_heartbeat_ttl = "1s"\n heartbeat_grace = "8s"\n}'
 
-    def test_the_original_runs_on_and_is_kept(self) -> None:
+    def test_keep_original_survives_a_disconnect(self) -> None:
         server = self.server
         server.run_job(job("edge", [task()], Update=NO_ROLLOUT,
                            Disconnect={"LostAfter": 3600 * 10**9, "Reconcile": "keep_original"},
@@ -159,7 +159,7 @@ class Disconnect(TwoNodes):
         self.assertEqual(agent.find_processes("^/bin/sleep 3600"), pids)
         wait_for("it is told", lambda: "Reconnected" in server.cli("alloc", "status", original["ID"]).stdout)
 
-    def test_a_node_that_hears_no_server_stops_what_must_not_run_twice(self) -> None:
+    def test_stop_on_client_after_stops_tasks_without_servers(self) -> None:
         server = self.server
         server.run_job(job("single", [task()], Update=NO_ROLLOUT, Disconnect={"StopOnClientAfter": 3 * 10**9},
                            ReschedulePolicy={"Unlimited": True, "Delay": 5 * 10**9, "DelayFunction": "constant"}))

@@ -14,28 +14,28 @@ from drover import Agent, job, task  # noqa: E402
 
 def read_until(stream: Any, kind: str, status: str) -> list[tuple[str, str]]:
     """Returns each event's (type, topic) until an object of this kind has this status."""
-    told = []
+    events = []
     for line in stream:
         for event in json.loads(line).get("Events", []):
-            told.append((event["Type"], event["Topic"]))
+            events.append((event["Type"], event["Topic"]))
             found = event["Payload"].get(kind, {})
             if status in (found.get("Status"), found.get("ClientStatus")):
-                return told
-    raise AssertionError(f"the stream has ended after {told}")
+                return events
+    raise AssertionError(f"the stream has ended after {events}")
 
 
 class Events(unittest.TestCase):
-    def test_the_life_of_a_job_seen_through_a_client(self) -> None:
+    def test_job_events_stream_through_a_client(self) -> None:
         with Agent() as server, Agent(server=False, servers=[f"127.0.0.1:{server.rpc}"]) as client:
             url = f"http://127.0.0.1:{client.http}/v1/event/stream?topic=Job:once&topic=Allocation"
             with urllib.request.urlopen(url, timeout=60) as stream:
                 self.assertEqual(json.loads(stream.readline()), {})
                 server.run_job(job("other", [task("t", Config={"command": "/bin/true"})], kind="batch"))
                 server.run_job(job("once", [task("t", Config={"command": "/bin/true"})], kind="batch"))
-                told = read_until(stream, "Job", "dead")
-            self.assertEqual(told.count(("JobRegistered", "Job")), 1, "of one job only")
-            self.assertIn(("PlanResult", "Allocation"), told)
-            self.assertIn(("AllocationUpdated", "Allocation"), told)
+                events = read_until(stream, "Job", "dead")
+            self.assertEqual(events.count(("JobRegistered", "Job")), 1, "of one job only")
+            self.assertIn(("PlanResult", "Allocation"), events)
+            self.assertIn(("AllocationUpdated", "Allocation"), events)
 
 
 if __name__ == "__main__":

@@ -26,9 +26,9 @@ def said(port: int, data: bytes) -> str:
     return answer.decode(errors="replace")
 
 
-class Strangers(unittest.TestCase):
+class ForeignTraffic(unittest.TestCase):
     def test_a_cluster_is_not_disturbed(self) -> None:
-        with cluster() as (servers, _), contextlib.ExitStack() as open_ones:
+        with cluster() as (servers, _), contextlib.ExitStack() as stack:
             for server in servers:
                 server.expect(3, servers)
                 server.start(ready=False)
@@ -36,9 +36,9 @@ class Strangers(unittest.TestCase):
             leader = agree(servers)
             term = self.term(leader)
 
-            self.send_noise(leader, open_ones)
+            self.send_noise(leader, stack)
             other = Server("other")
-            open_ones.push(other)
+            stack.push(other)
             other.start(ready=False)
             wait_for("it leads itself", lambda: other.leader())
             other.run_job(job("its-own", [task()]))
@@ -46,7 +46,7 @@ class Strangers(unittest.TestCase):
             self.assertEqual(refused.returncode, 1)
             self.assertIn('have states of different clusters in region "global"', refused.stderr)
             client = Agent(server=False, servers=[leader.rpc_address], extra='region = "eu"')
-            open_ones.push(client)
+            stack.push(client)
             client.start(ready=False)
             wait_for("it is told why", lambda: 'of region \\"eu\\", the server of region \\"global\\"' in client.log())
             self.assertEqual(leader.get("/v1/nodes"), [])
@@ -61,10 +61,10 @@ class Strangers(unittest.TestCase):
         lines = server.cli("agent-info").stdout.splitlines()
         return str(next(line for line in lines if line.startswith("  term = ")))
 
-    def send_noise(self, server: Server, open_ones: contextlib.ExitStack) -> None:
+    def send_noise(self, server: Server, stack: contextlib.ExitStack) -> None:
         for port in (server.http, server.rpc, server.serf):
             for _ in range(20):  # connections that stall after two bytes
-                half = open_ones.enter_context(socket.create_connection(("127.0.0.1", port)))
+                half = stack.enter_context(socket.create_connection(("127.0.0.1", port)))
                 half.send(b"\0P")
             said(port, NOISE)
         self.assertIn("400 Bad Request", said(server.http, NOISE))

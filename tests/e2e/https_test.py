@@ -107,7 +107,7 @@ class Https(unittest.TestCase):
         plain = self.drover("node", "status", env={"NOMAD_ADDR": self.server.address.replace("https", "http")})
         self.assertIn("Client sent an HTTP request to an HTTPS server", plain.stderr)
 
-    def test_what_streams_comes_from_the_node_by_tls(self) -> None:
+    def test_websockets_and_streams_use_tls(self) -> None:
         done = self.drover("alloc", "exec", self.alloc, "/bin/sh", "-c", "echo hello; exit 7")
         self.assertEqual((done.stdout, done.returncode), ("hello\n", 7), done.stderr)
         logs = self.follow("alloc", "logs", "-f", self.alloc)
@@ -117,14 +117,14 @@ class Https(unittest.TestCase):
         for of in ([], ["-node-id", self.server.get("/v1/nodes")[0]["ID"]]):
             monitor = self.follow("monitor", "-log-level=DEBUG", *of)
 
-            def said() -> bool:
+            def has_output() -> bool:
                 """Makes both agents log a request. The monitor shows only lines logged after it connected."""
                 self.drover("alloc", "fs", self.alloc)
                 return bool(select.select([monitor.stdout], [], [], 0)[0])
-            wait_for("a line of the log", said)
+            wait_for("a line of the log", has_output)
             self.assertRegex(monitor.stdout.readline(), r"\[[A-Z]+\]")
 
-    def test_curl_and_those_who_have_no_certificate(self) -> None:
+    def test_curl_with_and_without_a_certificate(self) -> None:
         ca, cert, key = self.cli_files
         url = f"{self.server.address}/v1/jobs"
         mine = ["--cacert", ca, "--cert", cert, "--key", key]
@@ -138,7 +138,7 @@ class Https(unittest.TestCase):
         self.assertEqual(refused.stdout, "")
         wait_for("the log says why", lambda: "peer did not return a certificate" in self.server.log())
 
-    def test_a_new_certificate_interrupts_nobody(self) -> None:
+    def test_certificate_reload_keeps_connections(self) -> None:
         logs = self.follow("alloc", "logs", "-f", self.alloc)
         before = int(logs.stdout.readline().split()[1])
         old = self.serial()
@@ -157,7 +157,7 @@ class Https(unittest.TestCase):
             self.assertEqual(logs.stdout.readline(), f"line {number}\n")
         self.assertEqual(self.drover("alloc", "exec", self.alloc, "/bin/true").returncode, 0)
 
-    def test_root_needs_no_certificate_on_the_machine_itself(self) -> None:
+    def test_root_needs_no_certificate_on_the_unix_socket(self) -> None:
         socket = f"{self.server.data_dir}/agent.sock"
         self.assertEqual(os.stat(socket).st_mode & 0o777, 0o600)
         for done in (self.drover("node", "status", f"-address=unix://{socket}", env={}),

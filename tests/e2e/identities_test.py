@@ -101,7 +101,7 @@ class Identities(unittest.TestCase):
         self.assertEqual((claims["aud"], claims["iss"]), (BANK, ISSUER))
         return claims
 
-    def test_a_task_shows_who_it_is(self) -> None:
+    def test_identities_authenticate_verify_and_renew(self) -> None:
         self.cli("var", "put", "nomad/jobs/web", "a=b")
         self.cli("var", "put", "nomad/jobs/api", "a=b")
         self.cli("namespace", "apply", "-", stdin=NAMESPACE)

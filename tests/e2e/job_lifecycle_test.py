@@ -90,7 +90,7 @@ class Pauses(unittest.TestCase):
         wait_for("its process", lambda: len(self.agent.find_processes(self.SLEEPER)) == int(state == "running"))
         return found
 
-    def test_a_schedule_and_an_operator_who_overrules_it(self) -> None:
+    def test_an_operator_overrides_a_schedule(self) -> None:
         agent = self.agent
         self.submit("0 9 1 1 * 2099")
         self.assertEqual(self.reach("pending", "scheduled_pause")["Events"][-1]["DisplayMessage"],
@@ -128,7 +128,7 @@ class Pauses(unittest.TestCase):
         self.assertGreaterEqual(started[:19], time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(soon)))
 
 
-class Life(OnOneAgent):
+class Lifecycle(OnOneAgent):
     def test_restart_action_stop_and_start(self) -> None:
         agent = self.agent
         self.run_web()
@@ -216,7 +216,7 @@ class Life(OnOneAgent):
         wait_for("the first is gone", lambda: agent.cli("system", "gc") and runs() == last)
         self.assertEqual(len(agent.allocs(last[0])), 1)
 
-    def test_the_server_finds_mistakes_in_a_drivers_config(self) -> None:
+    def test_the_server_validates_driver_config(self) -> None:
         for wrong, place in (('comand  = "/bin/sleep"', "21,9"), ('command = ["/bin/sleep"]', "21,")):
             path = self.agent.job_file(WEB.replace('command = "/bin/sleep"', wrong))
             for verb in ("validate", "plan", "run"):
@@ -227,7 +227,7 @@ class Life(OnOneAgent):
         self.assertEqual(self.agent.get("/v1/jobs"), [])
 
 
-class ShortOfRoom(OnOneAgent):
+class FullNode(OnOneAgent):
     def places(self, *names: str) -> list[Any]:
         def place(name: str) -> Any:
             evals = self.agent.get(f"/v1/job/{name}/evaluations")
@@ -252,7 +252,7 @@ class ShortOfRoom(OnOneAgent):
         agent.cli("job", "stop", "-detach", "high")
         agent.wait_running("low", 1)
 
-    def test_batch_jobs_keep_their_places(self) -> None:
+    def test_batch_jobs_keep_their_queue_order(self) -> None:
         agent = self.agent
         agent.run_job(large("holder"))
         agent.wait_running("holder", 1)
@@ -265,7 +265,7 @@ class ShortOfRoom(OnOneAgent):
             agent.cli("job", "stop", "-detach", before)
             agent.wait_running(name, 1)
 
-    def test_a_gang_holds_no_room_while_it_waits(self) -> None:
+    def test_a_blocked_gang_reserves_no_capacity(self) -> None:
         self.agent.run_job(large("ring", count=2, Gang="all"))
         wait_for("it waits", lambda: self.places("ring") == [1])
         self.assertIn("room for 1 of its 2 allocations", self.agent.cli("job", "status", "ring").stdout)
@@ -275,21 +275,21 @@ class ShortOfRoom(OnOneAgent):
 
 
 class Simulation(unittest.TestCase):
-    def test_says_what_fits_and_what_lacks(self) -> None:
-        nobody = Agent()  # never started
-        self.addCleanup(nobody.destroy)
-        jobs = os.path.join(nobody.dir, "jobs")
+    def test_reports_placements_and_shortages(self) -> None:
+        agent_cli = Agent()  # never started
+        self.addCleanup(agent_cli.destroy)
+        jobs = os.path.join(agent_cli.dir, "jobs")
         os.mkdir(jobs)
-        self.assertIn("has no job files", nobody.cli("sim", "-jobs", jobs, ok=False).stderr)
-        nobody.job_file(WEB.replace("memory = 16", "memory = 600"), "jobs/web.hcl")
-        enough = nobody.cli("sim", "--nodes", "2", "--memory", "1000", "--for", "5m", "--jobs", jobs).stdout
+        self.assertIn("has no job files", agent_cli.cli("sim", "-jobs", jobs, ok=False).stderr)
+        agent_cli.job_file(WEB.replace("memory = 16", "memory = 600"), "jobs/web.hcl")
+        enough = agent_cli.cli("sim", "--nodes", "2", "--memory", "1000", "--for", "5m", "--jobs", jobs).stdout
         self.assertRegex(enough, r"web +service +2 +0 +2 +3s")
         self.assertRegex(enough, r"Memory \(MB\) +2000 +1200 \(60%\)")
-        short = nobody.cli("sim", "-nodes", "1", "-memory", "1000", "-for", "5m", "-jobs", jobs, ok=False)
+        short = agent_cli.cli("sim", "-nodes", "1", "-memory", "1000", "-for", "5m", "-jobs", jobs, ok=False)
         self.assertEqual(short.returncode, 2)
         self.assertRegex(short.stdout, r"web +service +1 +1 +1 +never")
         self.assertIn("600 MB asked, 400 MB free", short.stdout)
-        self.assertIn("-nodes is 0", nobody.cli("sim", "-nodes", "0", "-jobs", jobs, ok=False).stderr)
+        self.assertIn("-nodes is 0", agent_cli.cli("sim", "-nodes", "0", "-jobs", jobs, ok=False).stderr)
 
 
 if __name__ == "__main__":

@@ -50,7 +50,7 @@ class Login(unittest.TestCase):
         self.assertRegex(done.stderr, f"(?s){status} .*{why}")
         self.assertNotIn(token.split(".")[-1], done.stderr)
 
-    def test_a_program_shows_its_jwt(self) -> None:
+    def test_jwt_login(self) -> None:
         provider = self.provider
         self.method("JWT", {"JWKSURL": provider.url + "/keys", "BoundAudiences": [provider.CLIENT],
                             "ClaimMappings": {"team": "team", "/project/path": "project"},
@@ -90,7 +90,7 @@ class Login(unittest.TestCase):
                                 "ClaimMappings": {"team": "team"}}))
         self.assertEqual(self.login(provider.token(**claims)).returncode, 0)
 
-    def test_a_person_goes_there_with_a_browser(self) -> None:
+    def test_oidc_browser_login(self) -> None:
         provider, callback = self.provider, f"localhost:{free_ports(1)[0]}"
         provider.people = {"sub": "alice", "email": "alice@example.com"}
         config = {"OIDCDiscoveryURL": provider.url, "OIDCClientID": provider.CLIENT,
@@ -127,7 +127,7 @@ class Login(unittest.TestCase):
                     json.dumps({**config, "OIDCDiscoveryURL": provider.url + "/other"}))
         self.assertRegex(self.cli("", "login", "-oidc-callback-addr", callback).stderr, "502 .*cannot be asked")
 
-    def test_a_one_time_token_is_good_once(self) -> None:
+    def test_a_one_time_token_is_single_use(self) -> None:
         def ask(token: str, path: str, body: str = "{}") -> Any:
             return self.cli(token, "operator", "api", "-X", "PUT", path, body)
         once = json.loads(ask(self.management, "/v1/acl/token/onetime").stdout)["OneTimeToken"]["OneTimeSecretID"]

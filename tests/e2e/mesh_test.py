@@ -132,7 +132,7 @@ consul {{
         self.agent.cli("job", "run", self.agent.job_file(text))
         return self.agent.get(f"/v1/allocation/{self.agent.wait_running(name, 1)[0]['ID']}")
 
-    def said(self, alloc: Any, task: str, *until: str) -> str:
+    def logs(self, alloc: Any, task: str, *until: str) -> str:
         def text() -> str:
             out: str = self.agent.cli("alloc", "logs", alloc["ID"], task, ok=False).stdout
             return out if out.endswith("\n") and all(word in out for word in until) else ""
@@ -143,7 +143,7 @@ consul {{
         wait_for(name, lambda: self.consul.named(name))
         return dict([body for body in self.proxy.bodies(REGISTER) if body["Name"] == name][-1])
 
-    def test_a_sidecar_from_start_to_end(self) -> None:
+    def test_a_sidecar_lifecycle(self) -> None:
         self.start_agent(self.start_echo())
         agent, consul = self.agent, self.consul
         upstream = """sidecar_service {
@@ -179,8 +179,8 @@ consul {{
             {"DestinationName": "cache", "Datacenter": "dc1", "LocalBindAddress": "127.0.0.2", "LocalBindPort": 6379,
              "MeshGateway": {"Mode": "local"}, "Config": {"connect_timeout_ms": 0}}])
         self.assertEqual(sidecar["Checks"][1]["AliasService"], service["ID"])
-        self.said(alloc, "main", "127.0.0.1:5432")
-        image, asked = self.said(alloc, "connect-proxy-api", "echo 100000").splitlines()[0].split(" ", 1)
+        self.logs(alloc, "main", "127.0.0.1:5432")
+        image, asked = self.logs(alloc, "connect-proxy-api", "echo 100000").splitlines()[0].split(" ", 1)
         self.assertEqual(image, f"docker.io/envoyproxy/envoy:v{ENVOY_VERSION}")
         self.assertEqual(json.loads(asked)["proxy-id"], sidecar["ID"])
         self.assertEqual(self.proxy.logins[json.loads(asked)["env"]["CONSUL_HTTP_TOKEN"]]["nomad_service"], "api")
@@ -190,8 +190,8 @@ consul {{
         calls = len(self.proxy.requests)
         agent.kill9()
         agent.start()
-        echoes = self.said(alloc, "connect-proxy-api", "echo").count("echo 100000")
-        wait_for("more echoes", lambda: self.said(alloc, "connect-proxy-api", "echo").count("echo 100000") > echoes + 1)
+        echoes = self.logs(alloc, "connect-proxy-api", "echo").count("echo 100000")
+        wait_for("more echoes", lambda: self.logs(alloc, "connect-proxy-api", "echo").count("echo 100000") > echoes + 1)
         self.assertEqual([call for call in self.proxy.requests[calls:] if "deregister/_nomad-task" in call.path], [])
 
         # A tag change is an in-place update, and the output of `job inspect` plans without a diff.
@@ -205,7 +205,7 @@ consul {{
         wait_for("nothing is left", lambda: not (consul.named("api") or consul.named("api-sidecar-proxy")
                                                  or self.proxy.logins))
 
-    def test_a_transparent_proxy_whose_agents_die_at_each_turn(self) -> None:
+    def test_a_transparent_proxy_survives_crashes_at_each_failpoint(self) -> None:
         main = program("""
 import socket, time
 while ":3A99 " not in open("/proc/net/tcp").read():  # until the proxy listens at 15001
@@ -238,8 +238,8 @@ time.sleep(3600)""")
         agent.process.wait(60)
         agent.start()
         [alloc] = agent.wait_running("api", 1)
-        self.assertEqual(self.said(alloc, "main", "81"), "80 taken\n81 left alone\n")
-        self.said(alloc, "connect-proxy-api", "HTTP/2 SETTINGS")  # from the gRPC port that Consul reports
+        self.assertEqual(self.logs(alloc, "main", "81"), "80 taken\n81 left alone\n")
+        self.logs(alloc, "connect-proxy-api", "HTTP/2 SETTINGS")  # from the gRPC port that Consul reports
         proxy = self.told("api-sidecar-proxy")["Proxy"]
         self.assertEqual((proxy["Mode"], proxy["TransparentProxy"]["OutboundListenerPort"]), ("transparent", 15001))
         self.assertEqual([task["Restarts"] for task in agent.allocs("api")[0]["TaskStates"].values()], [0, 0])
@@ -253,7 +253,7 @@ time.sleep(3600)""")
         wait_for("nothing is left", lambda: not (self.consul.named("api") or self.consul.named("api-sidecar-proxy")
                                                  or self.proxy.logins))
 
-    def test_a_gateway_waits_for_a_node_that_is_mended(self) -> None:
+    def test_a_gateway_retries_a_failed_bootstrap(self) -> None:
         self.start_agent()
         broken = os.path.join(self.agent.dir, "broken")
         open(broken, "w").close()
@@ -268,7 +268,7 @@ time.sleep(3600)""")
         self.agent.cli("job", "run", "-detach", self.agent.job_file(text))
         wait_for("the reason", lambda: "exits with 1: no such proxy" in str(self.agent.allocs("door")))
         os.remove(broken)
-        self.said(self.agent.wait_running("door", 1)[0], "connect-ingress-door", '"gateway": "ingress"')
+        self.logs(self.agent.wait_running("door", 1)[0], "connect-ingress-door", '"gateway": "ingress"')
         self.assertEqual(self.proxy.bodies("/v1/config"), [
             {"Kind": "ingress-gateway", "Name": "door", "Listeners": [{"Port": 8000, "Services": [{"Name": "api"}]}]}])
         told = self.told("door")
@@ -288,7 +288,7 @@ print(to.makefile().read(), flush=True)
 time.sleep(3600)""")
         text = job("native = true", main, more='cluster = "east"')
         alloc = self.run_job(text.replace("attr.consul", "attr.consul.east"))
-        self.said(alloc, "main", "200 OK", '"Service":"api"')
+        self.logs(alloc, "main", "200 OK", '"Service":"api"')
         [told] = east.consul.services().values()
         self.assertEqual((told["Connect"], self.consul.named("api")), ({"Native": True}, []))
         self.agent.kill9()

@@ -112,7 +112,7 @@ class Overviews(unittest.TestCase):
                 token = answer.headers["X-Nomad-NextToken"]
         return found
 
-    def test_jobs_and_nodes_at_a_glance(self) -> None:
+    def test_job_statuses_and_node_pool_lists(self) -> None:
         agent, statuses = self.agent, "/v1/jobs/statuses"
         node = agent.get("/v1/nodes")[0]["ID"]
         with self.subTest("statuses"):

@@ -120,7 +120,7 @@ class Volumes(WithPlugins):
         return wait_for(f"the volume is {state}", lambda: next(
             (one for one in self.agent.get("/v1/volumes?type=host") if one["State"] == state), None))
 
-    def tell(self, what: str) -> None:
+    def set_flag(self, what: str) -> None:
         self.install(f"host_volume_plugins/disk.{what}", "")
         os.chmod(f"{self.plugin}.{what}", 0o600)
 
@@ -129,7 +129,7 @@ class Volumes(WithPlugins):
 
     def test_a_volume_is_made_grows_and_is_removed(self) -> None:
         self.assertIn('1 without the plugin "other"', self.create(plugin="other", ok=False))
-        self.tell("fail")
+        self.set_flag("fail")
         self.assertIn('plugin "disk", create: it ended with exit code 1 and says: no disk', self.create(ok=False))
         os.remove(self.plugin + ".fail")
         self.create("-id", self.volume("unavailable")["ID"])
@@ -148,7 +148,7 @@ class Volumes(WithPlugins):
 
     def test_a_volume_outlasts_a_killed_agent_and_a_reboot(self) -> None:
         agent, calls = self.agent, self.plugin + ".calls"
-        self.tell("wait")
+        self.set_flag("wait")
         self.create("-detach")
         wait_for("the plugin", lambda: content(calls))
         agent.kill9()
@@ -161,7 +161,7 @@ class Volumes(WithPlugins):
         agent.run_job(job("db", [reader], Volumes={"v": {"Name": "v", "Type": "host", "Source": "data"}}, **ONCE))
         alloc = agent.wait_running("db", 1)[0]["ID"]
         agent.kill9()
-        self.tell("fail")
+        self.set_flag("fail")
         agent.start()
         self.assertIn("no disk", self.volume("unavailable")["Error"])
         self.assertEqual(agent.allocs("db")[0]["ClientStatus"], "running")

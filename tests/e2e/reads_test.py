@@ -16,7 +16,7 @@ from drover import ApiError, job, task, wait_for  # noqa: E402
 from servers import Server, agree  # noqa: E402
 
 
-def ask(server: Server, path: str) -> Any:
+def open_get(server: Server, path: str) -> Any:
     """Sends a GET and returns the response once its headers arrive, also for an error status."""
     try:
         return urllib.request.urlopen(server.address + path, timeout=120)
@@ -24,9 +24,9 @@ def ask(server: Server, path: str) -> Any:
         return refused
 
 
-def answer(server: Server, path: str) -> tuple[int, dict[str, str], str]:
+def fetch(server: Server, path: str) -> tuple[int, dict[str, str], str]:
     """Status, headers by their names in lower case, and body."""
-    with ask(server, path) as response:
+    with open_get(server, path) as response:
         return response.status, {name.lower(): value for name, value in response.headers.items()}, \
             response.read().decode()
 
@@ -44,40 +44,40 @@ class Reads(unittest.TestCase):
             leader = agree(servers)
             asked, other = [server for server in servers if server is not leader]
 
-            def waits(path: str) -> "concurrent.futures.Future[tuple[int, dict[str, str], str]]":
+            def blocking_query(path: str) -> "concurrent.futures.Future[tuple[int, dict[str, str], str]]":
                 """Starts a blocking query at the current index."""
-                index = answer(asked, "/v1/jobs?stale")[1]["x-nomad-index"]
-                return pool.submit(answer, asked, f"{path}{'&' if '?' in path else '?'}index={index}")
+                index = fetch(asked, "/v1/jobs?stale")[1]["x-nomad-index"]
+                return pool.submit(fetch, asked, f"{path}{'&' if '?' in path else '?'}index={index}")
 
             def register(at: Server, name: str) -> None:
                 at.run_job(job(name, [task()]))
 
-            _, head, _ = answer(asked, "/v1/jobs")
+            _, head, _ = fetch(asked, "/v1/jobs")
             self.assertEqual((head["x-nomad-knownleader"], head["x-nomad-lastcontact"]), ("true", "0"))
-            stale = waits("/v1/jobs?stale")
+            stale = blocking_query("/v1/jobs?stale")
             register(leader, "one")
             status, head, body = stale.result()
             self.assertEqual((status, head["x-nomad-knownleader"], names(body)), (200, "true", ["one"]))
             self.assertLess(int(head["x-nomad-lastcontact"]), 5000)
-            self.assertEqual(names(answer(other, "/v1/jobs?consistent")[2]), ["one"])
+            self.assertEqual(names(fetch(other, "/v1/jobs?consistent")[2]), ["one"])
 
             # These queries must survive a failover. Wait for the job summary first, or its update would end them.
             wait_for("it is queued", lambda: all(
                 group["Queued"] for group in asked.get("/v1/job/one/summary?stale")["Summary"].values()))
-            questions = [waits("/v1/jobs"), waits("/v1/jobs?stale")]
-            with ask(asked, "/v1/event/stream?topic=Job") as events:
+            queries = [blocking_query("/v1/jobs"), blocking_query("/v1/jobs?stale")]
+            with open_get(asked, "/v1/event/stream?topic=Job") as events:
                 leader.kill9()
                 second = agree([asked, other], but=f"127.0.0.1:{leader.rpc}")
                 register(second, "two")
-                for question in questions:
-                    self.assertEqual(names(question.result()[2]), ["one", "two"])
+                for query in queries:
+                    self.assertEqual(names(query.result()[2]), ["one", "two"])
                 self.assertEqual(self.next_job(events, "two")["Type"], "JobRegistered")
 
             # Without a quorum, the server serves only stale reads, and reports the time since its last leader contact.
             other.kill9()
-            wait_for("it misses the leader", lambda: answer(
+            wait_for("it misses the leader", lambda: fetch(
                 asked, "/v1/jobs?stale")[1]["x-nomad-knownleader"] == "false")
-            status, head, body = answer(asked, "/v1/jobs?stale")
+            status, head, body = fetch(asked, "/v1/jobs?stale")
             self.assertEqual((status, names(body)), (200, ["one", "two"]))
             self.assertGreater(int(head["x-nomad-lastcontact"]), 0)
             for path in ("/v1/jobs", "/v1/jobs?consistent"):
@@ -85,7 +85,7 @@ class Reads(unittest.TestCase):
                     asked.get(path)
                 self.assertEqual(refused.exception.body, "No cluster leader")
 
-            last = waits("/v1/jobs?stale")
+            last = blocking_query("/v1/jobs?stale")
             wait_for("it waits", lambda: " watchers = 1\n" in asked.cli("agent-info", ok=False).stdout)
             asked.stop()
             self.assertEqual(last.result()[::2], (503, "the agent is shutting down"))

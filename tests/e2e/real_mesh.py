@@ -48,7 +48,7 @@ ENVOY = """sidecar_task {
 SERVE = ["/usr/bin/python3", "-m", "http.server", "--bind", "127.0.0.1", "8000"]
 
 
-def ask_again(url: str) -> list[str]:
+def poll_command(url: str) -> list[str]:
     return ["/bin/sh", "-c", f"while sleep 0.2; do /usr/bin/python3 -c \"import urllib.request as r; "
                              f"print(r.urlopen('{url}', timeout=2).status)\" 2>/dev/null || echo refused; done"]
 
@@ -91,13 +91,13 @@ def upstream(name: str) -> str:
 JOB = 'job "mesh" {\n update { min_healthy_time = "1s" }' + "".join([
     group("api", "sidecar_service {}", SERVE,
           'port = "8000"\n check {\n type = "http"\n path = "/"\n expose = true\n interval = "1s"\n timeout = "1s"\n}'),
-    group("web", upstream("api"), ask_again("http://${NOMAD_UPSTREAM_ADDR_api}/")),
+    group("web", upstream("api"), poll_command("http://${NOMAD_UPSTREAM_ADDR_api}/")),
     group("clear", 'sidecar_service {\n proxy {\n transparent_proxy { uid = "1" }\n}\n}',
-          ask_again("http://api.virtual.consul/")),
+          poll_command("http://api.virtual.consul/")),
     group("door", 'gateway {\n ingress {\n listener {\n port = 8080\n service { name = "api" }\n}\n}\n}', [],
           'port = "in"', 'port "in" {\n static = 8080\n}'),
     group("exit", 'gateway {\n terminating {\n service { name = "outside" }\n}\n}', [], ""),
-    group("leaver", upstream("outside"), ask_again("http://127.0.0.1:9000/")),
+    group("leaver", upstream("outside"), poll_command("http://127.0.0.1:9000/")),
     group("far", "gateway {\n mesh {}\n}", [], 'port = "wan"', 'port "wan" {}')]) + "\n}"
 
 
@@ -109,7 +109,7 @@ def consul(path: str, body: Any = None) -> Any:
         return json.loads(answer.read() or "null")
 
 
-def let_in(name: str, action: str) -> None:
+def set_intention(name: str, action: str) -> None:
     consul("config", {"Kind": "service-intentions", "Name": name, "Sources": [{"Name": "*", "Action": action}]})
 
 
@@ -138,7 +138,7 @@ consul {{
         for kind, name in (("service", "${value.nomad_service}"), ("policy", "gateways")):
             consul("acl/binding-rule", {"AuthMethod": "nomad-workloads", "BindType": kind, "BindName": name})
 
-    def hears(self, name: str, what: str) -> None:
+    def wait_output(self, name: str, what: str) -> None:
         [alloc] = [one["ID"] for one in self.agent.allocs("mesh") if one["TaskGroup"] == name]
         wait_for(f"{name} hears {what}",
                  lambda: self.agent.cli("alloc", "logs", alloc, "main").stdout.endswith(f"{what}\n" * 2), every=0.3)
@@ -151,11 +151,11 @@ consul {{
         self.addCleanup(outside.terminate)
         consul("agent/service/register", {"Name": "outside", "Address": HOST, "Port": 8001})
         agent.cli("job", "run", agent.job_file(JOB), timeout=180)
-        self.hears("web", "refused")
+        self.wait_output("web", "refused")
         for name in ("api", "outside"):
-            let_in(name, "allow")
+            set_intention(name, "allow")
         for name in ("web", "clear", "leaver"):
-            self.hears(name, "200")
+            self.wait_output(name, "200")
         wait_for("the ingress", lambda: urllib.request.urlopen(f"http://{HOST}:8080/", timeout=2).status == 200)
         [far] = consul("catalog/service/far")
         self.assertEqual((far["ServiceKind"], far["ServiceTaggedAddresses"]["lan"]["Port"]),
@@ -166,8 +166,8 @@ consul {{
         agent.kill9()
         self.assertEqual(urllib.request.urlopen(f"http://{HOST}:8080/", timeout=5).status, 200)
         agent.start()
-        let_in("api", "deny")
-        self.hears("web", "refused")
+        set_intention("api", "deny")
+        self.wait_output("web", "refused")
         self.assertEqual(sorted(agent.find_processes("envoy_bootstrap")), sorted(proxies))
         agent.cli("job", "stop", "mesh")
         others = {"consul", "nomad", "nomad-client", "outside"}

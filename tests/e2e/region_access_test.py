@@ -44,7 +44,7 @@ server {{
     def may(self, agent: Agent, token: Any) -> bool:
         return bool(self.cli(agent, token["SecretID"], "node", "status").returncode == 0)
 
-    def test_what_the_west_says_holds_in_the_east(self) -> None:
+    def test_acls_replicate_from_the_authoritative_region(self) -> None:
         west, east = self.west, self.east
         wait_for("the first token holds in the east", lambda: self.may(east, {"SecretID": SECRET}))
         self.cli(east, SECRET, "acl", "policy", "apply", "look", "-", ok=True, stdin='node { policy = "read" }')

@@ -100,13 +100,13 @@ def wait_started(agent: Agent, alloc: str, region: str, restarts: int) -> None:
 
 
 class Regions(unittest.TestCase):
-    def test_any_agent_answers_for_any_region(self) -> None:
+    def test_any_agent_forwards_to_any_region(self) -> None:
         with two_regions() as (west, east):
             alloc = run(west.client, "far", "east")
             run(east.server, "near")
             for agent in (west.server, west.client, east.server, east.client):
                 with self.subTest(agent=agent.config):
-                    self.ask(agent, alloc)
+                    self.check_forwarding(agent, alloc)
             self.assertEqual([one["ID"] for one in west.server.get("/v1/jobs")], [])
             self.assertEqual([one["ID"] for one in east.client.get("/v1/jobs")], ["far", "near"])
             self.assertEqual(west.client.get("/v1/job/far?region=east")["Region"], "east")
@@ -117,7 +117,7 @@ class Regions(unittest.TestCase):
             refused = west.client.cli("namespace", "delete", "team", ok=False)
             self.assertIn("has variables associated with it in regions: east", refused.stderr)
 
-    def ask(self, agent: Agent, alloc: str) -> None:
+    def check_forwarding(self, agent: Agent, alloc: str) -> None:
         """Runs the allocation, node and status requests against region east through this agent."""
         east = ("-region", "east")
         self.assertIn("far", agent.cli("job", "status", *east).stdout)
@@ -142,7 +142,7 @@ class Regions(unittest.TestCase):
             agent.get("/v1/jobs?region=north")
         self.assertEqual(unknown.exception.body, 'No path to region "north" (known: east, west)')
 
-    def test_a_lost_region_leaves_the_other_whole_and_comes_back(self) -> None:
+    def test_region_outage_and_recovery(self) -> None:
         with two_regions() as (west, east):
             alloc = run(west.server, "far", "east")
             pid = east.client.wait_processes("here is", 1)[0]
@@ -168,7 +168,7 @@ class Regions(unittest.TestCase):
 
 
 class Multiregion(unittest.TestCase):
-    def test_one_region_after_the_other(self) -> None:
+    def test_regions_deploy_sequentially(self) -> None:
         with two_regions() as (west, east):
             def statuses() -> list[str]:
                 found = [region.server.get("/v1/job/both/deployment") for region in (west, east)]

@@ -67,7 +67,7 @@ def exec_with_handshake(agent: Any, alloc: str, token: str) -> str:
                 return said.decode()
 
 
-class Reach(unittest.TestCase):
+class RemoteAccess(unittest.TestCase):
     server: Any
     node: Any
     root: str
@@ -142,7 +142,7 @@ class Reach(unittest.TestCase):
         self.assertIsNone(process.poll(), said.read_text())
         return [int(port) for port in re.findall(r"127\.0\.0\.1:(\d+) to", said.read_text())]
 
-    def test_connections_side_by_side_and_half_closed(self) -> None:
+    def test_concurrent_and_half_closed_connections(self) -> None:
         number = (self.there / "alloc/data/port").read_text()
         by_label, by_number, idle = self.forward(self.host[:8], "echo", f"0:{number}", "idle")
         with self.assertRaises(ConnectionResetError), socket.create_connection(("127.0.0.1", idle), 60) as peer:
@@ -160,14 +160,14 @@ class Reach(unittest.TestCase):
             with self.assertRaises(ConnectionResetError), socket.create_connection(("127.0.0.1", outside), 60) as peer:
                 peer.recv(1)
 
-    def test_no_other_ports(self) -> None:
+    def test_only_allocated_ports_are_forwarded(self) -> None:
         with socket.create_server(("127.0.0.1", 0)) as of_the_node:
             port = of_the_node.getsockname()[1]
             self.refused(f'has no port "{port}"; it has echo (', "port-forward", self.host, f"0:{port}")
             self.refused("Address already in use", "port-forward", "-job", "host", f"{port}:echo")
         self.refused('found "x:echo"', "port-forward", self.host, "x:echo")
 
-    def test_a_tree_goes_in_and_comes_back(self) -> None:
+    def test_a_tree_is_uploaded_and_downloaded(self) -> None:
         tree, data = self.here / "tree", os.urandom(300_000)
         (tree / "deep/empty").mkdir(parents=True)
         (tree / "deep/a b").write_bytes(data)
@@ -185,7 +185,7 @@ class Reach(unittest.TestCase):
                          ["deep", "deep/a b", "deep/empty", "nothing"])
         self.assertTrue((back / "deep/a b").read_bytes() == data)
 
-    def test_the_task_reads_what_was_put_in(self) -> None:
+    def test_the_task_reads_an_upload(self) -> None:
         self.file.chmod(0o644)
         self.cli("alloc", "cp", str(self.file), f"{self.own}:t/local/new/")
         self.assertEqual(self.cli("alloc", "exec", "-i=false", self.own, "/bin/cat", "/local/new/file").stdout, "text")
@@ -239,7 +239,7 @@ class Reach(unittest.TestCase):
         self.cli("acl", "policy", "apply", name, self.server.job_file(rules, "policy.hcl"))
         return str(json.loads(self.cli("acl", "token", "create", "-policy", name, "-json").stdout)["SecretID"])
 
-    def test_rights(self) -> None:
+    def test_required_capabilities(self) -> None:
         reader, executor = self.token("reader", "read-fs"), self.token("executor", "alloc-exec")
         for token, alloc in ((reader, self.own), (executor, self.host)):  # raw_exec needs alloc-node-exec
             self.refused("403", "port-forward", alloc, "echo", token=token)

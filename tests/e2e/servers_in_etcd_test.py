@@ -15,7 +15,7 @@ from etcd_server import Etcd as Etcd  # noqa: E402
 from servers import Server, agree, wait_voters  # noqa: E402
 
 
-def keep_in(etcd: Etcd, server: Server) -> None:
+def use_etcd(etcd: Etcd, server: Server) -> None:
     """Edits the configuration file. The change applies at the next start."""
     with open(server.config) as file:
         text = file.read()
@@ -35,10 +35,10 @@ def cluster(members: int = 1) -> Iterator[tuple[Etcd, list[Server], Agent]]:
 
 
 class InEtcd(unittest.TestCase):
-    def test_the_leader_and_etcd_are_killed_under_a_task(self) -> None:
+    def test_a_task_survives_leader_and_etcd_crashes(self) -> None:
         with cluster() as (etcd, servers, client):
             for server in servers:
-                keep_in(etcd, server)
+                use_etcd(etcd, server)
                 server.start(ready=False)
             first = agree(servers)
             wait_voters(servers, 3)
@@ -75,7 +75,7 @@ class InEtcd(unittest.TestCase):
     def test_each_member_of_etcd_is_killed_in_turn(self) -> None:
         with cluster(members=3) as (etcd, servers, _):
             for server in servers:
-                keep_in(etcd, server)
+                use_etcd(etcd, server)
                 server.start(ready=False)
             wait_voters(servers, 3)
             for member in range(3):  # covers etcd's leader and the members that the servers are connected to
@@ -89,10 +89,10 @@ class InEtcd(unittest.TestCase):
                     ["etcdctl", f"--endpoints={etcd.endpoints[member]}", "endpoint", "health"], check=False,
                     env=dict(os.environ, ETCDCTL_API="3"), capture_output=True).returncode == 0)
 
-    def test_a_saved_state_comes_back(self) -> None:
+    def test_snapshot_restore(self) -> None:
         with cluster() as (etcd, servers, client):
             for server in servers:
-                keep_in(etcd, server)
+                use_etcd(etcd, server)
                 server.start(ready=False)
             agree(servers)
             client.start()
@@ -142,7 +142,7 @@ class InEtcd(unittest.TestCase):
             began = process_start(pid)
             old.stop()
             for server in servers:
-                keep_in(etcd, server)
+                use_etcd(etcd, server)
                 server.start(ready=False)
                 agree([old])
             agree(servers)

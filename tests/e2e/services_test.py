@@ -27,7 +27,7 @@ class Services(unittest.TestCase):
     def server(self) -> Any:
         return self.agent.wait_processes(r"http\.server --bind", 1)[0]
 
-    def test_a_web_server_from_start_to_end(self) -> None:
+    def test_service_lifecycle(self) -> None:
         # Returns when the deployment ends, which requires passing checks.
         self.agent.cli("job", "run", self.agent.job_file(web_job("nomad", check_restart=True)))
         one = self.wait_status("passing")
@@ -76,7 +76,7 @@ class Services(unittest.TestCase):
         wait_for("it has the old one's place", lambda: (one := self.instance()) and one["Tags"] == ["in=dc1"])
         self.assertNotEqual(self.wait_status("passing")["AllocID"], old["AllocID"])
 
-    def test_consul_services_stand_in_the_same_table(self) -> None:
+    def test_consul_services_use_the_native_catalog(self) -> None:
         self.agent.cli("job", "run", "-detach", self.agent.job_file(web_job("consul")))
         self.assertEqual(self.wait_status("passing")["Provider"], "consul")
         one = self.wait_status("warning", "web-script")

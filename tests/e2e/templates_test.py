@@ -153,7 +153,7 @@ class Templates(unittest.TestCase):
         text = "".join(f"began with {password}\n" for password in passwords)
         wait_for(text, lambda: self.agent.cli("alloc", "logs", self.alloc()["ID"], ok=False).stdout == text)
 
-    def test_what_changes_reaches_the_task(self) -> None:
+    def test_changes_reach_the_task(self) -> None:
         agent = self.agent
         agent.cli("job", "run", "-detach", agent.job_file(JOB))
         wait_for("the task waits", lambda: "Missing: nomad.var.block(nomad/jobs/app@default.global)" in self.events())
@@ -175,7 +175,7 @@ class Templates(unittest.TestCase):
         self.wait_log("one", "two")
         wait_for("the restart event", lambda: "Template with change_mode restart re-rendered" in self.events())
 
-    def test_what_is_secret_reaches_no_disk(self) -> None:
+    def test_secrets_are_not_written_to_disk(self) -> None:
         agent, drivers = self.agent, ("raw_exec", "exec")
         secret = f"secret-{os.urandom(8).hex()}"
         agent.cli("var", "put", "nomad/jobs/secret", f"password={secret}")

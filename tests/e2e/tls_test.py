@@ -73,7 +73,7 @@ class Tls(unittest.TestCase):
             others[0].wait_running("late", 1)
             self.assertEqual(process_start(pid), began)
 
-    def test_who_is_refused_is_told_why(self) -> None:
+    def test_both_peers_log_a_rejected_certificate(self) -> None:
         with certificates() as folder, contextlib.ExitStack() as stack:
             server = Server("a")
             client = Agent(server=False, servers=[server.rpc_address])
@@ -95,7 +95,7 @@ class Tls(unittest.TestCase):
             client.process.send_signal(signal.SIGHUP)
             client.wait_ready()
 
-    def test_a_cluster_changes_over_without_a_pause(self) -> None:
+    def test_tls_is_enabled_without_downtime(self) -> None:
         with certificates() as folder, cluster() as (servers, client):
             for server in servers:
                 server.start(ready=False)
@@ -119,10 +119,10 @@ class Tls(unittest.TestCase):
             client.wait_running("late", 1)
             self.assertEqual([one["ClientStatus"] for one in client.allocs("early")], ["running"])
 
-    def test_a_connection_is_as_new_as_is_demanded(self) -> None:
+    def test_minimum_version_and_cipher_suites(self) -> None:
         chosen = "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305"
 
-        def spoken(server: Server, *options: str) -> str:
+        def handshake(server: Server, *options: str) -> str:
             """Returns the negotiated TLS version and cipher, with "(NONE)" if the handshake fails."""
             shown = subprocess.run(["openssl", "s_client", "-connect", server.rpc_address, *options], text=True,
                                    stdin=subprocess.DEVNULL, capture_output=True).stdout
@@ -135,14 +135,14 @@ class Tls(unittest.TestCase):
             configure(server, folder, "server", f'rpc = true\n  tls_cipher_suites = "{chosen}"')
             server.start(ready=False)
             wait_for("it leads", server.leader)
-            self.assertIn("ECDHE-ECDSA-CHACHA20-POLY1305", spoken(server, "-tls1_2"))
-            self.assertIn("(NONE)", spoken(server, "-tls1_2", "-cipher", "ECDHE-ECDSA-AES256-GCM-SHA384"))
+            self.assertIn("ECDHE-ECDSA-CHACHA20-POLY1305", handshake(server, "-tls1_2"))
+            self.assertIn("(NONE)", handshake(server, "-tls1_2", "-cipher", "ECDHE-ECDSA-AES256-GCM-SHA384"))
             server.stop()
             configure(server, folder, "server", 'rpc = true\n  tls_min_version = "tls13"')
             server.start(ready=False)
             wait_for("it leads", server.leader)
-            self.assertIn("(NONE)", spoken(server, "-tls1_2"))
-            self.assertIn("TLSv1.3", spoken(server))
+            self.assertIn("(NONE)", handshake(server, "-tls1_2"))
+            self.assertIn("TLSv1.3", handshake(server))
             configure(client, folder, "client", 'rpc = true\n  tls_min_version = "tls13"')
             client.start()
             client.run_job(job("one", [task()]))
@@ -155,7 +155,7 @@ class Tls(unittest.TestCase):
             self.assertEqual(server.process.wait(20), 1)
             self.assertIn('tls: tls_min_version is "tls10" (expected tls12 or tls13', server.log())
 
-    def test_files_of_certificates_are_never_overwritten(self) -> None:
+    def test_certificate_files_are_never_overwritten(self) -> None:
         with certificates() as folder:
             names = {"nomad-agent-ca", "global-server-nomad", "global-client-nomad"}
             self.assertEqual(set(os.listdir(folder)), {name + end for name in names for end in (".pem", "-key.pem")})

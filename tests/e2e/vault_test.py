@@ -82,7 +82,7 @@ vault {{
     def events(self) -> str:
         return str(self.agent.allocs("app"))
 
-    def said(self) -> list[list[str]]:
+    def starts(self) -> list[list[str]]:
         """Returns the words printed at each start: both secrets, then the token from the file and the environment."""
         log = self.agent.cli("alloc", "logs", self.agent.allocs("app")[0]["ID"], ok=False).stdout
         return [line.split() for line in log.splitlines()]
@@ -91,7 +91,7 @@ vault {{
         with open(f"{self.agent.alloc_dir(self.agent.allocs('app')[0]['ID'])}/main/secrets/db") as file:
             return file.read()
 
-    def test_a_life_with_vault(self) -> None:
+    def test_token_lifecycle(self) -> None:
         agent, vault = self.agent, self.vault
         wait_for("Vault is known", lambda: self.attributes().get("vault.version") == vault.version)
         vault.seal()
@@ -100,8 +100,8 @@ vault {{
                  self.events())
         vault.unseal()
         [task] = agent.wait_processes("^sleep 4721", 1)
-        token = wait_for("the task's output", self.said)[0][-1]
-        self.assertEqual(self.said(), [["k-4711", "w-4712", token, token]])
+        token = wait_for("the task's output", self.starts)[0][-1]
+        self.assertEqual(self.starts(), [["k-4711", "w-4712", token, token]])
         accessor = vault.lookup(token)["accessor"]
         self.assertEqual(vault.token_accessors(), [accessor])
         self.assertEqual(vault.lookup(token)["meta"],
@@ -146,22 +146,22 @@ vault {{
         agent.cli("job", "stop", "-purge", "app")
         agent.wait_nothing_left()
 
-    def test_a_token_that_is_lost_is_replaced(self) -> None:
+    def test_a_revoked_token_is_replaced(self) -> None:
         agent, vault = self.agent, self.vault
         agent.cli("job", "run", "-detach", agent.job_file(JOB))
         agent.wait_running("app", 1)
-        wait_for("a first start", lambda: len(self.said()) == 1)
+        wait_for("a first start", lambda: len(self.starts()) == 1)
         first_lease = self.files().split()[0]
         certificate = self.files().partition("BEGIN")[2]
-        vault.revoke(self.said()[0][-1])
-        wait_for("a second one", lambda: self.said()[1:])
-        second = self.said()[1][-1]
+        vault.revoke(self.starts()[0][-1])
+        wait_for("a second one", lambda: self.starts()[1:])
+        second = self.starts()[1][-1]
         self.assertEqual(vault.token_accessors(), [vault.lookup(second)["accessor"]])
-        self.assertEqual(self.said()[1][2:], [second, second])
+        self.assertEqual(self.starts()[1][2:], [second, second])
         wait_for("the restart event", lambda: "Vault: new Vault token acquired" in self.events())
         wait_for("other credentials", lambda: vault.leases() == self.files().split()[:1] != [first_lease])
         wait_for("the new token is renewed", lambda: "last_renewal" in vault.lookup(second), every=0.2)
-        self.assertEqual((len(self.said()), agent.log().count("Restart Signaled")), (2, 1))
+        self.assertEqual((len(self.starts()), agent.log().count("Restart Signaled")), (2, 1))
         self.assertEqual(self.files().partition("BEGIN")[2], certificate)
 
 

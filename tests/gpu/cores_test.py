@@ -10,7 +10,7 @@ from require import require  # noqa: E402
 
 
 class ReservedCores(unittest.TestCase):
-    def test_they_are_nobody_elses(self) -> None:
+    def test_reserved_cores_are_exclusive(self) -> None:
         require(len(os.sched_getaffinity(0)) >= 2, "needs two cores")
         with Agent() as agent:
             def start(name: str, driver: str, seconds: int, **resources: int) -> int:

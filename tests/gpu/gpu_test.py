@@ -45,36 +45,36 @@ class Machines(unittest.TestCase):
         os.rename(path + ".new", path)
 
     @staticmethod
-    def ask(agent: Any, name: str, count: int = 1, resources: Any = None, **device: Any) -> None:
+    def submit(agent: Any, name: str, count: int = 1, resources: Any = None, **device: Any) -> None:
         wants = {"MemoryMB": 16, "Devices": [{"Name": "nvidia/gpu", **device}], **(resources or {"CPU": 1})}
         asks = task(command="/bin/sh", args=("-c", "echo $CUDA_VISIBLE_DEVICES $$; exec sleep 3600"), Resources=wants)
         agent.run_job(job(name, [asks], count=count, ReschedulePolicy=AT_ONCE))
 
     @staticmethod
-    def said(agent: Any, alloc: Any, name: str = "") -> str:
+    def logs(agent: Any, alloc: Any, name: str = "") -> str:
         name = name or next(iter(alloc["TaskStates"]))
         text = wait_for("its output", lambda: agent.cli("alloc", "logs", alloc["ID"], name, ok=False).stdout)
         return str(text).strip()
 
     @staticmethod
-    def why(agent: Any, name: str) -> str:
+    def blocked_status(agent: Any, name: str) -> str:
         wait_for("it waits", lambda: any(e["Status"] == "blocked" for e in agent.get(f"/v1/job/{name}/evaluations")))
         return str(agent.cli("job", "status", name).stdout)
 
 
 class AnyMachine(Machines):
-    def test_two_tasks_share_a_card_and_everybody_sees_it(self) -> None:
+    def test_two_tasks_share_a_gpu_and_status_shows_it(self) -> None:
         agent = self.machine()
-        self.ask(agent, "halves", count=2, Memory="1 GiB")
+        self.submit(agent, "halves", count=2, Memory="1 GiB")
         allocs = agent.wait_running("halves", 2)
-        cards = {self.said(agent, alloc).split()[0] for alloc in allocs}
+        cards = {self.logs(agent, alloc).split()[0] for alloc in allocs}
         self.assertEqual(len(cards), 1)
         held, = [use for use in agent.get(agent.node + "/devices") if use["Holders"]]
         self.assertEqual(({held["Device"]["ID"]}, [h["MemoryMB"] for h in held["Holders"]]), (cards, [1024, 1024]))
         self.assertEqual(agent.cli("node", "status", "-self").stdout.count("1.0 GiB (not enforced)"), 2)
         self.assertIn("1.0 GiB (not enforced)", agent.cli("alloc", "status", allocs[0]["ID"]).stdout)
 
-    def test_the_plugin_keeps_the_rules(self) -> None:
+    def test_the_plugin_passes_plugin_check(self) -> None:
         report = self.machine().cli("plugin", "check", "-run", "device/", os.path.join(PLUGINS, "drover-device-nvidia"))
         for check in ("health", "locality", "shares"):
             self.assertRegex(report.stdout, rf"(?m)^pass  device/{check} .*\d+ devices")
@@ -95,7 +95,7 @@ class EightH200(Machines):
         agent.run_job(job("plain", [task("none", command="/bin/sh", args=script),
                                     task("own", command="/bin/sh", args=script, Env={"CUDA_VISIBLE_DEVICES": "3"})]))
         alloc, = agent.wait_running("plain", 1)
-        self.assertEqual([self.said(agent, alloc, name) for name in ("none", "own")], ["cards:", "cards:3"])
+        self.assertEqual([self.logs(agent, alloc, name) for name in ("none", "own")], ["cards:", "cards:3"])
 
     def test_the_examples(self) -> None:
         first = self.machine()
@@ -105,13 +105,13 @@ class EightH200(Machines):
             first.wait_running(name, 1)
         workers = sorted(first.wait_running("training", 2), key=lambda alloc: str(alloc["Name"]))
         port = first.get("/v1/allocation/" + workers[0]["ID"])["AllocatedResources"]["Shared"]["Ports"][0]
-        self.assertEqual([self.said(first, alloc) for alloc in workers],
+        self.assertEqual([self.logs(first, alloc) for alloc in workers],
                          [f"rank {rank} of 2 meets at {port['HostIP']}:{port['Value']} with GPU-0,GPU-1,GPU-2,GPU-3"
                           for rank in (0, 1)])
         models, = first.wait_running("inference", 1)
-        served = {self.said(first, models, name) for name in ("chat", "embeddings")}
+        served = {self.logs(first, models, name) for name in ("chat", "embeddings")}
         self.assertRegex(" and ".join(served), r"^serving with 20480 MiB of MIG-[67]-2$")
-        self.assertRegex(self.said(first, first.wait_running("notebook", 1)[0]), r"notebook on MIG-[67]-[01]$")
+        self.assertRegex(self.logs(first, first.wait_running("notebook", 1)[0]), r"notebook on MIG-[67]-[01]$")
         drawn = first.cli("node", "status", "-self", "-topology").stdout
         self.assertRegex(drawn, r"socket 0\n.*NUMA node 0, 1.0 TiB, distances 10 21\n(.*\n)+.*PCI switch 0000:10:01.0\n"
                                 r".*gpu 0000:11:00.0  nvidia/gpu/NVIDIA H200\[GPU-0\], nvlink0  ← training/train ")
@@ -126,25 +126,25 @@ class EightH200(Machines):
 
     def test_a_gpu_that_fails_moves_its_task_and_gets_no_other(self) -> None:
         agent = self.machine()
-        self.ask(agent, "whole", Name="nvidia/gpu/NVIDIA H200")
-        self.ask(agent, "slice", Name="nvidia/gpu/NVIDIA H200 MIG 4g.71gb")
+        self.submit(agent, "whole", Name="nvidia/gpu/NVIDIA H200")
+        self.submit(agent, "slice", Name="nvidia/gpu/NVIDIA H200 MIG 4g.71gb")
         whole, part = (agent.wait_running(name, 1)[0] for name in ("whole", "slice"))
-        gpu, instance = (self.said(agent, alloc).split()[0] for alloc in (whole, part))
+        gpu, instance = (self.logs(agent, alloc).split()[0] for alloc in (whole, part))
         self.change(agent, f"uuid={gpu} ", f"uuid={gpu} xid=79 ")
         self.change(agent, f"uuid={instance} ", "uuid=MIG-new ")
         for name, lost, why in (("whole", gpu, "the driver has reported Xid 79"), ("slice", instance, "it is gone")):
             failed, = agent.wait_status(name, "failed")
             events = {event["Type"]: event["DisplayMessage"] for event in failed["TaskStates"]["t"]["Events"]}
             self.assertIn(f"[{lost}]: {why}", events["Device Failed"])
-            self.assertNotEqual(self.said(agent, agent.wait_running(name, 1)[0]).split()[0], lost)
+            self.assertNotEqual(self.logs(agent, agent.wait_running(name, 1)[0]).split()[0], lost)
         self.assertIn("unhealthy: the driver has reported Xid 79", agent.cli("node", "status", "-self").stdout)
 
     def test_a_task_sees_its_own_use_of_a_shared_card(self) -> None:
         agent = self.machine('replicas = 2\n shared_gpu_ids = ["GPU-5"]')
-        self.ask(agent, "replicas", count=3, Name="nvidia/gpu/NVIDIA H200 shared")
+        self.submit(agent, "replicas", count=3, Name="nvidia/gpu/NVIDIA H200 shared")
         allocs = agent.wait_running("replicas", 2)
-        self.assertIn("1 asked, 0 free on 1 node", self.why(agent, "replicas"))
-        pids = [self.said(agent, alloc).split()[1] for alloc in allocs]
+        self.assertIn("1 asked, 0 free on 1 node", self.blocked_status(agent, "replicas"))
+        pids = [self.logs(agent, alloc).split()[1] for alloc in allocs]
         self.change(agent, "uuid=GPU-5 ", f"uuid=GPU-5 processes={pids[0]}:700,{pids[1]}:900 ")
 
         def summary(alloc: Any) -> tuple[int, int]:
@@ -153,10 +153,10 @@ class EightH200(Machines):
             return shown.get("IntNumeratorVal", 0), shown.get("IntDenominatorVal", 0)
         wait_for("each its own", lambda: [summary(alloc) for alloc in allocs] == [(700, 71885), (900, 71885)])
 
-    def test_what_cannot_be_placed_says_why(self) -> None:
+    def test_placement_failures_are_explained(self) -> None:
         agent = self.machine()
-        self.ask(agent, "six", 1, {"Cores": 1, "NUMA": {"Affinity": "require", "Devices": ["nvidia/gpu"]}}, Count=6)
-        self.assertRegex(self.why(agent, "six"),
+        self.submit(agent, "six", 1, {"Cores": 1, "NUMA": {"Affinity": "require", "Devices": ["nvidia/gpu"]}}, Count=6)
+        self.assertRegex(self.blocked_status(agent, "six"),
                          r"6 asked, 4 free on 1 node \(node \S+ has 6 free, but 2 on another NUMA node\)")
         with open(os.path.join(EXAMPLES, "..", "gpu.nomad.hcl")) as example:
             text = example.read()

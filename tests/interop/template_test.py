@@ -14,7 +14,7 @@ PROBE = os.path.join(BUILD, "tests", "interop", "template_probe")
 
 
 class RandomTemplates(unittest.TestCase):
-    def test_print_what_go_prints(self) -> None:
+    def test_output_matches_go(self) -> None:
         maker = require_prepared("go/random-templates")
         for seed in ("1", "2"):
             cases = subprocess.run([maker, seed, "2000"], capture_output=True, check=True).stdout

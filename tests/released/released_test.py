@@ -19,7 +19,7 @@ from servers import Server, agree, wait_voters  # noqa: E402
 RELEASE = Release("b758592")
 ALL_RELEASES = [Release(path.parent.name) for path in ROOT.glob("*/cli.json")]
 HERE = RELEASE.directory
-ANSWERS = {
+REQUESTS = {
     "jobs": "/v1/jobs", "allocations": "/v1/allocations", "deployments": "/v1/deployments",
     "evaluations": "/v1/evaluations", "nodes": "/v1/nodes", "job_web": "/v1/job/web",
     "job_web_versions": "/v1/job/web/versions", "job_web_deployments": "/v1/job/web/deployments",
@@ -30,7 +30,7 @@ ANSWERS = {
 
 def differences(agent: Any) -> list[Difference]:
     """Compares all responses. Fields that this release left null may have a value now."""
-    return [one for name, path in ANSWERS.items() for one in RELEASE.compare(name, agent.get(path))
+    return [one for name, path in REQUESTS.items() for one in RELEASE.compare(name, agent.get(path))
             if one.recorded is not None or one.current == ABSENT]
 
 
@@ -60,11 +60,11 @@ class Released(unittest.TestCase):
         self.agent.start(ready=client)
         wait_for("the server", lambda: self.agent.get("/v1/status/leader"))
 
-    def test_the_server_says_what_it_said(self) -> None:
+    def test_server_responses_are_unchanged(self) -> None:
         self.start(client=False)
         self.assertEqual(differences(self.agent), [])
 
-    def test_the_client_goes_on(self) -> None:
+    def test_client_restarts_its_tasks(self) -> None:
         """The old version's processes are gone, as after a reboot. Its tasks restart in the same allocations."""
         self.start(client=True)
         self.assertEqual([node["ID"] for node in self.agent.get("/v1/nodes")],
@@ -104,7 +104,7 @@ class Cluster(unittest.TestCase):
         self.assertEqual(differences(agree(new, but=old.rpc_address)), [])
 
 
-class Promises(unittest.TestCase):
+class Interfaces(unittest.TestCase):
     def test_fixtures_are_unchanged(self) -> None:
         found = {f"{hashlib.sha256(path.read_bytes()).hexdigest()}  {path.relative_to(ROOT)}"
                  for release in ALL_RELEASES for path in release.directory.rglob("*") if path.is_file()}

@@ -135,7 +135,7 @@ plugin "mock" {{
         os.makedirs(plugins)
         shutil.copy(os.path.join(BUILD, "lib", "drover", "test-plugins", "drover-device-mock"), plugins)
 
-    def offers(self, tag: Optional[str]) -> bool:
+    def registered(self, tag: Optional[str]) -> bool:
         """Returns whether both services have this tag and pass their check or, for None, the job has ended."""
         found = {row["ServiceName"]: row for name in ("front", "back") for row in self.agent.get(f"/v1/service/{name}")}
         if tag is None:
@@ -149,7 +149,7 @@ plugin "mock" {{
         """Starts an agent that crashes at the given failpoint, counted over all hooks."""
         self.agent.start(ready=False, env={"DROVER_FAILPOINT": f"hook:{turn}"})
 
-    def lives(self, until: Callable[[], bool]) -> bool:
+    def survives(self, until: Callable[[], bool]) -> bool:
         """Returns True once the condition holds, or False if the agent exits first."""
         def either() -> Optional[str]:
             if self.agent.process.poll() is not None:
@@ -167,7 +167,7 @@ plugin "mock" {{
         """Crashes the agent at failpoint 1, 2, ... until the condition holds. Returns the first one not reached."""
         for turn in range(1, 200):
             self.start(turn)
-            if self.lives(until):
+            if self.survives(until):
                 self.agent.kill9()
                 return turn
         raise Failure("it never comes to an end")
@@ -177,7 +177,7 @@ plugin "mock" {{
         return True
 
     def runs(self, tag: str) -> bool:
-        return self.lives(lambda: self.begin(tag)) and self.lives(lambda: self.offers(tag))
+        return self.survives(lambda: self.begin(tag)) and self.survives(lambda: self.registered(tag))
 
     def die_in_an_update(self, turn: int) -> str:
         """Crashes the agent during an update, and returns that update's tag. `turn` is only a first guess, since the
@@ -186,7 +186,7 @@ plugin "mock" {{
         for attempt in range(50):
             self.start(turn)
             before, tag = tag, f"change-{attempt}"
-            survived = self.lives(lambda: self.offers(before)) and self.runs(tag)
+            survived = self.survives(lambda: self.registered(before)) and self.runs(tag)
             if re.search(r"(?m)^failpoint: hook \w+ updated", self.agent.log()):
                 self.agent.process.wait()
                 return tag
@@ -216,7 +216,7 @@ plugin "mock" {{
         wait_for("its tokens are no good", lambda: not self.vault.token_accessors() and not self.proxy.logins)
         self.agent.kill9()
 
-    def test_an_agent_that_dies_at_each_turn_of_each_hook(self) -> None:
+    def test_agent_crash_at_each_hook_failpoint(self) -> None:
         agent = self.agent
         agent.start()
         agent.cli("var", "put", "nomad/jobs/all", "word=hello")
@@ -225,15 +225,15 @@ plugin "mock" {{
 
         self.start(1)
         self.assertFalse(self.runs("first"))
-        began = self.walk(lambda: self.offers("first"))
-        taken_over = self.walk(lambda: self.offers("first"))
+        began = self.walk(lambda: self.registered("first"))
+        taken_over = self.walk(lambda: self.registered("first"))
         changed = self.die_in_an_update(taken_over)
-        self.walk(lambda: self.offers(changed))
+        self.walk(lambda: self.registered(changed))
         agent.start()
         self.assertEqual([a["TaskStates"]["t"]["Restarts"] for a in agent.allocs("all")], [0])
         self.stop()
         agent.kill9()
-        self.walk(lambda: self.offers(None))
+        self.walk(lambda: self.registered(None))
 
         self.check_and_purge()
 
@@ -241,14 +241,14 @@ plugin "mock" {{
         for turn in range(began, 200):
             self.start(turn)
             runs = self.runs("again")
-            if runs and self.lives(self.stop) and self.lives(lambda: self.offers(None)):
+            if runs and self.survives(self.stop) and self.survives(lambda: self.registered(None)):
                 break
             agent.start()
             if not runs:
                 self.begin("again")
-                wait_for("all of it", lambda: self.offers("again"))
+                wait_for("all of it", lambda: self.registered("again"))
             self.stop()
-            wait_for("the end", lambda: self.offers(None))
+            wait_for("the end", lambda: self.registered(None))
             self.check_and_purge()
 
         hooks = set()

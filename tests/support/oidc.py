@@ -95,24 +95,24 @@ class Provider:
         self.asked.append(url.path)
         fields = dict(urllib.parse.parse_qsl(body or url.query))
         status, where = 200, ""
-        said: dict[str, Any] = {}
+        data: dict[str, Any] = {}
         if url.path == "/.well-known/openid-configuration":
-            said = {"issuer": self.url, "jwks_uri": self.url + "/keys", "authorization_endpoint": self.url + "/login",
+            data = {"issuer": self.url, "jwks_uri": self.url + "/keys", "authorization_endpoint": self.url + "/login",
                     "token_endpoint": self.url + "/token", "userinfo_endpoint": self.url + "/userinfo"}
         elif url.path == "/keys":
-            said = {"keys": [self.key.public()]}
+            data = {"keys": [self.key.public()]}
         elif url.path == "/login":  # always succeeds
             code = secrets.token_hex(8)
             self.codes[code] = fields
             status = 302
             where = fields["redirect_uri"] + "?" + urllib.parse.urlencode({"code": code, "state": fields["state"]})
         elif url.path == "/token":
-            status, said = self.exchange(fields, request.headers.get("Authorization", ""))
+            status, data = self.exchange(fields, request.headers.get("Authorization", ""))
         elif url.path == "/userinfo":
-            said = {**self.people, "groups": ["staff", "builders"]}
+            data = {**self.people, "groups": ["staff", "builders"]}
         else:
             status = 404
-        text = json.dumps(said).encode()
+        text = json.dumps(data).encode()
         request.send_response(status)
         if where:
             request.send_header("Location", where)

@@ -120,8 +120,8 @@ class Debug(unittest.TestCase):
     def output(self) -> str:
         return os.path.join(self.agent.dir, self.id() + ".tar.gz")
 
-    def test_the_archive_tells_of_the_cluster_and_has_no_secret(self) -> None:
-        def collected_with_trouble_in_the_log() -> Any:
+    def test_the_archive_describes_the_cluster_without_secrets(self) -> None:
+        def collect_with_logged_errors() -> Any:
             if os.path.exists(self.output()):
                 os.unlink(self.output())
             env = dict(self.agent.env, NOMAD_ADDR=self.agent.address, NOMAD_TOKEN=self.root)
@@ -132,7 +132,7 @@ class Debug(unittest.TestCase):
             self.assertEqual(debug.returncode, 0)
             files = unpacked(self.output())
             return files if "(left out)" in files["agent/log.jsonl"] else None
-        files = wait_for("an archive", collected_with_trouble_in_the_log)
+        files = wait_for("an archive", collect_with_logged_errors)
         self.assertIn("planted-plugin-config", self.agent.log())
         self.assertEqual(os.stat(self.output()).st_mode & 0o777, 0o600)
         with open(os.path.join(self.agent.data_dir, "client", "secret-id")) as f:
@@ -154,7 +154,7 @@ class Debug(unittest.TestCase):
         self.assertEqual(json.loads(files["agent/self.json"])["stats"]["raft"]["state"], "Leader")
         self.assertIn("nomad.raft.appliedIndex", files["agent/metrics-after.json"])
 
-    def test_texts_of_errors_are_kept_on_request_and_nothing_else(self) -> None:
+    def test_error_texts_are_included_on_request(self) -> None:
         self.cli("operator", "debug", "-duration=0s", "-error-texts", "-max-jobs=1", "-output", self.output())
         files = unpacked(self.output())
         self.assertIn("/no/[redacted]", files["allocations.json"])
@@ -162,7 +162,7 @@ class Debug(unittest.TestCase):
         jobs, = (text for name, text in files.items() if name.startswith("jobs/"))
         self.assertNotIn("planted", jobs)
 
-    def test_what_a_token_may_not_read_is_named_as_missing(self) -> None:
+    def test_unauthorized_data_is_listed_as_missing(self) -> None:
         self.cli("acl", "policy", "apply", "agent", self.agent.job_file('agent { policy = "read" }', "policy.hcl"))
         token = json.loads(self.cli("acl", "token", "create", "-policy=agent", "-json").stdout)["SecretID"]
         done = self.cli("operator", "debug", "-duration=0s", "-output", self.output(), token=token)

@@ -39,7 +39,7 @@ plugin "mock" {
 ONCE = {"RestartPolicy": {"Attempts": 0, "Mode": "fail"}, "ReschedulePolicy": {"Attempts": 0, "Unlimited": False}}
 
 
-def ask(agent: Any, path: str, token: str = "", body: Any = None) -> Any:
+def api(agent: Any, path: str, token: str = "", body: Any = None) -> Any:
     request = urllib.request.Request(agent.address + path, method="PUT" if body else "GET",
                                      data=json.dumps(body).encode() if body else None,
                                      headers={"Authorization": f"Bearer {token}"} if token else {})
@@ -47,8 +47,8 @@ def ask(agent: Any, path: str, token: str = "", body: Any = None) -> Any:
         return json.loads(answer.read() or "null")
 
 
-def figures(agent: Any, name: str, token: str = "", **labels: str) -> list[float]:
-    metrics = ask(agent, "/v1/metrics", token)
+def samples(agent: Any, name: str, token: str = "", **labels: str) -> list[float]:
+    metrics = api(agent, "/v1/metrics", token)
     return [one.get("Value", one.get("Count")) for kind in ("Gauges", "Counters", "Samples") for one in metrics[kind]
             if one["Name"] == "nomad." + name and labels.items() <= one["Labels"].items()]
 
@@ -137,7 +137,7 @@ scrape_configs:
         self.agent.wait_status("done", "complete", 3)
         self.agent.wait_status("fails", "failed")
         for name, counts in ("done", [3, 0, 3, 0, 0]), ("fails", [3, 2, 0, 1, 0]):
-            self.assertEqual([figures(self.agent, "client.allocs." + kind, job=name)[0]
+            self.assertEqual([samples(self.agent, "client.allocs." + kind, job=name)[0]
                               for kind in ("running", "restart", "complete", "failed", "oom_killed")], counts)
 
     def test_a_plugin_that_is_killed_counts_as_restarted(self) -> None:
@@ -145,7 +145,7 @@ scrape_configs:
         os.kill(self.agent.wait_processes("drover-driver-java", 1)[0], signal.SIGKILL)
         self.holds('nomad_client_plugin_restarts{plugin="java"} == 1')
 
-    def test_output_for_a_full_disk_is_seen_to_wait(self) -> None:
+    def test_output_blocked_by_a_full_disk_is_reported(self) -> None:
         self.holds("nomad_client_logs_blocked_streams == 0", "nomad_client_logs_collector_up == 1")
         node = Agent(PUBLISH)
         self.addCleanup(node.destroy)
@@ -153,11 +153,11 @@ scrape_configs:
         subprocess.run(["mount", "-t", "tmpfs", "-o", "size=128m", "tmpfs", node.data_dir + "/alloc"], check=True)
         node.start()
         node.run_job(job("loud", [shell("cat /dev/zero > local/all; yes")]))
-        wait_for("a blocked stream", lambda: sum(figures(node, "client.logs.blocked_streams")) > 0)
-        wait_for("bytes of the node", lambda: sum(figures(node, "client.logs.waiting_bytes")) > 0)
-        wait_for("bytes of the task", lambda: sum(figures(node, "client.allocs.logs.waiting_bytes", job="loud")) > 0)
+        wait_for("a blocked stream", lambda: sum(samples(node, "client.logs.blocked_streams")) > 0)
+        wait_for("bytes of the node", lambda: sum(samples(node, "client.logs.waiting_bytes")) > 0)
+        wait_for("bytes of the task", lambda: sum(samples(node, "client.allocs.logs.waiting_bytes", job="loud")) > 0)
 
-    def test_every_query_of_the_dashboard_has_an_answer(self) -> None:
+    def test_every_dashboard_query_returns_data(self) -> None:
         with open(os.path.join(PACKAGING, "grafana-dashboard.json")) as f:
             dashboard = json.load(f)
         queries = [target["expr"] for panel in dashboard["panels"] for target in panel.get("targets", ())]
@@ -167,7 +167,7 @@ scrape_configs:
             metric, label = re.findall(r"\w+", variable["query"])[1:]
             self.holds(f'{metric}{{{label}!=""}}')
 
-    def test_the_rules_run_on_figures_that_exist(self) -> None:
+    def test_the_rules_use_existing_metrics(self) -> None:
         def evaluated() -> Any:
             rules = [rule for group in self.prometheus("rules")["groups"] for rule in group["rules"]]
             return rules if all(rule["health"] == "ok" for rule in rules) else None
@@ -175,10 +175,10 @@ scrape_configs:
             self.holds(*re.findall(r"\b(?:nomad_\w+|up)\b(?:\{.*?\})?", rule["query"]))
         self.holds('ALERTS{alertname="DroverJobWaits",exported_job="nowhere"}')
 
-    def test_every_alert_fires_for_its_trouble_and_not_before(self) -> None:
+    def test_every_alert_fires_only_for_its_fault(self) -> None:
         """Runs promtool on series that are healthy for 20 minutes, then faulty for 20."""
         rises = "0+1x20"
-        troubles = {
+        faults = {
             "AgentDown": ('up{job="drover"}', 1, "0x20"), "NoLeader": ("nomad_raft_leading", 1, "0x20"),
             "LeaderChanges": ("nomad_raft_state_leader", 0, rises),
             "ServerUnhealthy": ("nomad_nomad_autopilot_healthy", 1, "0x20"),
@@ -192,46 +192,46 @@ scrape_configs:
             "LogsBlocked": ("nomad_client_logs_blocked_streams", 0, "1x20"),
             "DiskFull": ("nomad_client_host_disk_used_percent", 50, "95x20")}
         with open(RULES) as f:
-            self.assertEqual(set(re.findall(r"alert: Drover(\w+)", f.read())), set(troubles))
+            self.assertEqual(set(re.findall(r"alert: Drover(\w+)", f.read())), set(faults))
         tests = [{"interval": "1m", "input_series": [{"series": series, "values": f"{well}x20 {ill}"}],
                   "promql_expr_test": [
                       {"expr": "ALERTS", "eval_time": "20m", "exp_samples": []},
                       {"expr": 'count by (alertname) (ALERTS{alertstate="firing"})', "eval_time": "40m",
                        "exp_samples": [{"labels": f'{{alertname="Drover{name}"}}', "value": 1}]}]}
-                 for name, (series, well, ill) in troubles.items()]
+                 for name, (series, well, ill) in faults.items()]
         path = self.agent.job_file(json.dumps({"rule_files": [RULES], "tests": tests}), "alerts.yml")
         done = subprocess.run(["promtool", "test", "rules", path], capture_output=True, text=True)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
 
 
-class Asked(unittest.TestCase):
+class MetricsApi(unittest.TestCase):
     def agent(self, config: str, **more: Any) -> Any:
         agent = Agent(config, **more)
         self.addCleanup(agent.destroy)
         return agent.start(ready=False)
 
-    def test_a_client_shows_a_token_what_it_may_read(self) -> None:
+    def test_client_metrics_are_filtered_by_acl(self) -> None:
         server = self.agent("acl { enabled = true }", client=False)
         client = self.agent("acl { enabled = true }" + PUBLISH, server=False, servers=[f"127.0.0.1:{server.rpc}"])
         root = wait_for("bootstrap", lambda: server.put("/v1/acl/bootstrap"))["SecretID"]
-        ask(server, "/v1/namespace/team", root, {"Name": "team"})
+        api(server, "/v1/namespace/team", root, {"Name": "team"})
         tokens = {"nobody": "", "root": root}
         for name, rules in ("nodes", 'node { policy = "read" }'), ("team", 'namespace "team" { policy = "read" }'):
-            ask(server, f"/v1/acl/policy/{name}", root, {"Name": name, "Rules": rules})
-            tokens[name] = ask(server, "/v1/acl/token", root, {"Type": "client", "Policies": [name]})["SecretID"]
+            api(server, f"/v1/acl/policy/{name}", root, {"Name": name, "Rules": rules})
+            tokens[name] = api(server, "/v1/acl/token", root, {"Type": "client", "Policies": [name]})["SecretID"]
         for name in "default", "team":
-            ask(server, "/v1/jobs", root, {"Job": dict(job("of-" + name, [task()]), Namespace=name)})
-        wait_for("both", lambda: figures(client, "client.allocs.running", root) == [1, 1])
+            api(server, "/v1/jobs", root, {"Job": dict(job("of-" + name, [task()]), Namespace=name)})
+        wait_for("both", lambda: samples(client, "client.allocs.running", root) == [1, 1])
         for who, sees in dict(nobody="", root="default team node", nodes="node", team="team").items():
-            text = json.dumps(ask(client, "/v1/metrics", tokens[who]))
+            text = json.dumps(api(client, "/v1/metrics", tokens[who]))
             marks = {"default": '"default"' if who != "nodes" else "of-default", "team": "of-team", "node": "node_id"}
             self.assertEqual(" ".join(what for what, mark in marks.items() if mark in text), sees, who)
             self.assertEqual("client.host.memory.total" in text, "node" in sees, who)
             self.assertNotIn("readable", text)
         server.kill9()  # the client can no longer resolve tokens
-        self.assertNotIn("nomad.client.", json.dumps(ask(client, "/v1/metrics")))
+        self.assertNotIn("nomad.client.", json.dumps(api(client, "/v1/metrics")))
 
-    def test_what_is_not_asked_for_is_not_published(self) -> None:
+    def test_node_and_allocation_metrics_are_opt_in(self) -> None:
         agent = self.agent("")
         agent.wait_ready()
         agent.run_job(job("web", [task()]))
@@ -240,19 +240,19 @@ class Asked(unittest.TestCase):
         self.assertEqual([name in text for name in ("client.plugin.up", "client.host.", "client.allocs.")],
                          [True, False, False])
 
-    def test_an_agent_that_is_started_again_counts_from_nothing(self) -> None:
+    def test_counters_reset_on_agent_restart(self) -> None:
         agent = self.agent(PUBLISH)
         agent.wait_ready()
         agent.run_job(job("web", [task()]))
         agent.wait_running("web", 1)
-        wait_for("a plugin", lambda: figures(agent, "client.plugin.up", plugin="java") == [1])
+        wait_for("a plugin", lambda: samples(agent, "client.plugin.up", plugin="java") == [1])
         agent.kill9()
         agent.start()
-        wait_for("the task", lambda: figures(agent, "client.allocs.running") == [0])
-        wait_for("the plugin", lambda: figures(agent, "client.plugin.up", plugin="java") == [1])
-        self.assertEqual(figures(agent, "client.plugin.restarts", plugin="java"), [0])
+        wait_for("the task", lambda: samples(agent, "client.allocs.running") == [0])
+        wait_for("the plugin", lambda: samples(agent, "client.plugin.up", plugin="java") == [1])
+        self.assertEqual(samples(agent, "client.plugin.restarts", plugin="java"), [0])
         os.kill(agent.wait_processes("drover-driver-java", 1)[0], signal.SIGKILL)
-        wait_for("its restart", lambda: figures(agent, "client.plugin.restarts", plugin="java") == [1])
+        wait_for("its restart", lambda: samples(agent, "client.plugin.restarts", plugin="java") == [1])
 
     def test_the_calls_of_nomad_sd_configs(self) -> None:
         """Replays the requests, since Debian builds Prometheus without Nomad service discovery."""

@@ -94,7 +94,7 @@ class Traces(unittest.TestCase):
         self.trace(self.agent.wait_running("later", 1)[0])
         self.assertEqual(len(self.spans(alloc)), 5)
 
-    def test_the_wait_for_room_is_a_span(self) -> None:
+    def test_the_wait_for_capacity_is_a_span(self) -> None:
         large = [task(Resources={"CPU": 1, "MemoryMB": 150000})]
         self.agent.run_job(job("first", large))
         self.trace(self.agent.wait_running("first", 1)[0])
@@ -137,7 +137,7 @@ class Traces(unittest.TestCase):
         self.trace(self.agent.wait_running("after", 1)[0])
         wait_for("counted", lambda: self.counted("sent"))
 
-    def test_an_address_that_is_none_is_refused(self) -> None:
+    def test_an_invalid_endpoint_is_refused(self) -> None:
         wrong = self.agent.job_file('telemetry { otlp_endpoint = "127.0.0.1:4318" }', "wrong.hcl")
         done = self.agent.cli("config", "validate", self.agent.config, wrong, ok=False)
         self.assertIn("otlp_endpoint must begin with http://", done.stdout + done.stderr)

@@ -57,8 +57,8 @@ class Browser:
                                        env=dict(os.environ, HOME=self.dir, TMPDIR=self.dir))
         try:
             self.until("chromedriver answers", lambda: self.call("GET", "/status")["ready"])
-            wishes = {"goog:chromeOptions": {"args": FLAGS}, "goog:loggingPrefs": {"browser": "ALL"}}
-            made = self.call("POST", "/session", {"capabilities": {"alwaysMatch": wishes}})
+            options = {"goog:chromeOptions": {"args": FLAGS}, "goog:loggingPrefs": {"browser": "ALL"}}
+            made = self.call("POST", "/session", {"capabilities": {"alwaysMatch": options}})
             self.session = "/session/" + made["sessionId"]
             self.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=self.dir)
             self.devtools("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1,
@@ -115,7 +115,7 @@ class Browser:
         for text in texts:
             self.until(f"{text!r} in {within}", lambda: text in self.text(within))
 
-    def miss(self, text: str, within: str = "main") -> None:
+    def wait_gone(self, text: str, within: str = "main") -> None:
         self.until(f"no {text!r} in {within}", lambda: text not in self.text(within))
 
     def fetched(self) -> list[dict[str, Any]]:
@@ -133,11 +133,11 @@ class Browser:
         """Returns the console messages since the last call."""
         return list(self.call("POST", "/se/log", {"type": "browser"}))
 
-    def complaints(self) -> list[str]:
+    def errors(self) -> list[str]:
         """Returns the exceptions and content security policy violations since the last call. Ignores HTTP errors."""
         return [each["message"] for each in self.console() if each["level"] == "SEVERE" and each["source"] != "network"]
 
-    def picture(self) -> bytes:
+    def screenshot(self) -> bytes:
         return base64.b64decode(self.call("GET", "/screenshot"))
 
     # -- User input

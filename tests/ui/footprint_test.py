@@ -12,17 +12,17 @@ from browser import DOWN, END
 from ui_fixture import PageTest, client_of, job, main, node, start, task, wait_for, wait_nodes
 
 FIRST_PAGE_BYTES_MAX = 150_000
-ROOMY = "disk_total_mb = 9000000\n disk_free_mb = 9000000"
+LARGE_DISK = "disk_total_mb = 9000000\n disk_free_mb = 9000000"
 
 
-class Weight(PageTest):
+class Footprint(PageTest):
     @classmethod
     def setUpClass(cls) -> None:
         super().setUpClass()
         cls.agent = start(cls.stack, "", client=False)
         with contextlib.ExitStack() as clients:
             for number in range(4):
-                client_of(cls.agent, clients, node(f"n{number}", "dc1", f"r{number % 2}", ROOMY))
+                client_of(cls.agent, clients, node(f"n{number}", "dc1", f"r{number % 2}", LARGE_DISK))
             wait_nodes(cls.agent, 4)
 
     def requests(self, part: str) -> int:
@@ -51,7 +51,7 @@ class Weight(PageTest):
         page = self.visit("/ui/")
         page.script("document.body.append(Object.assign(document.createElement('script'), {text: 'window.ran = 1'}))")
         self.assertIsNone(page.script("return window.ran"))
-        page.until("the browser tells of it", lambda: "Content Security Policy" in "".join(page.complaints()))
+        page.until("the browser tells of it", lambda: "Content Security Policy" in "".join(page.errors()))
         licences = self.agent.get("/ui/licences.txt").decode()
         for name in ("preact", "uplot", "@xterm/xterm", "@codemirror/view", "@tanstack/virtual-core"):
             self.assertRegex(licences, rf"== {name} .*\n\n(.*\n){{0,6}}.*Copyright")

@@ -9,7 +9,7 @@ from ui_fixture import HTML, PageTest, client_of, gpus, job, main, node, shell, 
 
 HERE = [{"LTarget": "${node.unique.name}", "Operand": "=", "RTarget": "alpha"}]
 # Writes a file, prints some lines, and then prints whatever the test appends to local/say.
-TALK = """echo "$TEXT" > "$NOMAD_TASK_DIR/note.html"; seq -f 'line %g' 300; echo "$TEXT"; echo grumble >&2
+LOG_SCRIPT = """echo "$TEXT" > "$NOMAD_TASK_DIR/note.html"; seq -f 'line %g' 300; echo "$TEXT"; echo grumble >&2
 touch "$NOMAD_TASK_DIR/say"; exec tail -f "$NOMAD_TASK_DIR/say" """
 FILE = """variable "word" {}
 job "typed" {
@@ -43,7 +43,7 @@ class Pages(PageTest):
         wait_nodes(cls.agent, 2)
         resources = {"CPU": 500, "MemoryMB": 64, "Devices": [{"Name": "gpu", "Count": 1}]}
         service = {"Name": "shop", "Provider": "nomad", "PortLabel": "http", "Tags": [HTML]}
-        cls.agent.run_job(job("web", [shell(TALK, Env={"TEXT": HTML}, Resources=resources)], Constraints=HERE,
+        cls.agent.run_job(job("web", [shell(LOG_SCRIPT, Env={"TEXT": HTML}, Resources=resources)], Constraints=HERE,
                               Services=[service], Networks=[{"DynamicPorts": [{"Label": "http"}]}]))
         cls.agent.run_job(job("hungry", [task(Resources={"CPU": 1, "MemoryMB": 300_000})], count=3))
         cls.agent.put("/v1/var/shop/keys", {"Items": {"motto": HTML}})
@@ -53,7 +53,7 @@ class Pages(PageTest):
         self.assertEqual(self.browser.count("main img"), 0, "text was taken for HTML")
         super().tearDown()
 
-    def say(self, line: str) -> None:
+    def append_log(self, line: str) -> None:
         with open(os.path.join(self.agent.alloc_dir(self.web["ID"]), "t/local/say"), "a", encoding="utf-8") as file:
             file.write(line + "\n")
 
@@ -75,7 +75,7 @@ class Pages(PageTest):
         page.see("1 running", "3 queued", "waiting", within="tbody")
         self.agent.run_job(job("<i>odd/one?#%", [task()], Update={"MaxParallel": 0}))
         page.fill("input[type=search]", "odd")
-        page.miss("hungry")
+        page.wait_gone("hungry")
         page.see("1 running", within="tbody")
         page.click("<i>odd/one?#%")
         page.see("<i>odd/one?#%", within="h1")
@@ -87,7 +87,7 @@ class Pages(PageTest):
             page.click(verb, ".head > .row > button")
             page.click(verb, "dialog button")
         page.see("hungry", within="tbody")
-        page.miss("odd")
+        page.wait_gone("odd")
 
     def test_why_a_job_waits(self) -> None:
         page = self.visit("/ui/jobs/hungry@default")
@@ -95,7 +95,7 @@ class Pages(PageTest):
         page.see(*words)
         page.click("Evaluations", ".side a")
         page.click("waiting")
-        page.miss("job-register", within="tbody")
+        page.wait_gone("job-register", within="tbody")
         page.click("Waits for room", "td")
         page.see(*words)
 
@@ -121,7 +121,7 @@ class Pages(PageTest):
         page.click("Run", ".desk button")
         page.see("Deployment of version 1", "Canaries: 1 of 1", "1 of 1 healthy")
         page.click("Promote")
-        page.miss("Deployment of version 1")
+        page.wait_gone("Deployment of version 1")
         page.click("Versions")
         page.see("Version 0", f"first → {HTML}")
         page.click("Timeline")
@@ -142,7 +142,7 @@ class Pages(PageTest):
             "return document.querySelector('.graph').ariaLabel").split()[1]) >= 2)
         page.click("Logs")
         page.see("line 300", HTML, within=".log")
-        self.say("said later")
+        self.append_log("said later")
         page.see("said later", within=".log")
         page.fill("input[type=search]", "LINE 17")
         page.see("11 of ")
@@ -223,7 +223,7 @@ class Pages(PageTest):
         page.press("Stop")
         page.see("Stop web?", within="dialog")
         page.type(ESCAPE)
-        page.miss("Stop web?", within="body")
+        page.wait_gone("Stop web?", within="body")
         page.press("web.g[0]")
         page.press("Terminal")
         page.press("Open")
@@ -259,13 +259,13 @@ class Pages(PageTest):
 
     def test_with_the_agent_restarted_under_the_open_page(self) -> None:
         page = self.visit(f"/ui/allocations/{self.web['ID']}/logs")
-        self.say("before the restart")
+        self.append_log("before the restart")
         page.see("before the restart")
         page.script("window.sameDocument = true")
         self.agent.kill9()
         try:
             page.see("The agent does not answer", "before the restart")
-            self.say("meanwhile")
+            self.append_log("meanwhile")
         finally:
             self.agent.start(ready=False)
         page.see("Live", within="#link")

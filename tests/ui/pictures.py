@@ -111,7 +111,7 @@ def take_all(page: Browser, server: Any, folder: str) -> None:
 
     def take(name: str) -> None:
         with open(os.path.join(folder, f"{name}.png"), "wb") as file:
-            file.write(page.picture())
+            file.write(page.screenshot())
 
     visit("", "dark", "Rack c", "Rack a", "Rack g", "storefront")
     take("cluster")

@@ -48,7 +48,7 @@ class Tokens(PageTest):
         self.addCleanup(page.script, "localStorage.clear()")
         return page
 
-    def test_nobody_sees_nothing(self) -> None:
+    def test_anonymous_users_see_nothing(self) -> None:
         page = self.visit("/ui/")
         page.see("A token is needed to read nodes")
         page.click("Sign in")
@@ -102,7 +102,7 @@ class Tokens(PageTest):
         page.click("Revoke")
         page.see("Revoke visitor?", within="dialog")
         page.click("Revoke", "dialog button")
-        page.miss("visitor", within="tbody")
+        page.wait_gone("visitor", within="tbody")
         self.visit(f"/ui/allocations/{self.alloc}/logs").see("ka-ching")
         page.click("Terminal")
         page.click("Open")

@@ -22,7 +22,7 @@ wait_for: Any = drover.wait_for
 # Adds an image and changes the title if it is rendered without escaping.
 HTML = "<img src=x onerror=document.title=1><b>bold</b>"
 # Keeps nodes from being marked down on a busy machine, or after a test has killed their agent.
-PATIENT = '\nserver {\n heartbeat_grace = "1h"\n}\n'
+LONG_GRACE = '\nserver {\n heartbeat_grace = "1h"\n}\n'
 MACHINES = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "gpu", "machines")
 # Makes an agent and its NVIDIA plugin see the fake machine from tests/gpu.
 EIGHT_GPUS = {"LD_LIBRARY_PATH": f"{drover.BUILD}/lib/drover/fake-nvml",
@@ -41,7 +41,7 @@ def node(name: str, datacenter: str, rack: str, more: str = "") -> str:
 
 def start(stack: contextlib.ExitStack, extra: str, **more: Any) -> Any:
     """Starts an agent without waiting for it. Closing the stack destroys it."""
-    agent = Agent(extra + (PATIENT if more.get("server", True) else ""), **more)
+    agent = Agent(extra + (LONG_GRACE if more.get("server", True) else ""), **more)
     stack.callback(agent.destroy)
     if 'plugin "mock"' in extra:
         os.makedirs(f"{agent.data_dir}/plugins")
@@ -78,7 +78,7 @@ class PageTest(unittest.TestCase):
         cls.stack.callback(cls.browser.close)
 
     def tearDown(self) -> None:
-        self.assertEqual(self.browser.complaints(), [])
+        self.assertEqual(self.browser.errors(), [])
 
     def visit(self, path: str) -> Browser:
         self.browser.open(self.agent.address + path)

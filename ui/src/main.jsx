@@ -41,8 +41,8 @@ const SECTIONS = [
 const LINK_TEXTS = {
   live: ['good', 'Live'],
   refused: ['quiet', 'No events'],
-  away: ['bad', 'Reconnecting'],
-  troubled: ['bad', 'Reconnecting'],
+  unreachable: ['bad', 'Reconnecting'],
+  failing: ['bad', 'Reconnecting'],
   connecting: ['busy', 'Connecting'],
   hidden: ['quiet', 'Paused'],
 };
@@ -144,7 +144,7 @@ function App() {
         </footer>
       </aside>
       <main ref={main} tabIndex={-1}>
-        {(state === 'away' || reason) && (
+        {(state === 'unreachable' || reason) && (
           <p class="notice bad" role="alert">
             {reason ? `The agent says: ${reason}` : 'The agent does not answer'}. What you see may be out of date.
           </p>

@@ -6,7 +6,7 @@ export const token = signal(localStorage.getItem('drover.token') ?? '');
 token.on((secret) => (secret ? localStorage.setItem('drover.token', secret) : localStorage.removeItem('drover.token')));
 addEventListener('storage', () => token.set(localStorage.getItem('drover.token') ?? ''));
 
-export class Refusal extends Error {
+export class ApiError extends Error {
   constructor(status, text) {
     super(text.trim() || `HTTP ${status}`);
     this.status = status;
@@ -14,7 +14,7 @@ export class Refusal extends Error {
 }
 
 // Whether a retry may succeed.
-export const passing = (error) => !error.status || error.status >= 500 || error.status === 429;
+export const isTransient = (error) => !error.status || error.status >= 500 || error.status === 429;
 
 // A template tag that URL-encodes its values: v1`job/${id}?namespace=${namespace}`.
 export const v1 = (texts, ...values) => `/v1/${String.raw({ raw: texts }, ...values.map(encodeURIComponent))}`;
@@ -22,7 +22,7 @@ export const v1 = (texts, ...values) => `/v1/${String.raw({ raw: texts }, ...val
 export async function request(path, { method, body, abort, secret = token.get(), also } = {}) {
   const headers = secret ? { 'X-Nomad-Token': secret } : {};
   const response = await fetch(path, { method, headers, body: JSON.stringify(body), signal: abort, cache: 'no-store' });
-  if (!response.ok && response.status !== also) throw new Refusal(response.status, await response.text());
+  if (!response.ok && response.status !== also) throw new ApiError(response.status, await response.text());
   return response;
 }
 

@@ -2,7 +2,7 @@
 // Hooks that keep API responses up to date. They never poll: they refetch after an event, use blocking queries, or
 // retry after an error.
 import { useState } from 'preact/hooks';
-import { passing, request, token } from './api.js';
+import { isTransient, request, token } from './api.js';
 import { pause, useWork } from './signal.js';
 import { link, onEvent } from './stream.js';
 
@@ -14,20 +14,20 @@ export function useLinked(work, inputs) {
   const now = link.use();
   useWork(
     (abort) => {
-      if (['live', 'refused', 'troubled'].includes(now.state)) work(abort, now.state !== 'refused');
+      if (['live', 'refused', 'failing'].includes(now.state)) work(abort, now.state !== 'refused');
     },
     [now, ...inputs],
   );
 }
 
 // Holds the latest response. It survives transient errors, but not a change of path or token.
-function useAnswer(path) {
+function useResponse(path) {
   const key = `${token.use()} ${path}`;
   const [answer, setAnswer] = useState({});
   return [
     answer.key === key ? answer : {},
     (next) =>
-      setAnswer((old) => ({ ...(old.key === key && next.error && passing(next.error) ? old : {}), ...next, key })),
+      setAnswer((old) => ({ ...(old.key === key && next.error && isTransient(next.error) ? old : {}), ...next, key })),
   ];
 }
 
@@ -61,7 +61,7 @@ async function keepReading({ path, abort, changed, also, got, failed }) {
       if (abort.aborted) return;
       failed(error);
       index = 0;
-      if (passing(error)) {
+      if (isTransient(error)) {
         await pause(RETRY_MS, abort);
         continue;
       }
@@ -75,7 +75,7 @@ async function keepReading({ path, abort, changed, also, got, failed }) {
 
 // Returns {data, error, reload}. Refetches after each event that `when` accepts; without `when`, uses blocking queries.
 export function useQuery(path, when, { also } = {}) {
-  const [answer, show] = useAnswer(path);
+  const [answer, show] = useResponse(path);
   const [round, setRound] = useState(0);
   useLinked(
     (abort, live) => {
@@ -116,7 +116,7 @@ function keep(path, data) {
 // Fetches an allocation list once, then applies events to it, so that a change needs no refetch. `mine` selects the
 // allocations that belong in the list, and `again` the events that do require a refetch.
 export function useAllocs(path, mine = () => true, again = (event) => event.Type === 'JobDeregistered') {
-  const [answer, show] = useAnswer(path);
+  const [answer, show] = useResponse(path);
   useLinked(
     (abort, live) => {
       const changed = live ? bell() : null;

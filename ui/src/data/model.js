@@ -58,7 +58,7 @@ const TONE_OF = new Map(Object.entries(TONES).flatMap(([tone, all]) => all.split
 export const tone = (status) => TONE_OF.get(status?.replace(' ', '_')) ?? 'quiet';
 
 export const ended = (alloc) => ['complete', 'failed', 'lost'].includes(alloc.ClientStatus);
-export const holding = (alloc) => !ended(alloc);
+export const isActive = (alloc) => !ended(alloc);
 
 export function nodeState(node) {
   if (node.Status !== 'ready') return node.Status;

@@ -3,7 +3,7 @@
 import { useMemo, useRef, useState } from 'preact/hooks';
 import { json, v1 } from './api.js';
 import { topics, useAllocs, useLinked, useQuery } from './live.js';
-import { capacity, groupBy, holding, sum, takes } from './model.js';
+import { capacity, groupBy, isActive, sum, takes } from './model.js';
 import { useWork } from './signal.js';
 import { onEvent } from './stream.js';
 
@@ -18,7 +18,7 @@ export function load(node, allocs) {
 export function useLoadedNodes() {
   const nodes = useQuery('/v1/nodes?resources=true', topics('Node'));
   const allocs = useAllocs(ALL_ALLOCS);
-  const running = useMemo(() => (allocs.data ?? []).filter(holding), [allocs.data]);
+  const running = useMemo(() => (allocs.data ?? []).filter(isActive), [allocs.data]);
   const data = useMemo(() => {
     const byNode = groupBy(running, (alloc) => alloc.NodeID);
     return nodes.data?.map((node) => load(node, byNode.get(node.ID) ?? []));

@@ -53,7 +53,7 @@ async function follow(abort) {
     if (abort.aborted) return;
     if (error?.status === 403) return link.set({ state: 'refused' });
     if (link.get().state === 'live') delay = 250;
-    const next = error?.status ? { state: 'troubled', reason: error.message } : { state: 'away' };
+    const next = error?.status ? { state: 'failing', reason: error.message } : { state: 'unreachable' };
     if (link.get().state !== next.state) link.set(next);
     await pause(delay, abort);
   }

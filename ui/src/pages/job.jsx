@@ -4,12 +4,12 @@ import { useState } from 'preact/hooks';
 import { put, remove, v1 } from '../data/api.js';
 import { jobHealth, jobJson, submissionOf, useJobs } from '../data/jobs.js';
 import { ofJob, useAllocs, useLinked, useQuery } from '../data/live.js';
-import { entries, groupBy, holding, megabytes, megahertz, sum } from '../data/model.js';
+import { entries, groupBy, isActive, megabytes, megahertz, sum } from '../data/model.js';
 import { go, to, useParam } from '../data/route.js';
 import { Action, Field } from '../parts/action.jsx';
 import { AllocTable } from '../parts/allocs.jsx';
 import { Ago, Card, Counts, Empty, Facts, Head, Loaded, Search, Tabs, Tags } from '../parts/basics.jsx';
-import { Deployment, underWay } from '../parts/deployment.jsx';
+import { Deployment, inProgress } from '../parts/deployment.jsx';
 import { Diff } from '../parts/diff.jsx';
 import { Failures } from '../parts/failures.jsx';
 import { Timeline } from '../parts/timeline.jsx';
@@ -38,7 +38,7 @@ function explainConflict(error) {
 }
 
 function Group({ job, group, allocs, queued }) {
-  const counted = job.Type.endsWith('batch') ? allocs : allocs.filter(holding);
+  const counted = job.Type.endsWith('batch') ? allocs : allocs.filter(isActive);
   const counts = Object.fromEntries(
     [...groupBy(counted, (alloc) => alloc.ClientStatus)].map(([s, l]) => [s, l.length]),
   );
@@ -126,7 +126,7 @@ function Overview({ job, summary }) {
           <Failures of={Object.fromEntries(entries(failed.FailedTGAllocs).filter(([name]) => queued(name)))} />
         </Card>
       )}
-      {deployment && (underWay(deployment) || deployment.Status === 'failed') && <Deployment of={deployment} />}
+      {deployment && (inProgress(deployment) || deployment.Status === 'failed') && <Deployment of={deployment} />}
       <Card title="Groups">
         {job.TaskGroups.map((group) => (
           <Group job={job} group={group} allocs={byGroup.get(group.Name) ?? []} queued={queued(group.Name)} />

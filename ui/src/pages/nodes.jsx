@@ -9,7 +9,7 @@ import {
   ended,
   entries,
   holders,
-  holding,
+  isActive,
   jobColours,
   matcher,
   megabytes,
@@ -119,7 +119,7 @@ function Drain({ node, allocs }) {
   const { StartedAt, ForceDeadline, IgnoreSystemJobs } = node.DrainStrategy;
   const concerned = allocs.filter((alloc) => !IgnoreSystemJobs || (alloc.JobType ?? alloc.Job?.Type) !== 'system');
   const gone = concerned.filter((alloc) => ended(alloc) && moment(alloc.ModifyTime) >= moment(StartedAt)).length;
-  const left = concerned.filter(holding);
+  const left = concerned.filter(isActive);
   const moving = left.filter((alloc) => alloc.DesiredTransition?.Migrate || alloc.DesiredStatus !== 'run').length;
   const text = `${number(gone)} of ${count(gone + left.length, 'allocation')} gone, ${moving} on their way`;
   return (
@@ -195,7 +195,7 @@ const PAIR_COLUMNS = [
 ];
 
 function Details({ node: plain, allocs }) {
-  const node = useMemo(() => load(plain, (allocs.data ?? []).filter(holding)), [plain, allocs.data]);
+  const node = useMemo(() => load(plain, (allocs.data ?? []).filter(isActive)), [plain, allocs.data]);
   const { Attributes: has = {}, LastDrain } = node;
   const pairs = [...entries(node.Meta).map(([name, value]) => [`meta.${name}`, value]), ...entries(has)];
   return (

@@ -116,7 +116,7 @@ const Plan = ({ job, answer }) => (
 const isOutdated = (opened, { job, answer }) =>
   opened?.ID === job.ID && opened.Namespace === job.Namespace && opened.JobModifyIndex !== answer.JobModifyIndex;
 
-function Desk({ source, namespace }) {
+function JobEditor({ source, namespace }) {
   const [file, setFile] = useState(source);
   const [result, setResult] = useState();
   const [jump, setJump] = useState();
@@ -204,7 +204,7 @@ export function Submit({ id, namespace }) {
         above={id && <a href={to.job(id, namespace)}>Back to the job</a>}
       />
       <Loaded query={query} what="this job">
-        {(source) => <Desk source={source} namespace={namespace} />}
+        {(source) => <JobEditor source={source} namespace={namespace} />}
       </Loaded>
     </>
   );

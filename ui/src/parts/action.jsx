@@ -19,7 +19,7 @@ export function Toast() {
   );
 }
 
-export function say(text, tone = 'good') {
+export function showToast(text, tone = 'good') {
   const now = { text, tone };
   message.set(now);
   if (tone === 'good') setTimeout(() => message.get() === now && message.set(null), 4000);
@@ -69,9 +69,9 @@ export function Action({ run, ask, fields, done, disabled, kind = '', children }
     setBusy(true);
     try {
       await action(values);
-      if (done) say(done);
+      if (done) showToast(done);
     } catch (error) {
-      say(error.status === 403 ? 'Your token may not do that.' : error.message, 'bad');
+      showToast(error.status === 403 ? 'Your token may not do that.' : error.message, 'bad');
     }
     setBusy(false);
   };

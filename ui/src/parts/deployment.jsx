@@ -5,7 +5,7 @@ import { entries, moment } from '../data/model.js';
 import { Action } from './action.jsx';
 import { Ago, Card, Counts, Status } from './basics.jsx';
 
-export const underWay = (deployment) => !['successful', 'failed', 'cancelled'].includes(deployment.Status);
+export const inProgress = (deployment) => !['successful', 'failed', 'cancelled'].includes(deployment.Status);
 
 function Progress({ name, state, active }) {
   const { DesiredTotal, PlacedAllocs, HealthyAllocs: healthy, UnhealthyAllocs: unhealthy, DesiredCanaries } = state;
@@ -41,7 +41,7 @@ export function Deployment({ of }) {
     put(v1`deployment/${what}/${of.ID}?namespace=${of.Namespace}`, { DeploymentID: of.ID, ...body });
   const canaries = Object.values(of.TaskGroups ?? {}).some((group) => group.DesiredCanaries && !group.Promoted);
   const paused = of.Status === 'paused';
-  const buttons = underWay(of) && (
+  const buttons = inProgress(of) && (
     <>
       {canaries && (
         <Action kind="primary" run={tell('promote', { All: true })} done="Promoted.">
@@ -63,13 +63,13 @@ export function Deployment({ of }) {
           {buttons}
         </>
       }
-      kind={underWay(of) ? 'busy' : ''}
+      kind={inProgress(of) ? 'busy' : ''}
     >
       <p class="dim">
         {of.StatusDescription} · <Ago time={of.ModifyTime} />
       </p>
       {entries(of.TaskGroups).map(([name, state]) => (
-        <Progress name={name} state={state} active={underWay(of)} />
+        <Progress name={name} state={state} active={inProgress(of)} />
       ))}
     </Card>
   );

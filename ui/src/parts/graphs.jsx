@@ -3,7 +3,7 @@
 import 'uplot/dist/uPlot.min.css';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import UPlot from 'uplot';
-import { passing, records, request, v1 } from '../data/api.js';
+import { isTransient, records, request, v1 } from '../data/api.js';
 import { useLinked } from '../data/live.js';
 import { megabytes, megahertz } from '../data/model.js';
 import { pause } from '../data/signal.js';
@@ -91,7 +91,7 @@ export default function Graphs({ id, given }) {
           }
         } catch (thrown) {
           if (thrown.status) setError(thrown);
-          if (!passing(thrown)) return;
+          if (!isTransient(thrown)) return;
         }
         await pause(2000, abort);
       }

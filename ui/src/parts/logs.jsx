@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The log viewer, which tails a task's output.
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { download, passing, pieces, request, v1 } from '../data/api.js';
+import { download, isTransient, pieces, request, v1 } from '../data/api.js';
 import { useLinked } from '../data/live.js';
 import { count, number, short } from '../data/model.js';
 import { useParam } from '../data/route.js';
@@ -49,7 +49,7 @@ function useLines(path, state, held) {
           if (state.State === 'dead') return;
         } catch (error) {
           if (error.status) setAnswer({ path, error });
-          if (!passing(error)) return;
+          if (!isTransient(error)) return;
         }
         await pause(2000, abort);
       }
