@@ -1,13 +1,11 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What access control costs a read: two agents with the same jobs on one machine, one of them with 500 policies and
-10,000 tokens.
+"""Measures the ACL overhead of reads on two agents with the same jobs; one has 500 policies and 10,000 tokens.
 
-    bench/access.py    all of it, as a table (uses build/release)
+    bench/access.py    prints a table (uses build/release)
 
-Each request has another of the tokens; the agent without access control gets the same ones. Both are asked one right
-after the other, many times over; the figure is the median of the ratios of the CPU time that they take for a request.
-The first pair does not count: in it each token is new. Needs root and Debian's wrk. Nothing here is a test.
+Each request uses the next token, also on the agent without ACLs. Runs alternate between the agents, and the result is
+the median ratio of CPU time per request. The first pair is discarded as warm-up. Needs root and Debian's wrk.
 """
 import contextlib
 import http.client
@@ -52,8 +50,8 @@ node {
   policy = "read"
 }
 """
-# Each request with the next token.
-ASKER = """
+# A wrk script that sends each request with the next token.
+WRK_SCRIPT = """
 local count = 0
 request = function()
   count = (count + 7919) %% %d
@@ -69,7 +67,7 @@ def token(number: int) -> dict[str, Any]:
 
 
 def put(agent: Agent, management: str, wanted: "list[tuple[str, dict[str, Any]]]") -> None:
-    """By connections that stay, several at a time."""
+    """Sends the requests in parallel over persistent connections."""
     def some(first: int) -> None:
         connection = http.client.HTTPConnection(agent.ip, agent.http, timeout=60)
         for path, body in wanted[first::WRITERS]:
@@ -83,8 +81,8 @@ def put(agent: Agent, management: str, wanted: "list[tuple[str, dict[str, Any]]]
         list(pool.map(some, range(WRITERS)))
 
 
-def guard(agent: Agent) -> str:
-    """Makes the tokens; who has none may do what the rest of this file does. Returns the first one's secret."""
+def create_acls(agent: Agent) -> str:
+    """Creates the policies and tokens, and allows anonymous job submission. Returns the management token."""
     wait_for("a leader", lambda: agent.get("/v1/status/leader"))
     management = str(wait_for("the first token", lambda: agent.put("/v1/acl/bootstrap"))["SecretID"])
     policies = {"anonymous": EVERYTHING} | {f"team-{i}": TEAM % (i, i) for i in range(POLICIES)}
@@ -124,13 +122,13 @@ def reads() -> None:
         for agent in (free, guarded):
             stack.push(agent)
             agent.start(ready=False)
-        management = guard(guarded)
+        management = create_acls(guarded)
         for agent in (free, guarded):
             agent.wait_ready(120)
         allocs = fill(free), fill(guarded)
         script = os.path.join(free.dir, "asker.lua")
         with open(script, "w", encoding="utf-8") as file:
-            file.write(ASKER % TOKENS)
+            file.write(WRK_SCRIPT % TOKENS)
         asked = {name: path for name, path in (SMALL | LISTS).items() if name != "leader"}
         for what, path in asked.items():
             compare(f"{what}: CPU each", free, guarded, (path.format(allocs[0]), path.format(allocs[1])), script)

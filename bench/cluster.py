@@ -1,14 +1,12 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Servers beside those of Nomad on one machine, in turn: reads over HTTP, registers, the loss of a leader. And what ten
-thousand clients cost a server.
+"""Compares drover's servers with Nomad's (HTTP reads, job registration, failover), and measures 10,000 clients.
 
-    bench/cluster.py /usr/bin/nomad            all of it, as a table (uses build/release)
+    bench/cluster.py /usr/bin/nomad            prints a table of all benchmarks (uses build/release)
     bench/cluster.py /usr/bin/nomad reads      one or more of: reads registers failover clients
 
-Both are asked one right after the other, many times over, and the last column is the median of the ratios: what a
-machine does beside this, it does to both. CPU is that of the servers, and hardly changes with the rest. Needs root, and
-Debian's wrk and iproute2. Nothing here is a test.
+Runs alternate between the two programs and the median ratio is reported, so background load affects both alike. CPU
+time counts only the servers. Needs root, and Debian's wrk and iproute2.
 """
 import contextlib
 import ctypes
@@ -37,9 +35,9 @@ LISTS = {"100 jobs": "/v1/jobs", "allocations of a job (100)": "/v1/job/done/all
 
 
 class Run(NamedTuple):
-    """What a server answered in one go, and what it took for it."""
-    rate: float  # a second
-    cpu: float  # microseconds each, of all servers
+    """Throughput and CPU cost of one wrk run."""
+    rate: float  # requests per second
+    cpu: float  # microseconds per request, summed over all servers
 
 
 def row(what: str, pairs: Sequence[tuple[float, float]], promised: str = "-", digits: int = 0) -> None:
@@ -49,7 +47,7 @@ def row(what: str, pairs: Sequence[tuple[float, float]], promised: str = "-", di
 
 
 def wrk(agents: Sequence[Agent], path: str, connections: int, seconds: int, script: str = "") -> Run:
-    """Asks the first of the agents for as long as that."""
+    """Sends load to the first agent, and measures the CPU time of all."""
     pids = [agent.process.pid for agent in agents]
     before = common.cpu_seconds(pids)
     command = ["wrk", "-t1", f"-c{connections}", f"-d{seconds}s", agents[0].address + path]
@@ -71,7 +69,7 @@ def compare(what: str, ours: Callable[[], Run], theirs: Callable[[], Run], promi
 # -- reads -------------------------------------------------------------------------------------------------------------
 
 def fill(agent: Agent) -> str:
-    """Gives it 100 jobs, one of which has 100 allocations: done, since a task that runs costs a peer CPU."""
+    """Registers 100 jobs, one with 100 allocations. Those complete, since running tasks would cost Nomad CPU time."""
     for i in range(99):
         agent.run_job(job(f"waits-{i}", [task()], kind="batch") | {"ParameterizedJob": {"Payload": "optional"}})
     agent.run_job(job("done", [task(command="/bin/true", args=())], kind="batch", count=100))
@@ -79,7 +77,7 @@ def fill(agent: Agent) -> str:
 
 
 @contextlib.contextmanager
-def used(program: str) -> Iterator[tuple[Agent, str]]:
+def populated_agent(program: str) -> Iterator[tuple[Agent, str]]:
     agent = Agent()
     agent.program = program
     with contextlib.ExitStack() as stack:
@@ -90,7 +88,7 @@ def used(program: str) -> Iterator[tuple[Agent, str]]:
 
 
 def reads(peer: str) -> None:
-    with used(DROVER) as (ours, our_alloc), used(peer) as (theirs, their_alloc):
+    with populated_agent(DROVER) as (ours, our_alloc), populated_agent(peer) as (theirs, their_alloc):
         for paths, promised in ((SMALL, ">= 1 x"), (LISTS, ">= 2 x")):
             for what, path in paths.items():
                 for connections in (1, 8):
@@ -102,7 +100,7 @@ def reads(peer: str) -> None:
 # -- three servers each ------------------------------------------------------------------------------------------------
 
 @contextlib.contextmanager
-def three(program: str) -> Iterator[list[Server]]:
+def three_servers(program: str) -> Iterator[list[Server]]:
     servers = [Server(name) for name in ("a", "b", "c")]
     with contextlib.ExitStack() as stack:
         for server in servers:
@@ -124,7 +122,7 @@ end
 
 
 def writer(folder: str, waits: bool) -> str:
-    """Registers a job of a new name with each request: one that waits to be dispatched, or one to be placed."""
+    """Writes a wrk script that registers a new job per request, parameterized if `waits`."""
     one = job("NAME", [task()], kind="batch") | ({"ParameterizedJob": {"Payload": "optional"}} if waits else {})
     path = os.path.join(folder, "writer.lua")
     with open(path, "w", encoding="utf-8") as file:
@@ -137,7 +135,7 @@ def registers(peer: str) -> None:
         first = agree(servers)
         return wrk([first, *(server for server in servers if server is not first)], "/", connections, 3,
                    writer(first.dir, waits))
-    with three(DROVER) as ours, three(peer) as theirs:
+    with three_servers(DROVER) as ours, three_servers(peer) as theirs:
         for waits, what in ((True, "parameterized jobs"), (False, "jobs to be placed")):
             for connections in (1, 32):
                 compare(f"registers of {what}, {connections} at a time",
@@ -145,19 +143,19 @@ def registers(peer: str) -> None:
 
 
 def first_write(servers: list[Server], name: str) -> float:
-    """Kills the leader, and has the others asked to register a job until one of them says that it has."""
+    """Kills the leader, and returns the seconds until another server accepts a job."""
     leader = agree(servers)
     others = [server for server in servers if server is not leader]
     written: list[float] = []
 
-    def insist(server: Server) -> None:
+    def retry_write(server: Server) -> None:
         while not written:
             try:
                 server.run_job(job(name, [task()], kind="batch") | {"ParameterizedJob": {"Payload": "optional"}})
                 written.append(time.monotonic())
             except (ApiError, OSError):
                 time.sleep(0.005)
-    threads = [threading.Thread(target=insist, args=(server,)) for server in others]
+    threads = [threading.Thread(target=retry_write, args=(server,)) for server in others]
     begin = time.monotonic()
     leader.kill9()
     for thread in threads:
@@ -166,12 +164,12 @@ def first_write(servers: list[Server], name: str) -> float:
         thread.join()
     leader.start(ready=False)
     wait_for("the killed one is back", lambda: leader.knows(name))
-    time.sleep(3)  # until servers trust it again
+    time.sleep(3)  # lets the restarted server stabilize
     return written[0] - begin
 
 
 def failover(peer: str) -> None:
-    with three(DROVER) as ours, three(peer) as theirs:
+    with three_servers(DROVER) as ours, three_servers(peer) as theirs:
         times = [(first_write(ours, f"after-{i}"), first_write(theirs, f"after-{i}")) for i in range(7)]
     row("kill -9 of the leader to the first write, s", times, "<= 0.33 x", 2)
 
@@ -179,7 +177,7 @@ def failover(peer: str) -> None:
 # -- clients -----------------------------------------------------------------------------------------------------------
 
 def clients() -> None:
-    """In a network of its own: each client has a connection, and for that needs an address of the server to itself."""
+    """Runs in a new network namespace, since each client needs a distinct server address to get its own connection."""
     if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET) != 0:
         raise OSError(ctypes.get_errno(), "unshare")
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
@@ -198,11 +196,11 @@ def clients() -> None:
         pid = [server.process.pid]
         empty, cpu, begin = common.pss_kb(pid), common.cpu_seconds(pid), time.monotonic()
         command = [os.path.join(BUILD, "bench", "cluster_clients"), str(CLIENTS), str(server.rpc)]
-        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as players:
-            assert players.stdin and players.stdout
-            players.stdin.write(json.dumps(node))
-            players.stdin.close()
-            if players.stdout.readline() != "ready\n":
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as simulator:
+            assert simulator.stdin and simulator.stdout
+            simulator.stdin.write(json.dumps(node))
+            simulator.stdin.close()
+            if simulator.stdout.readline() != "ready\n":
                 raise RuntimeError("the clients are not known to the server")
             common.row(f"{CLIENTS:,} clients register, s", f"{time.monotonic() - begin:.0f}", "-", "-")
             used_before, begin = common.cpu_seconds(pid), time.monotonic()
@@ -211,7 +209,7 @@ def clients() -> None:
             busy = (common.cpu_seconds(pid) - used_before) / (time.monotonic() - begin)
             common.row("they heartbeat and poll: CPU of the server, % of a core", f"{100 * busy:.1f}", "100", "-")
             common.row("  its memory (PSS) for each, KB", f"{(common.pss_kb(pid) - empty) / CLIENTS:.1f}", "-", "-")
-            players.kill()
+            simulator.kill()
 
 
 def main() -> int:
@@ -219,7 +217,7 @@ def main() -> int:
         print(f"usage: {sys.argv[0]} NOMAD [reads] [registers] [failover] [clients]", file=sys.stderr)
         return 2
     peer = sys.argv.pop(1)
-    # Clients last: from then on this process sees a network of its own.
+    # `clients` runs last because it moves this process into a new network namespace.
     common.ALL = {"reads": lambda: reads(peer), "registers": lambda: registers(peer),
                   "failover": lambda: failover(peer), "clients": clients}
     common.main()

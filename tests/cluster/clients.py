@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Clients that write and read variables of a cluster without pause, and write down each operation and its time.
+"""Clients that continuously write and read variables, and record each operation with its start and end time.
 
-`history/main.go` says what a line of the history means, and whether all of them together can be.
+history/main.go defines the record format and checks the history for linearizability.
 """
 import http.client
 import json
@@ -10,13 +10,13 @@ import threading
 import time
 from typing import Any, Optional
 
-# After which a client does not wait for an answer any more. A write without one makes the history hard to check.
+# Request timeouts. Writes get longer, since a write with an unknown outcome makes the history expensive to check.
 WRITE_SECONDS, READ_SECONDS = 5.0, 1.0
 READS = {"consistent": "get", "default": "old", "stale": "old"}
 
 
 class History:
-    """The file, and the variable that is written now: `name` and a number."""
+    """The history file, and the variable currently under test: `name`/`number`."""
 
     def __init__(self, path: str, name: str) -> None:
         self.path, self.name = path, name
@@ -39,7 +39,7 @@ class History:
             return f"v{self.values}"
 
     def add(self, **operation: Any) -> None:
-        """Who does not know what became of a write leaves its variable: each of those doubles the possible orders."""
+        """Records an operation. A write of unknown outcome doubles the possible orders, so it retires its variable."""
         with self.lock:
             self.file.write(json.dumps(operation) + "\n")
             if operation["Kind"] not in ("put", "cas"):
@@ -51,19 +51,19 @@ class History:
 
 
 class Client:
-    """Does one thing after the other. Its addresses are those of the HTTP API; after an error it takes any of them."""
+    """Sends one HTTP request at a time. After an error it reconnects to a random address."""
 
     def __init__(self, history: History, addresses: list[tuple[str, int]], seed: float, writes: float) -> None:
-        self.history, self.addresses, self.chance = history, addresses, random.Random(seed)
-        self.writes = writes  # their part of all that it does
+        self.history, self.addresses, self.rng = history, addresses, random.Random(seed)
+        self.writes = writes  # fraction of operations that are writes
         self.tried = 0
         self.connection: Optional[http.client.HTTPConnection] = None
         self.seen: dict[str, tuple[str, int]] = {}  # the last value of a key and its index
 
-    def ask(self, method: str, path: str, body: Optional[object] = None) -> Optional[tuple[int, Any]]:
-        """Status and answer; None: nobody knows whether it was done. ConnectionRefusedError: it was not."""
+    def request(self, method: str, path: str, body: Optional[object] = None) -> Optional[tuple[int, Any]]:
+        """Returns status and body, or None if the outcome is unknown. Raises ConnectionRefusedError if not sent."""
         if not self.connection:
-            self.connection = http.client.HTTPConnection(*self.chance.choice(self.addresses), timeout=READ_SECONDS)
+            self.connection = http.client.HTTPConnection(*self.rng.choice(self.addresses), timeout=READ_SECONDS)
             try:
                 self.connection.connect()
             except OSError as error:
@@ -84,7 +84,7 @@ class Client:
 
     def read(self, key: str, how: str) -> bool:
         begin = time.monotonic_ns()
-        answer = self.ask("GET", f"/v1/var/{key}?{how}")
+        answer = self.request("GET", f"/v1/var/{key}?{how}")
         if not answer:
             return False
         value, index = self.value_of(answer[1])
@@ -97,7 +97,7 @@ class Client:
         expect, at = self.seen.get(key, ("", 0))
         kind, how = ("cas", f"?cas={at}") if compare else ("put", "")
         operation = dict(Key=key, Kind=kind, Value=value, Expect=expect, Begin=time.monotonic_ns())
-        answer = self.ask("PUT", f"/v1/var/{key}{how}", {"Path": key, "Items": {"v": value}})
+        answer = self.request("PUT", f"/v1/var/{key}{how}", {"Path": key, "Items": {"v": value}})
         if answer:
             now, index = self.seen[key] = self.value_of(answer[1])
             operation.update(End=time.monotonic_ns(), Done=answer[0] == 200, Seen=now, Index=index)
@@ -107,20 +107,20 @@ class Client:
     def value_of(variable: Any) -> tuple[str, int]:
         return (variable["Items"]["v"], variable["ModifyIndex"]) if variable and variable["ModifyIndex"] else ("", 0)
 
-    def something(self) -> None:
+    def run_operation(self) -> None:
         self.tried += 1
         key = self.history.key
         try:
-            if self.chance.random() < self.writes:
-                self.write(key, compare=self.chance.random() < 0.6)
+            if self.rng.random() < self.writes:
+                self.write(key, compare=self.rng.random() < 0.6)
             else:
-                self.read(key, self.chance.choice(list(READS)))
+                self.read(key, self.rng.choice(list(READS)))
         except ConnectionRefusedError:
             pass
 
 
 class Load:
-    """`with Load(...)`: so many clients at once."""
+    """A context manager that runs each client in its own thread."""
 
     def __init__(self, clients: list[Client]) -> None:
         self.over = threading.Event()
@@ -128,9 +128,9 @@ class Load:
 
     def run(self, client: Client) -> None:
         while not self.over.is_set():
-            client.something()
+            client.run_operation()
             if not client.connection:
-                self.over.wait(0.05)  # as clients do after an error
+                self.over.wait(0.05)  # back off after an error
 
     def __enter__(self) -> "Load":
         for thread in self.threads:

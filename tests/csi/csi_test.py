@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Storage plugins under real agents. The plugin (plugin/) mounts for real, and notes each call that the specification
-forbids at that moment: no test may leave such a note."""
+"""CSI with real agents and mounts. A test fails if the plugin (plugin/) records a call that violates the spec."""
 import contextlib
 import glob
 import http.client
@@ -14,7 +13,7 @@ from io import BytesIO
 from typing import Any, Callable
 from urllib.request import urlopen
 
-from storage import Storage, program, user, volume_file  # first: it says where the others are
+from storage import Storage, program, user, volume_file  # imported first because it sets sys.path
 from dockerd import Dockerd, busybox_root, missing
 from drover import Agent, ApiError, Failure, wait_for
 from require import require
@@ -72,14 +71,14 @@ class OneNode(WithStorage):
         super().setUp()
         self.agent = self.make('name = "one"').start()
 
-    def test_the_life_of_a_volume(self) -> None:
+    def test_volume_lifecycle(self) -> None:
         agent, storage = self.agent, self.storage
         self.assertIn('no node runs a controller of plugin "dirs"',
                       self.refusal("volume", "create", "-", stdin=volume_file("db")))
         storage.run(agent)
         self.assertRegex(agent.cli("plugin", "status", "-type", "csi").stdout, r"dirs +dirs.drover.test +1/1 +1/1")
         self.assertRegex(agent.cli("plugin", "status", "-verbose", "dirs").stdout, r"node +host=one,zone=a +healthy")
-        # A job may come before its volume.
+        # A job may be registered before its volume exists.
         answer = agent.put("/v1/jobs", {"Job": user("db", "db", "echo kept >> /data/file; sleep 3600")})
         self.assertIn('there is no CSI volume "db"', answer["Warnings"])
         self.assertEqual(self.create("db", 'capacity_min = "1MiB"'), "Created external volume vol-db with ID db\n")
@@ -98,7 +97,7 @@ class OneNode(WithStorage):
         self.assertEqual(storage.read("volumes/vol-db/grown"), str(2 << 20))
         self.assertIn("it cannot shrink",
                       self.refusal("volume", "create", "-", stdin=volume_file("db", 'capacity_max = "1MiB"')))
-        # Its successor has the data, and waits until the volume is given back.
+        # The replacement allocation waits for the claim's release, and sees the data.
         agent.run_job(user("db", "db", "echo again >> /data/file; sleep 3600"))
         wait_for("more data", lambda: storage.read("volumes/vol-db/data/file") == "kept\nagain\n")
         self.stop("db", "db")
@@ -121,7 +120,7 @@ class OneNode(WithStorage):
         wait_for("the plugin is gone", lambda: agent.get("/v1/plugins?type=csi") == [])
         self.assertEqual([name for _, _, names in os.walk(agent.data_dir + "/client/csi") for name in names], [])
 
-    def test_snapshots_copies_and_volumes_that_exist(self) -> None:
+    def test_snapshots_clones_and_registered_volumes(self) -> None:
         agent, storage = self.agent, self.storage
         storage.run(agent)
         self.create("db")
@@ -166,7 +165,7 @@ class OneNode(WithStorage):
         agent.cli("volume", "init", "-type", "csi", example)
         self.assertIn('no node runs a controller of plugin "ebs"', self.refusal("volume", "create", example))
 
-    def test_allocations_of_a_node_share_the_stage(self) -> None:
+    def test_allocations_on_a_node_share_one_staging_mount(self) -> None:
         self.storage.run(self.agent)
         self.create("all", mode=MANY)
         self.agent.run_job(user("web", "all", "touch /data/$NOMAD_ALLOC_INDEX; sleep 3600", MANY, count=3))
@@ -184,7 +183,7 @@ class OneNode(WithStorage):
         storage.fail("Probe", None)
         storage.run(agent)
         self.create("db")
-        # What may pass is waited for, and the allocation says so.
+        # Transient errors are retried, and reported in task events.
         storage.fail("ControllerPublishVolume", INTERNAL)
         storage.fail("NodeStageVolume", ABORTED)
         agent.run_job(user("db", "db"))
@@ -193,7 +192,7 @@ class OneNode(WithStorage):
         self.wait_event("db", "NodeStageVolume: the disks are on fire")
         storage.fail("NodeStageVolume", None)
         agent.wait_running("db", 1)
-        # What is not unmounted is not detached.
+        # A volume stays attached until it is unmounted.
         storage.fail("NodeUnstageVolume", INTERNAL)
         agent.delete("/v1/job/db")
         agent.wait_status("db", "complete")
@@ -208,8 +207,8 @@ class OneNode(WithStorage):
         wait_for("the volume is free", lambda: self.is_free("db"))
         self.assertEqual(storage.read("cut"), "")
 
-    def lives(self, until: Callable[[], Any]) -> bool:
-        """Waits for that, or for the agent's end."""
+    def survives(self, until: Callable[[], Any]) -> bool:
+        """Returns True once the condition holds, or False if the agent exits first."""
         def either() -> str:
             if self.agent.process.poll() is not None:
                 return "dead"
@@ -219,7 +218,7 @@ class OneNode(WithStorage):
                 return ""
         return bool(wait_for("the agent's end, or what it is to do", either) == "there")
 
-    def test_an_agent_that_dies_at_each_step(self) -> None:
+    def test_agent_crash_at_each_mount_step(self) -> None:
         agent, storage = self.agent, self.storage
         storage.run(agent)
         self.create("db")
@@ -232,7 +231,7 @@ class OneNode(WithStorage):
                 agent.start(env={"DROVER_FAILPOINT": f"{place}:{step}"})
                 with contextlib.suppress(OSError, http.client.HTTPException):  # the failpoint can precede the response
                     agent.run_job(user(name, "db", f"echo {runs} >> /data/file", kind="batch"))
-                self.assertFalse(self.lives(lambda: False))
+                self.assertFalse(self.survives(lambda: False))
                 agent.start()
                 agent.wait_status(name, "complete")
                 wait_for("the volume is free", lambda: self.is_free("db"))
@@ -242,7 +241,7 @@ class OneNode(WithStorage):
         self.assertEqual(storage.read("cut"), "")
         self.assertEqual([path for path in agent.mounts() if "/csi/" in path], [])
 
-    def test_an_agent_that_dies_at_each_turn_of_its_hooks(self) -> None:
+    def test_agent_crash_at_each_hook_failpoint(self) -> None:
         agent, storage = self.agent, self.storage
         storage.run(agent)
         self.create("db")
@@ -250,13 +249,13 @@ class OneNode(WithStorage):
         agent.wait_running("db", 1)
         calls = storage.calls()
         agent.kill9()
-        for place in ("csi:1", "csi:2", "csi:3", "csi_plugin:1"):  # around prestart, and when they hear of running
+        for place in ("csi:1", "csi:2", "csi:3", "csi_plugin:1"):  # before and after prestart, and on running
             agent.start(ready=False, env={"DROVER_FAILPOINT": "hook/" + place})
-            self.assertFalse(self.lives(lambda: False))
+            self.assertFalse(self.survives(lambda: False))
         agent.start()
         self.assertEqual([alloc["TaskStates"]["t"]["Restarts"] for alloc in agent.allocs("db")], [0])
         self.assertEqual(storage.calls(), calls)
-        # The plugin dies, too, and is needed at once.
+        # Kill the plugin just before it is needed for unmounting.
         os.kill(agent.wait_processes("csi-dirs -root", 1)[0], signal.SIGKILL)
         self.stop("db", "db")
 
@@ -266,7 +265,7 @@ class OneNode(WithStorage):
                 "RequestedCapabilities": [{"AccessMode": "single-node-writer", "AttachmentMode": "file-system"}]}
 
 
-class Others(WithStorage):
+class OtherSetups(WithStorage):
     def test_a_volume_follows_its_allocation(self) -> None:
         storage = self.storage
         server = self.agent = self.make('server {\n min_heartbeat_ttl = "1s"\n heartbeat_grace = "8s"\n}', client=False)
@@ -276,7 +275,7 @@ class Others(WithStorage):
         for client in clients.values():
             client.start(ready=False)
         wait_for("two nodes", lambda: [node["Status"] for node in server.get("/v1/nodes")] == ["ready"] * 2)
-        # As a service it would be moved at once, before it has unmounted anything.
+        # A drain must not migrate a plugin's service job before the plugin has unmounted its volumes.
         nodes = storage.plugin("monolith", kind="service")
         nodes["TaskGroups"][0] |= {"Count": 2, "Constraints": [{"Operand": "distinct_hosts", "RTarget": "true"}]}
         server.run_job(nodes)
@@ -289,7 +288,7 @@ class Others(WithStorage):
         there, = clients.keys() - {here}
         wait_for("its data", lambda: storage.read("volumes/vol-db/data/file").split() == [here])
 
-        # The leader is lost while it detaches.
+        # Kill the leader while it is detaching the volume.
         storage.fail("ControllerUnpublishVolume", INTERNAL)
         server.cli("node", "drain", "-enable", "-yes", "-detach", first["NodeID"])
         self.wait_event("db", "it is being detached from node " + first["NodeID"][:8])
@@ -321,7 +320,7 @@ class Others(WithStorage):
         self.assertEqual(self.storage.calls(), ["NodePublishVolume", "NodeUnpublishVolume"])
         self.assertEqual(self.storage.read("volumes/export/data/file"), "mine\n")
 
-    def test_rights(self) -> None:
+    def test_acl_capabilities(self) -> None:
         agent = self.agent = self.make("acl { enabled = true }").start(ready=False)
         root = json.loads(wait_for("bootstrap", lambda: agent.cli("acl", "bootstrap", "-json", ok=False).stdout))
 
@@ -358,7 +357,7 @@ class Others(WithStorage):
   }}
 }}""")
         os.mkdir(agent.data_dir)
-        for how in (["--bind", agent.data_dir], ["--make-shared"]):  # as systemd has all mounts
+        for how in (["--bind", agent.data_dir], ["--make-shared"]):  # systemd makes all mounts shared
             subprocess.run(["mount", *how, agent.data_dir], check=True)
         agent.start()
         plugin = self.storage.plugin()

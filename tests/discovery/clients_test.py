@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Programs that find services, unmodified, over the allocations of a real job: Consul's own Go client, HAProxy by SRV
-records, Prometheus by the same. The job's instances listen on ports that drover chooses; it is scaled, and one falls
-ill.
-"""
+"""Service discovery with unmodified clients: Consul's Go client, and HAProxy and Prometheus through SRV records. The
+job uses dynamic ports, is scaled, and has an instance that becomes unhealthy."""
 import http.client
 import json
 import os
@@ -19,10 +17,10 @@ sys.path.insert(0, os.path.join(HERE, "..", "support"))
 from drover import Agent, free_ports, wait_for  # noqa: E402
 from require import require_prepared, require_program  # noqa: E402
 
-# Name servers are asked at port 53; this address of the loopback is nobody else's.
+# Resolvers require port 53, so the DNS server gets an otherwise unused loopback address.
 NAME_SERVER = "127.53.77.1"
 
-# It answers with its own port, and is healthy unless it has a file `ill`.
+# An HTTP server that responds with its port. Its health check fails while local/ill exists.
 SERVER = """
 import http.server, os, sys
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -116,7 +114,7 @@ discovery {{
         return path
 
     def run_job(self, count: int, *flags: str) -> None:
-        """Two groups of one instance, and one that is scaled. Ends when all are healthy, unless a flag is -detach."""
+        """Runs two groups with one instance and one with `count`. Waits for the deployment unless -detach is given."""
         groups = "".join(GROUP.replace("NAME", name).replace("COUNT", str(size)).replace("TAGS", tags)
                          for name, size, tags in (("first", 1, '["v1"]'), ("blue", 1, '["v1", "blue"]'),
                                                   ("new", count, '["v2"]')))
@@ -124,12 +122,12 @@ discovery {{
         self.agent.cli("job", "run", *flags, self.agent.job_file(text))
 
     def instances(self, group: str) -> Dict[int, str]:
-        """Ports of its allocations that are to run, and their ids."""
+        """Maps ports to IDs for the group's allocations whose desired status is "run"."""
         allocs = [a for a in self.agent.allocs("web") if a["DesiredStatus"] == "run" and a["TaskGroup"] == group]
         found = [self.agent.get(f"/v1/allocation/{a['ID']}") for a in allocs]
         return {a["AllocatedResources"]["Shared"]["Ports"][0]["Value"]: a["ID"] for a in found}
 
-    def fall_ill(self, group: str, ill: bool = True) -> None:
+    def set_unhealthy(self, group: str, ill: bool = True) -> None:
         alloc, = self.instances(group).values()
         path = os.path.join(self.agent.alloc_dir(alloc), "server", "local", "ill")
         if ill:
@@ -143,32 +141,32 @@ discovery {{
     def test_consuls_go_client(self) -> None:
         program = require_prepared("go/consul-client")
         # Checks start as critical, and their results can reach the catalog after the deployment has ended.
-        wait_for("all checks pass", lambda: len(self.ask_consul("/v1/health/service/web?passing")) == 3)
-        self.fall_ill("new")
-        wait_for("the change", lambda: len(self.ask_consul("/v1/health/state/critical")) == 1)
+        wait_for("all checks pass", lambda: len(self.consul_get("/v1/health/service/web?passing")) == 3)
+        self.set_unhealthy("new")
+        wait_for("the change", lambda: len(self.consul_get("/v1/health/state/critical")) == 1)
         client = self.start([program, f"127.0.0.1:{self.consul}"],
                             stdout=subprocess.PIPE, text=True)
         assert client.stdout
-        said: Dict[str, Any] = {}
-        while "waiting" not in said:
-            said.update(json.loads(client.stdout.readline()))
+        results: Dict[str, Any] = {}
+        while "waiting" not in results:
+            results.update(json.loads(client.stdout.readline()))
         first, second, third = (next(iter(self.instances(name))) for name in ("first", "blue", "new"))
         up = [f"127.0.0.1:{first} passing", f"127.0.0.1:{second} passing"]
-        self.assertIn("no key-value store", said.pop("kv"))
-        in_order = {name: sorted(value) if isinstance(value, list) else value for name, value in said.items()}
+        self.assertIn("no key-value store", results.pop("kv"))
+        in_order = {name: sorted(value) if isinstance(value, list) else value for name, value in results.items()}
         self.assertEqual(in_order, {
             "self": "dc1", "datacenters": ["dc1"], "nodes": 1, "services": {"web": ["blue", "v1", "v2"]},
             "instances": 2, "all": sorted(up + [f"127.0.0.1:{third} critical"]), "passing": sorted(up),
             "filtered": [up[1]], "critical": 1, "node": 3, "waiting": True})
-        self.fall_ill("new", False)
+        self.set_unhealthy("new", False)
         changed = json.loads(client.stdout.readline())["changed"]
         self.assertEqual(sorted(changed), sorted(up + [f"127.0.0.1:{third} passing"]))
 
-    def ask_consul(self, path: str) -> Any:
+    def consul_get(self, path: str) -> Any:
         with urllib.request.urlopen(f"http://127.0.0.1:{self.consul}{path}", timeout=30) as answer:
             return json.load(answer)
 
-    def test_haproxy_balances_over_what_is_healthy(self) -> None:
+    def test_haproxy_balances_over_healthy_instances(self) -> None:
         program = require_program("haproxy")
         port, = free_ports(1)
         config = self.write("haproxy.cfg", f"""
@@ -194,7 +192,7 @@ backend web
         self.start([program, "-db", "-q", "-f", config])
 
         def reached() -> Set[int]:
-            """By more requests than there are instances."""
+            """Sends more requests than there are instances, and returns the ports that responded."""
             ports = set()
             for _ in range(8):
                 with urllib.request.urlopen(f"http://127.0.0.1:{port}/", timeout=30) as answer:
@@ -205,13 +203,13 @@ backend web
             return ports
         wait_for("every instance", lambda: reached() == self.healthy("first", "blue", "new"))
         self.run_job(3)
-        self.fall_ill("first")
+        self.set_unhealthy("first")
         self.assertEqual(len(self.healthy("blue", "new")), 4)
         wait_for("every healthy one, and no other", lambda: reached() == self.healthy("blue", "new"))
         self.run_job(0, "-detach")
         wait_for("the one that is left", lambda: reached() == self.healthy("blue"))
 
-    def test_prometheus_scrapes_them(self) -> None:
+    def test_prometheus_scrapes_healthy_instances(self) -> None:
         program = require_program("prometheus")
         port, = free_ports(1)
         config = self.write("prometheus.yml", """
@@ -223,7 +221,7 @@ scrape_configs:
   dns_sd_configs: [{names: [v2.web.service.consul], refresh_interval: 1s}]
 """)
         names = self.write("resolv.conf", f"nameserver {NAME_SERVER}\n")
-        # In a mount namespace of its own, where the names come from drover.
+        # A mount namespace gives Prometheus a resolv.conf that points to drover.
         self.start(["unshare", "-m", "sh", "-ec", 'mount --bind "$1" /etc/resolv.conf; shift; exec "$@"', "sh", names,
                     program, f"--config.file={config}", f"--storage.tsdb.path={self.dir}/data",
                     f"--web.listen-address=127.0.0.1:{port}", "--log.level=error"])
@@ -237,7 +235,7 @@ scrape_configs:
         wait_for("every instance", lambda: scraped("all") == self.healthy("first", "blue", "new"))
         wait_for("those with the tag", lambda: scraped("tagged") == self.healthy("new"))
         self.run_job(3)
-        self.fall_ill("first")
+        self.set_unhealthy("first")
         wait_for("the healthy ones", lambda: scraped("all") == self.healthy("blue", "new"))
         wait_for("the new ones with the tag", lambda: scraped("tagged") == self.healthy("new"))
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The audit trail of a whole agent: who did what, no secret, and nothing done or told that cannot be written down."""
+"""The audit log records who did what, contains no secrets, and blocks requests while it cannot be written."""
 import json
 import os
 import signal
@@ -16,7 +16,7 @@ SECRETS = ("hunter2", "open-sesame")
 REFUSED = "the audit trail cannot be written"
 
 
-def told(text: str) -> "list[dict[str, Any]]":
+def parse_events(text: str) -> "list[dict[str, Any]]":
     return [json.loads(line)["payload"] for line in text.splitlines()]
 
 
@@ -39,9 +39,9 @@ class Audit(unittest.TestCase):
 
     def events(self) -> "list[dict[str, Any]]":
         with open(self.path, encoding="utf-8") as file:
-            return told(file.read())
+            return parse_events(file.read())
 
-    def test_who_did_what_to_which_object(self) -> None:
+    def test_records_caller_operation_and_object(self) -> None:
         agent = self.start('path = "HERE/trail/audit.log"', "acl { enabled = true }")
         agent.start(ready=False)
         wait_for("a leader", lambda: agent.get("/v1/status/leader"))
@@ -77,14 +77,14 @@ class Audit(unittest.TestCase):
         self.assertIn("127.0.0.1", stopped["request"]["request_meta"]["remote_address"])
         reads = [event["id"] for event in events
                  if event["request"]["operation"] == "GET" and not event["request"]["endpoint"].endswith("/exec")]
-        self.assertEqual(len(reads), len(set(reads)))  # one line each
+        self.assertEqual(len(reads), len(set(reads)))  # each read is logged once
         with open(self.path, encoding="utf-8") as file:
             text = file.read()
         for secret in (*SECRETS, root, alice):
             self.assertNotIn(secret, text)
         self.assertEqual(os.stat(self.path).st_mode & 0o777, 0o600)
 
-        # Others rotate it; the agent dies in the middle of a line.
+        # Rotate the file externally, then simulate a crash in the middle of a line.
         os.rename(self.path, self.path + ".1")
         agent.process.send_signal(signal.SIGHUP)
         wait_for("a new file", lambda: os.path.exists(self.path))
@@ -99,7 +99,7 @@ class Audit(unittest.TestCase):
             torn = [line for line in file if not line.endswith("}\n")]
         self.assertEqual(torn, ['{"created_at":"20\n'])
 
-    def test_nothing_is_done_on_a_full_disk(self) -> None:
+    def test_a_full_disk_blocks_requests(self) -> None:
         agent = self.start('path = "HERE/trail/audit.log"', client=False)
         folder = os.path.dirname(self.path)
         os.mkdir(folder, 0o700)
@@ -129,7 +129,7 @@ class Audit(unittest.TestCase):
         known = [one["ID"] for one in agent.get("/v1/jobs")]
         self.assertIn("first", known)
         self.assertNotIn(name, known)
-        self.events()  # no half lines
+        self.events()  # fails on a partial line
         self.assertIn("No space left on device", agent.log())
         self.assertIn("the audit trail is written again", agent.log())
 
@@ -138,7 +138,7 @@ class Audit(unittest.TestCase):
         with connection, connection.makefile() as file:
             yield from file
 
-    def test_a_socket_and_whoever_reads_it(self) -> None:
+    def test_socket_sink_reconnects(self) -> None:
         for guarantee in ("enforced", "best-effort"):
             agent = self.start(f'type = "socket"\npath = "HERE/reader"\ndelivery_guarantee = "{guarantee}"',
                                client=False)
@@ -150,14 +150,14 @@ class Audit(unittest.TestCase):
             else:
                 agent.run_job(job("early", [task()]))
             self.assertIn("the audit trail cannot be written", agent.log())
-            for name in ("one", "two"):  # a reader that goes, and the next
+            for name in ("one", "two"):  # the agent reconnects to a second listener
                 with socket.socket(socket.AF_UNIX) as listener:
                     listener.bind(f"{agent.dir}/reader")
                     listener.listen()
                     listener.settimeout(30)
                     agent.run_job(job(name, [task()]))
                     lines = self.lines(listener)
-                    self.assertEqual([short(*told(next(lines))) for _ in range(2)],
+                    self.assertEqual([short(*parse_events(next(lines))) for _ in range(2)],
                                      [("", "PUT", name, "OperationReceived"), ("", "PUT", name, 200)])
                     lines.close()  # type: ignore[attr-defined]
                 os.remove(f"{agent.dir}/reader")

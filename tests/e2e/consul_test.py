@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A node with a Consul agent: services stand there and are checked from there, templates ask it, and neither its
-absence nor the agent's death harms a task.
-"""
+"""Consul integration: service registration, checks and templates, also across Consul outages and agent crashes."""
 import os
 import signal
 import sys
@@ -77,9 +75,9 @@ consul {{
     def wait_statuses(self, name: str, *statuses: str) -> None:
         wait_for(f"{name} is {statuses}", lambda: self.consul.statuses(name) == list(statuses))
 
-    def test_services_from_start_to_end(self) -> None:
+    def test_service_lifecycle(self) -> None:
         agent, consul = self.agent, self.consul
-        # Ends when the deployment does, which waits for Consul's verdict.
+        # Returns when the deployment ends, which requires passing Consul checks.
         agent.cli("job", "run", agent.job_file(consul_job(check_restart=True)))
         self.wait_statuses("web", "passing")
         self.wait_statuses("web-script", "warning")
@@ -98,7 +96,7 @@ consul {{
         self.assertEqual([(s["Tags"], s["Port"]) for s in consul.named("nomad-client")], [(["http"], agent.http)])
         self.wait_statuses("nomad", "passing", "passing")
 
-        # What a killed agent has registered stays, and is not told again; what is nobody's any more goes.
+        # After an agent crash, live services are not registered again, and orphaned ones are removed.
         before, calls = self.server(), len(self.proxy.requests)
         agent.kill9()
         for name, meta in (("left", one["Meta"]), ("of-others", {})):
@@ -118,8 +116,8 @@ consul {{
         agent.stop()
         self.assertEqual(list(consul.services()), ["of-others"])
 
-    def test_consul_is_away_for_an_hour(self) -> None:
-        """An hour is more than any check's time to live, and that a job is stopped meanwhile is likely."""
+    def test_long_consul_outage(self) -> None:
+        """Simulates a long outage: TTL checks expire, and a job is stopped meanwhile."""
         agent, consul = self.agent, self.consul
         for name in ("web", "old"):
             agent.cli("job", "run", agent.job_file(consul_job(name=name)))
@@ -141,7 +139,7 @@ consul {{
         self.assertEqual((now["ID"], now["ClientStatus"], now["TaskStates"]["server"]["Restarts"]),
                          (alloc["ID"], "running", 0))
 
-    def test_consul_comes_back_without_its_memory(self) -> None:
+    def test_services_are_registered_again_after_consul_loses_them(self) -> None:
         agent, consul = self.agent, self.consul
         agent.cli("job", "run", agent.job_file(consul_job()))
         self.wait_statuses("web", "passing")
@@ -157,23 +155,23 @@ consul {{
         self.assertEqual(told, [1, 1])
         self.assertNotIn(consul.token, agent.log())
 
-    def test_templates_ask_consul(self) -> None:
+    def test_templates_query_consul(self) -> None:
         agent, consul = self.agent, self.consul
 
-        def said() -> Any:
+        def task_output() -> Any:
             allocs = agent.allocs("reader")
             return agent.cli("alloc", "logs", allocs[0]["ID"], ok=False).stdout if allocs else ""
 
         agent.cli("job", "run", "-detach", agent.job_file(READER))
         wait_for("the task waits", lambda: "Missing: kv.block(app/color)" in str(agent.allocs("reader")))
         consul.put_key("app/color", "blue")
-        # `ls` does not wait for keys, so the task may have begun without them, and once more with them.
-        wait_for("the key", lambda: said().endswith("key=blue or=usual color \n"))
+        # `ls` does not block on missing keys, so the task may have started without them and then restarted.
+        wait_for("the key", lambda: task_output().endswith("key=blue or=usual color \n"))
         consul.put_key("app/color", "red")
         consul.put_key("app/size", "7")
-        wait_for("the new key", lambda: said().endswith("key=red or=usual color size \n"))
+        wait_for("the new key", lambda: task_output().endswith("key=red or=usual color size \n"))
 
-        # It asks as who it is, by a token that nobody has when it is over.
+        # Templates use a Consul token from the task's workload identity, which is revoked when the task ends.
         [(token, claims)] = self.proxy.logins.items()
         self.assertEqual((claims["nomad_job_id"], claims["aud"]), ("reader", "consul.io"))
         self.assertEqual(self.proxy.tokens_used("/v1/kv/app/color"), {token})

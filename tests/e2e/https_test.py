@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The HTTP port by TLS, as docs/operating/tls.md has it: a server and a client that want certificates, and curl,
-openssl and the command line in front of them.
-"""
+"""The HTTP API with mutual TLS (docs/operating/tls.md), accessed with curl, openssl and the CLI."""
 import os
 import select
 import shutil
@@ -30,7 +28,7 @@ class SecureServer(Server):
 
 
 class Https(unittest.TestCase):
-    folder: str  # of the certificates
+    folder: str  # holds the certificates
     cli_files: list[str]
     server: SecureServer
     client: Any
@@ -69,7 +67,7 @@ class Https(unittest.TestCase):
                               stdin=subprocess.DEVNULL)
 
     def follow(self, *args: str) -> Any:
-        """A verb that streams; the test ends it."""
+        """Starts a streaming command, which the test's cleanup kills."""
         process = subprocess.Popen([DROVER, *args], env=dict(self.server.env, **self.environment()), text=True,
                                    stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         self.addCleanup(process.wait)
@@ -81,7 +79,7 @@ class Https(unittest.TestCase):
         return subprocess.run(["curl", "-sS", "-m", "30", *args], capture_output=True, text=True)
 
     def serial(self) -> int:
-        """Of the certificate that the server shows."""
+        """Returns the serial number of the server's certificate."""
         ca, cert, key = self.cli_files
         address = self.server.address.removeprefix("https://")
         shown = subprocess.run(f"openssl s_client -connect {address} -CAfile {ca} -cert {cert} -key {key} "
@@ -109,7 +107,7 @@ class Https(unittest.TestCase):
         plain = self.drover("node", "status", env={"NOMAD_ADDR": self.server.address.replace("https", "http")})
         self.assertIn("Client sent an HTTP request to an HTTPS server", plain.stderr)
 
-    def test_what_streams_comes_from_the_node_by_tls(self) -> None:
+    def test_websockets_and_streams_use_tls(self) -> None:
         done = self.drover("alloc", "exec", self.alloc, "/bin/sh", "-c", "echo hello; exit 7")
         self.assertEqual((done.stdout, done.returncode), ("hello\n", 7), done.stderr)
         logs = self.follow("alloc", "logs", "-f", self.alloc)
@@ -119,14 +117,14 @@ class Https(unittest.TestCase):
         for of in ([], ["-node-id", self.server.get("/v1/nodes")[0]["ID"]]):
             monitor = self.follow("monitor", "-log-level=DEBUG", *of)
 
-            def said() -> bool:
-                """Of a request that both agents see; those from before it listened are not shown."""
+            def has_output() -> bool:
+                """Makes both agents log a request. The monitor shows only lines logged after it connected."""
                 self.drover("alloc", "fs", self.alloc)
                 return bool(select.select([monitor.stdout], [], [], 0)[0])
-            wait_for("a line of the log", said)
+            wait_for("a line of the log", has_output)
             self.assertRegex(monitor.stdout.readline(), r"\[[A-Z]+\]")
 
-    def test_curl_and_those_who_have_no_certificate(self) -> None:
+    def test_curl_with_and_without_a_certificate(self) -> None:
         ca, cert, key = self.cli_files
         url = f"{self.server.address}/v1/jobs"
         mine = ["--cacert", ca, "--cert", cert, "--key", key]
@@ -140,7 +138,7 @@ class Https(unittest.TestCase):
         self.assertEqual(refused.stdout, "")
         wait_for("the log says why", lambda: "peer did not return a certificate" in self.server.log())
 
-    def test_a_new_certificate_interrupts_nobody(self) -> None:
+    def test_certificate_reload_keeps_connections(self) -> None:
         logs = self.follow("alloc", "logs", "-f", self.alloc)
         before = int(logs.stdout.readline().split()[1])
         old = self.serial()
@@ -159,7 +157,7 @@ class Https(unittest.TestCase):
             self.assertEqual(logs.stdout.readline(), f"line {number}\n")
         self.assertEqual(self.drover("alloc", "exec", self.alloc, "/bin/true").returncode, 0)
 
-    def test_root_needs_no_certificate_on_the_machine_itself(self) -> None:
+    def test_root_needs_no_certificate_on_the_unix_socket(self) -> None:
         socket = f"{self.server.data_dir}/agent.sock"
         self.assertEqual(os.stat(socket).st_mode & 0o777, 0o600)
         for done in (self.drover("node", "status", f"-address=unix://{socket}", env={}),

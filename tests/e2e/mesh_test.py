@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Consul's mesh, as far as it is drover's work: what Consul is told, what a proxy is started with, its way to Consul
-from a network of its own, and the rules of a transparent proxy. Consul is real, behind fake_consul_proxy.py. Envoy and
-the command that writes its configuration are fakes; real_mesh.py runs the real ones. Moves into a network namespace of
-its own, as network_test.py does.
+"""drover's part of Consul service mesh: registrations, proxy bootstrap, access to Consul from a network namespace, and
+transparent proxy rules. Consul is real, behind fake_consul_proxy.py. Envoy and its bootstrap command are fakes;
+real_mesh.py runs the real ones.
+
+Runs in its own network namespace, like network_test.py.
 """
 import json
 import os
@@ -20,14 +21,14 @@ from consul import VERSION_CONSTRAINT, Consul  # noqa: E402
 from drover import Agent, wait_for  # noqa: E402
 from fake_consul_proxy import ENVOY_VERSION, REGISTER, FakeConsulProxy  # noqa: E402
 
-# In the place of `consul connect envoy -bootstrap`: writes what it was asked.
+# A fake `consul connect envoy -bootstrap` that prints its flags and environment.
 CONSUL_PROGRAM = """
 import json, os, sys
 if os.path.exists(os.path.dirname(sys.argv[0]) + "/broken"):
     sys.exit("no such proxy")
 print(json.dumps(dict([word[1:].split("=", 1) for word in sys.argv if "=" in word], env=dict(os.environ))))
 """
-# In Envoy's place: listens, and reports again and again whether the gRPC address speaks HTTP/2 or echoes.
+# A fake Envoy that listens on its ports, and repeatedly reports whether the gRPC address speaks HTTP/2 or echoes.
 PROXY = """
 import json, os, socket, sys, time
 print(sys.argv[1], open("secrets/envoy_bootstrap.json").read(), end="", flush=True)
@@ -131,7 +132,7 @@ consul {{
         self.agent.cli("job", "run", self.agent.job_file(text))
         return self.agent.get(f"/v1/allocation/{self.agent.wait_running(name, 1)[0]['ID']}")
 
-    def said(self, alloc: Any, task: str, *until: str) -> str:
+    def logs(self, alloc: Any, task: str, *until: str) -> str:
         def text() -> str:
             out: str = self.agent.cli("alloc", "logs", alloc["ID"], task, ok=False).stdout
             return out if out.endswith("\n") and all(word in out for word in until) else ""
@@ -142,7 +143,7 @@ consul {{
         wait_for(name, lambda: self.consul.named(name))
         return dict([body for body in self.proxy.bodies(REGISTER) if body["Name"] == name][-1])
 
-    def test_a_sidecar_from_start_to_end(self) -> None:
+    def test_a_sidecar_lifecycle(self) -> None:
         self.start_agent(self.start_echo())
         agent, consul = self.agent, self.consul
         upstream = """sidecar_service {
@@ -178,22 +179,22 @@ consul {{
             {"DestinationName": "cache", "Datacenter": "dc1", "LocalBindAddress": "127.0.0.2", "LocalBindPort": 6379,
              "MeshGateway": {"Mode": "local"}, "Config": {"connect_timeout_ms": 0}}])
         self.assertEqual(sidecar["Checks"][1]["AliasService"], service["ID"])
-        self.said(alloc, "main", "127.0.0.1:5432")
-        image, asked = self.said(alloc, "connect-proxy-api", "echo 100000").splitlines()[0].split(" ", 1)
+        self.logs(alloc, "main", "127.0.0.1:5432")
+        image, asked = self.logs(alloc, "connect-proxy-api", "echo 100000").splitlines()[0].split(" ", 1)
         self.assertEqual(image, f"docker.io/envoyproxy/envoy:v{ENVOY_VERSION}")
         self.assertEqual(json.loads(asked)["proxy-id"], sidecar["ID"])
         self.assertEqual(self.proxy.logins[json.loads(asked)["env"]["CONSUL_HTTP_TOKEN"]]["nomad_service"], "api")
         self.assertNotIn(consul.token, asked)
 
-        # The next agent leads the same proxy to Consul, and leaves its service where it is.
+        # A restarted agent restores the proxy's gRPC relay, and does not deregister its service.
         calls = len(self.proxy.requests)
         agent.kill9()
         agent.start()
-        echoes = self.said(alloc, "connect-proxy-api", "echo").count("echo 100000")
-        wait_for("more echoes", lambda: self.said(alloc, "connect-proxy-api", "echo").count("echo 100000") > echoes + 1)
+        echoes = self.logs(alloc, "connect-proxy-api", "echo").count("echo 100000")
+        wait_for("more echoes", lambda: self.logs(alloc, "connect-proxy-api", "echo").count("echo 100000") > echoes + 1)
         self.assertEqual([call for call in self.proxy.requests[calls:] if "deregister/_nomad-task" in call.path], [])
 
-        # Other tags need no new tasks, and what `job inspect` shows can be run as it is.
+        # A tag change is an in-place update, and the output of `job inspect` plans without a diff.
         self.run_job(job(upstream, main, ports="${NOMAD_PORT_connect_proxy_api}").replace("v1", "v2"))
         wait_for("the new tags", lambda: [one["Tags"] for one in consul.named("api-sidecar-proxy")] == [["v2"]])
         again = agent.put("/v1/job/api/plan", dict(json.loads(agent.cli("job", "inspect", "api").stdout), Diff=True))
@@ -204,7 +205,7 @@ consul {{
         wait_for("nothing is left", lambda: not (consul.named("api") or consul.named("api-sidecar-proxy")
                                                  or self.proxy.logins))
 
-    def test_a_transparent_proxy_whose_agents_die_at_each_turn(self) -> None:
+    def test_a_transparent_proxy_survives_crashes_at_each_failpoint(self) -> None:
         main = program("""
 import socket, time
 while ":3A99 " not in open("/proc/net/tcp").read():  # until the proxy listens at 15001
@@ -237,14 +238,14 @@ time.sleep(3600)""")
         agent.process.wait(60)
         agent.start()
         [alloc] = agent.wait_running("api", 1)
-        self.assertEqual(self.said(alloc, "main", "81"), "80 taken\n81 left alone\n")
-        self.said(alloc, "connect-proxy-api", "HTTP/2 SETTINGS")  # from the gRPC port that Consul reports
+        self.assertEqual(self.logs(alloc, "main", "81"), "80 taken\n81 left alone\n")
+        self.logs(alloc, "connect-proxy-api", "HTTP/2 SETTINGS")  # from the gRPC port that Consul reports
         proxy = self.told("api-sidecar-proxy")["Proxy"]
         self.assertEqual((proxy["Mode"], proxy["TransparentProxy"]["OutboundListenerPort"]), ("transparent", 15001))
         self.assertEqual([task["Restarts"] for task in agent.allocs("api")[0]["TaskStates"].values()], [0, 0])
 
         agent.kill9()
-        agent.start(env={"DROVER_FAILPOINT": "hook/connect:2"})  # it hears that the proxy runs, then of its end
+        agent.start(env={"DROVER_FAILPOINT": "hook/connect:2"})  # crashes when the proxy is being stopped
         agent.cli("job", "stop", "-detach", "api", ok=False)
         agent.process.wait(60)
         agent.start()
@@ -252,7 +253,7 @@ time.sleep(3600)""")
         wait_for("nothing is left", lambda: not (self.consul.named("api") or self.consul.named("api-sidecar-proxy")
                                                  or self.proxy.logins))
 
-    def test_a_gateway_waits_for_a_node_that_is_mended(self) -> None:
+    def test_a_gateway_retries_a_failed_bootstrap(self) -> None:
         self.start_agent()
         broken = os.path.join(self.agent.dir, "broken")
         open(broken, "w").close()
@@ -267,7 +268,7 @@ time.sleep(3600)""")
         self.agent.cli("job", "run", "-detach", self.agent.job_file(text))
         wait_for("the reason", lambda: "exits with 1: no such proxy" in str(self.agent.allocs("door")))
         os.remove(broken)
-        self.said(self.agent.wait_running("door", 1)[0], "connect-ingress-door", '"gateway": "ingress"')
+        self.logs(self.agent.wait_running("door", 1)[0], "connect-ingress-door", '"gateway": "ingress"')
         self.assertEqual(self.proxy.bodies("/v1/config"), [
             {"Kind": "ingress-gateway", "Name": "door", "Listeners": [{"Port": 8000, "Services": [{"Name": "api"}]}]}])
         told = self.told("door")
@@ -287,7 +288,7 @@ print(to.makefile().read(), flush=True)
 time.sleep(3600)""")
         text = job("native = true", main, more='cluster = "east"')
         alloc = self.run_job(text.replace("attr.consul", "attr.consul.east"))
-        self.said(alloc, "main", "200 OK", '"Service":"api"')
+        self.logs(alloc, "main", "200 OK", '"Service":"api"')
         [told] = east.consul.services().values()
         self.assertEqual((told["Connect"], self.consul.named("api")), ({"Native": True}, []))
         self.agent.kill9()

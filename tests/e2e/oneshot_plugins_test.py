@@ -18,7 +18,7 @@ case "$1 $2" in
 "fetch slow") echo $$ > "$0.pid"; exec sleep 600 ;;
 esac
 """
-# Notes each call beside itself; files there tell it to wait or to fail.
+# Logs each call to $0.calls. The files $0.wait and $0.fail make it block or fail.
 VOLUMES = """
 [ "$1" = fingerprint ] && echo '{"version": "0.1.0"}' && exit
 echo "$1 begins" >> "$0.calls"
@@ -120,7 +120,7 @@ class Volumes(WithPlugins):
         return wait_for(f"the volume is {state}", lambda: next(
             (one for one in self.agent.get("/v1/volumes?type=host") if one["State"] == state), None))
 
-    def tell(self, what: str) -> None:
+    def set_flag(self, what: str) -> None:
         self.install(f"host_volume_plugins/disk.{what}", "")
         os.chmod(f"{self.plugin}.{what}", 0o600)
 
@@ -129,7 +129,7 @@ class Volumes(WithPlugins):
 
     def test_a_volume_is_made_grows_and_is_removed(self) -> None:
         self.assertIn('1 without the plugin "other"', self.create(plugin="other", ok=False))
-        self.tell("fail")
+        self.set_flag("fail")
         self.assertIn('plugin "disk", create: it ended with exit code 1 and says: no disk', self.create(ok=False))
         os.remove(self.plugin + ".fail")
         self.create("-id", self.volume("unavailable")["ID"])
@@ -148,20 +148,20 @@ class Volumes(WithPlugins):
 
     def test_a_volume_outlasts_a_killed_agent_and_a_reboot(self) -> None:
         agent, calls = self.agent, self.plugin + ".calls"
-        self.tell("wait")
+        self.set_flag("wait")
         self.create("-detach")
         wait_for("the plugin", lambda: content(calls))
         agent.kill9()
         agent.start()
         os.remove(self.plugin + ".wait")
         path = self.volume("ready")["HostPath"]
-        self.assertEqual(content(calls), "create begins\ncreate ends\n" * 2)  # one after the other
+        self.assertEqual(content(calls), "create begins\ncreate ends\n" * 2)  # the calls do not overlap
 
         reader = task(driver="exec", VolumeMounts=[{"Volume": "v", "Destination": "/data"}])
         agent.run_job(job("db", [reader], Volumes={"v": {"Name": "v", "Type": "host", "Source": "data"}}, **ONCE))
         alloc = agent.wait_running("db", 1)[0]["ID"]
         agent.kill9()
-        self.tell("fail")
+        self.set_flag("fail")
         agent.start()
         self.assertIn("no disk", self.volume("unavailable")["Error"])
         self.assertEqual(agent.allocs("db")[0]["ClientStatus"], "running")

@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What the servers of a cluster answer that do not lead: how old it may be, what they wait for, and what becomes of
-those who wait when servers come and go."""
+"""Reads on followers: staleness headers, and blocking queries across leader loss and shutdown."""
 import concurrent.futures
 import json
 import os
@@ -17,17 +16,17 @@ from drover import ApiError, job, task, wait_for  # noqa: E402
 from servers import Server, agree  # noqa: E402
 
 
-def ask(server: Server, path: str) -> Any:
-    """The answer to a GET, once its head is there; also when it is a refusal."""
+def open_get(server: Server, path: str) -> Any:
+    """Sends a GET and returns the response once its headers arrive, also for an error status."""
     try:
         return urllib.request.urlopen(server.address + path, timeout=120)
     except urllib.error.HTTPError as refused:
         return refused
 
 
-def answer(server: Server, path: str) -> tuple[int, dict[str, str], str]:
+def fetch(server: Server, path: str) -> tuple[int, dict[str, str], str]:
     """Status, headers by their names in lower case, and body."""
-    with ask(server, path) as response:
+    with open_get(server, path) as response:
         return response.status, {name.lower(): value for name, value in response.headers.items()}, \
             response.read().decode()
 
@@ -45,40 +44,40 @@ class Reads(unittest.TestCase):
             leader = agree(servers)
             asked, other = [server for server in servers if server is not leader]
 
-            def waits(path: str) -> "concurrent.futures.Future[tuple[int, dict[str, str], str]]":
-                """For what comes after all that is there now."""
-                index = answer(asked, "/v1/jobs?stale")[1]["x-nomad-index"]
-                return pool.submit(answer, asked, f"{path}{'&' if '?' in path else '?'}index={index}")
+            def blocking_query(path: str) -> "concurrent.futures.Future[tuple[int, dict[str, str], str]]":
+                """Starts a blocking query at the current index."""
+                index = fetch(asked, "/v1/jobs?stale")[1]["x-nomad-index"]
+                return pool.submit(fetch, asked, f"{path}{'&' if '?' in path else '?'}index={index}")
 
             def register(at: Server, name: str) -> None:
                 at.run_job(job(name, [task()]))
 
-            _, head, _ = answer(asked, "/v1/jobs")
+            _, head, _ = fetch(asked, "/v1/jobs")
             self.assertEqual((head["x-nomad-knownleader"], head["x-nomad-lastcontact"]), ("true", "0"))
-            stale = waits("/v1/jobs?stale")
+            stale = blocking_query("/v1/jobs?stale")
             register(leader, "one")
             status, head, body = stale.result()
             self.assertEqual((status, head["x-nomad-knownleader"], names(body)), (200, "true", ["one"]))
             self.assertLess(int(head["x-nomad-lastcontact"]), 5000)
-            self.assertEqual(names(answer(other, "/v1/jobs?consistent")[2]), ["one"])
+            self.assertEqual(names(fetch(other, "/v1/jobs?consistent")[2]), ["one"])
 
-            # All of these outlive the leader. The scheduler's word on the first job would end them too soon.
+            # These queries must survive a failover. Wait for the job summary first, or its update would end them.
             wait_for("it is queued", lambda: all(
                 group["Queued"] for group in asked.get("/v1/job/one/summary?stale")["Summary"].values()))
-            questions = [waits("/v1/jobs"), waits("/v1/jobs?stale")]
-            with ask(asked, "/v1/event/stream?topic=Job") as events:
+            queries = [blocking_query("/v1/jobs"), blocking_query("/v1/jobs?stale")]
+            with open_get(asked, "/v1/event/stream?topic=Job") as events:
                 leader.kill9()
                 second = agree([asked, other], but=f"127.0.0.1:{leader.rpc}")
                 register(second, "two")
-                for question in questions:
-                    self.assertEqual(names(question.result()[2]), ["one", "two"])
+                for query in queries:
+                    self.assertEqual(names(query.result()[2]), ["one", "two"])
                 self.assertEqual(self.next_job(events, "two")["Type"], "JobRegistered")
 
-            # Alone: what it knows, and for how long it has known nothing new.
+            # Without a quorum, the server serves only stale reads, and reports the time since its last leader contact.
             other.kill9()
-            wait_for("it misses the leader", lambda: answer(
+            wait_for("it misses the leader", lambda: fetch(
                 asked, "/v1/jobs?stale")[1]["x-nomad-knownleader"] == "false")
-            status, head, body = answer(asked, "/v1/jobs?stale")
+            status, head, body = fetch(asked, "/v1/jobs?stale")
             self.assertEqual((status, names(body)), (200, ["one", "two"]))
             self.assertGreater(int(head["x-nomad-lastcontact"]), 0)
             for path in ("/v1/jobs", "/v1/jobs?consistent"):
@@ -86,13 +85,13 @@ class Reads(unittest.TestCase):
                     asked.get(path)
                 self.assertEqual(refused.exception.body, "No cluster leader")
 
-            last = waits("/v1/jobs?stale")
+            last = blocking_query("/v1/jobs?stale")
             wait_for("it waits", lambda: " watchers = 1\n" in asked.cli("agent-info", ok=False).stdout)
             asked.stop()
             self.assertEqual(last.result()[::2], (503, "the agent is shutting down"))
 
     def next_job(self, events: Any, name: str) -> dict[str, Any]:
-        """The first event about it."""
+        """Returns the next event for the named job."""
         while line := events.readline():
             for event in json.loads(line).get("Events") or ():
                 if event["Key"] == name:

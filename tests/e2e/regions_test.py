@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Two regions that know one another: whichever agent is asked, the region that is meant answers. One is lost and comes
-back, and the other one does not notice."""
+"""Two federated regions: any agent forwards to the requested region, and one's outage does not affect the other."""
 import contextlib
 import os
 import sys
@@ -49,7 +48,7 @@ IN_BOTH = """
 
 
 class Region:
-    """One server, one client, and what is common to both."""
+    """A region with one server and one client."""
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -64,7 +63,7 @@ class Region:
 
 @contextlib.contextmanager
 def two_regions() -> Iterator[tuple[Region, Region]]:
-    """Both run, and know one another."""
+    """Yields two running, federated regions."""
     west, east = Region("west"), Region("east")
     with contextlib.ExitStack() as stack:
         for region in (west, east):
@@ -78,7 +77,7 @@ def two_regions() -> Iterator[tuple[Region, Region]]:
 
 
 def run(agent: Agent, name: str, region: str = "", *flags: str) -> str:
-    """`job run`, until it is placed; the allocation's id."""
+    """Runs a job, waits for its task, and returns the allocation ID."""
     written = f'region = "{region}"' if region else ""
     path = agent.job_file(JOB % {"name": name, "region": written})
     followed = agent.cli("job", "run", *flags, path).stdout
@@ -101,25 +100,25 @@ def wait_started(agent: Agent, alloc: str, region: str, restarts: int) -> None:
 
 
 class Regions(unittest.TestCase):
-    def test_any_agent_answers_for_any_region(self) -> None:
+    def test_any_agent_forwards_to_any_region(self) -> None:
         with two_regions() as (west, east):
             alloc = run(west.client, "far", "east")
             run(east.server, "near")
             for agent in (west.server, west.client, east.server, east.client):
                 with self.subTest(agent=agent.config):
-                    self.ask(agent, alloc)
+                    self.check_forwarding(agent, alloc)
             self.assertEqual([one["ID"] for one in west.server.get("/v1/jobs")], [])
             self.assertEqual([one["ID"] for one in east.client.get("/v1/jobs")], ["far", "near"])
             self.assertEqual(west.client.get("/v1/job/far?region=east")["Region"], "east")
-            # A namespace stays as long as one region has something in it.
+            # A namespace cannot be deleted while any region has objects in it.
             for region in ("west", "east"):
                 west.client.cli("namespace", "apply", "-region", region, "team")
             west.client.cli("var", "put", "-region", "east", "-namespace", "team", "a", "b=c")
             refused = west.client.cli("namespace", "delete", "team", ok=False)
             self.assertIn("has variables associated with it in regions: east", refused.stderr)
 
-    def ask(self, agent: Agent, alloc: str) -> None:
-        """All that one may want to know of an allocation in the region east, or do with it."""
+    def check_forwarding(self, agent: Agent, alloc: str) -> None:
+        """Runs the allocation, node and status requests against region east through this agent."""
         east = ("-region", "east")
         self.assertIn("far", agent.cli("job", "status", *east).stdout)
         self.assertIn("far", agent.cli("job", "status", env={"NOMAD_REGION": "east"}).stdout)
@@ -143,7 +142,7 @@ class Regions(unittest.TestCase):
             agent.get("/v1/jobs?region=north")
         self.assertEqual(unknown.exception.body, 'No path to region "north" (known: east, west)')
 
-    def test_a_lost_region_leaves_the_other_whole_and_comes_back(self) -> None:
+    def test_region_outage_and_recovery(self) -> None:
         with two_regions() as (west, east):
             alloc = run(west.server, "far", "east")
             pid = east.client.wait_processes("here is", 1)[0]
@@ -169,7 +168,7 @@ class Regions(unittest.TestCase):
 
 
 class Multiregion(unittest.TestCase):
-    def test_one_region_after_the_other(self) -> None:
+    def test_regions_deploy_sequentially(self) -> None:
         with two_regions() as (west, east):
             def statuses() -> list[str]:
                 found = [region.server.get("/v1/job/both/deployment") for region in (west, east)]

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Servers whose state is in etcd: any of them may die, etcd may be away, and a server's own log can go there."""
+"""The etcd log engine: server crashes, etcd outages, snapshot restore and migration from Raft."""
 import contextlib
 import os
 import shutil
@@ -15,8 +15,8 @@ from etcd_server import Etcd as Etcd  # noqa: E402
 from servers import Server, agree, wait_voters  # noqa: E402
 
 
-def keep_in(etcd: Etcd, server: Server) -> None:
-    """What its configuration says from the next start on."""
+def use_etcd(etcd: Etcd, server: Server) -> None:
+    """Edits the configuration file. The change applies at the next start."""
     with open(server.config) as file:
         text = file.read()
     with open(server.config, "w") as file:
@@ -35,10 +35,10 @@ def cluster(members: int = 1) -> Iterator[tuple[Etcd, list[Server], Agent]]:
 
 
 class InEtcd(unittest.TestCase):
-    def test_the_leader_and_etcd_are_killed_under_a_task(self) -> None:
+    def test_a_task_survives_leader_and_etcd_crashes(self) -> None:
         with cluster() as (etcd, servers, client):
             for server in servers:
-                keep_in(etcd, server)
+                use_etcd(etcd, server)
                 server.start(ready=False)
             first = agree(servers)
             wait_voters(servers, 3)
@@ -75,10 +75,10 @@ class InEtcd(unittest.TestCase):
     def test_each_member_of_etcd_is_killed_in_turn(self) -> None:
         with cluster(members=3) as (etcd, servers, _):
             for server in servers:
-                keep_in(etcd, server)
+                use_etcd(etcd, server)
                 server.start(ready=False)
             wait_voters(servers, 3)
-            for member in range(3):  # also the one that leads etcd, and those that the servers are connected to
+            for member in range(3):  # covers etcd's leader and the members that the servers are connected to
                 etcd.kill9(member)
                 name = f"without-{member}"
                 wait_for("a write is done", lambda: agree(servers).run_job(job(name, [task()])))
@@ -89,10 +89,10 @@ class InEtcd(unittest.TestCase):
                     ["etcdctl", f"--endpoints={etcd.endpoints[member]}", "endpoint", "health"], check=False,
                     env=dict(os.environ, ETCDCTL_API="3"), capture_output=True).returncode == 0)
 
-    def test_a_saved_state_comes_back(self) -> None:
+    def test_snapshot_restore(self) -> None:
         with cluster() as (etcd, servers, client):
             for server in servers:
-                keep_in(etcd, server)
+                use_etcd(etcd, server)
                 server.start(ready=False)
             agree(servers)
             client.start()
@@ -110,7 +110,7 @@ class InEtcd(unittest.TestCase):
             for server in servers:
                 wait_for("each server goes back", lambda: server.knows("early") and not server.knows("late"))
 
-            etcd.kill9()  # and all is lost
+            etcd.kill9()  # lose all data
             shutil.rmtree(f"{etcd.dir}/data0")
             for server in servers:
                 server.kill9()
@@ -123,7 +123,7 @@ class InEtcd(unittest.TestCase):
             follower.cli("operator", "snapshot", "restore", saved)
             follower.run_job(job("late", [task(args=["3601"])]))
             client.wait_processes("sleep 3601", 1)
-            for server in servers:  # etcd has it, not only their memory
+            for server in servers:  # the restored state must survive a restart
                 server.kill9()
             for server in servers:
                 server.start(ready=False)
@@ -142,7 +142,7 @@ class InEtcd(unittest.TestCase):
             began = process_start(pid)
             old.stop()
             for server in servers:
-                keep_in(etcd, server)
+                use_etcd(etcd, server)
                 server.start(ready=False)
                 agree([old])
             agree(servers)
@@ -152,7 +152,7 @@ class InEtcd(unittest.TestCase):
             self.assertEqual(new[0].get("/v1/job/early")["Status"], "running")
             self.assertEqual(process_start(pid), began)
 
-            # Without the block it would go on from its state of long ago.
+            # Switching back to Raft must fail, since the local log is outdated.
             with open(old.config) as file:
                 text = file.read()
             with open(old.config, "w") as file:

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A cluster whose agents prove by certificate who they are, as docs/operating/tls.md has it."""
+"""Mutual TLS between agents, as described in docs/operating/tls.md."""
 import contextlib
 import os
 import shutil
@@ -50,7 +50,7 @@ class Tls(unittest.TestCase):
             for role in ("server", "client"):
                 self.assertEqual(tls(f"{folder}/new", "cert", "create", f"-{role}").returncode, 0)
             follower = next(server for server in servers if server is not leader)
-            # What is not in order changes nothing, and is named.
+            # A reload with a mismatched key is rejected and logged.
             shutil.copy(f"{folder}/new/global-server-nomad.pem", f"{follower.dir}/cert.pem")
             follower.process.send_signal(signal.SIGHUP)
             wait_for("the wrong key is noticed", lambda: "it is not the key of the certificate" in follower.log())
@@ -65,7 +65,7 @@ class Tls(unittest.TestCase):
                 shell=True, capture_output=True, text=True).stdout
             self.assertEqual(int(shown.strip().removeprefix("serial="), 16), int(serial))
 
-            self.assertIs(agree(servers), leader)  # nobody was missed
+            self.assertIs(agree(servers), leader)  # the reload caused no election
             leader.kill9()
             others = [server for server in servers if server is not leader]
             agree(others, but=leader.rpc_address)
@@ -73,7 +73,7 @@ class Tls(unittest.TestCase):
             others[0].wait_running("late", 1)
             self.assertEqual(process_start(pid), began)
 
-    def test_who_is_refused_is_told_why(self) -> None:
+    def test_both_peers_log_a_rejected_certificate(self) -> None:
         with certificates() as folder, contextlib.ExitStack() as stack:
             server = Server("a")
             client = Agent(server=False, servers=[server.rpc_address])
@@ -95,7 +95,7 @@ class Tls(unittest.TestCase):
             client.process.send_signal(signal.SIGHUP)
             client.wait_ready()
 
-    def test_a_cluster_changes_over_without_a_pause(self) -> None:
+    def test_tls_is_enabled_without_downtime(self) -> None:
         with certificates() as folder, cluster() as (servers, client):
             for server in servers:
                 server.start(ready=False)
@@ -119,11 +119,11 @@ class Tls(unittest.TestCase):
             client.wait_running("late", 1)
             self.assertEqual([one["ClientStatus"] for one in client.allocs("early")], ["running"])
 
-    def test_a_connection_is_as_new_as_is_demanded(self) -> None:
+    def test_minimum_version_and_cipher_suites(self) -> None:
         chosen = "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305"
 
-        def spoken(server: Server, *options: str) -> str:
-            """Version and cipher of a connection; empty: there is none."""
+        def handshake(server: Server, *options: str) -> str:
+            """Returns the negotiated TLS version and cipher, with "(NONE)" if the handshake fails."""
             shown = subprocess.run(["openssl", "s_client", "-connect", server.rpc_address, *options], text=True,
                                    stdin=subprocess.DEVNULL, capture_output=True).stdout
             return " ".join(next(line for line in shown.splitlines() if line.startswith("New, ")).split()[1:])
@@ -135,27 +135,27 @@ class Tls(unittest.TestCase):
             configure(server, folder, "server", f'rpc = true\n  tls_cipher_suites = "{chosen}"')
             server.start(ready=False)
             wait_for("it leads", server.leader)
-            self.assertIn("ECDHE-ECDSA-CHACHA20-POLY1305", spoken(server, "-tls1_2"))
-            self.assertIn("(NONE)", spoken(server, "-tls1_2", "-cipher", "ECDHE-ECDSA-AES256-GCM-SHA384"))
+            self.assertIn("ECDHE-ECDSA-CHACHA20-POLY1305", handshake(server, "-tls1_2"))
+            self.assertIn("(NONE)", handshake(server, "-tls1_2", "-cipher", "ECDHE-ECDSA-AES256-GCM-SHA384"))
             server.stop()
             configure(server, folder, "server", 'rpc = true\n  tls_min_version = "tls13"')
             server.start(ready=False)
             wait_for("it leads", server.leader)
-            self.assertIn("(NONE)", spoken(server, "-tls1_2"))
-            self.assertIn("TLSv1.3", spoken(server))
+            self.assertIn("(NONE)", handshake(server, "-tls1_2"))
+            self.assertIn("TLSv1.3", handshake(server))
             configure(client, folder, "client", 'rpc = true\n  tls_min_version = "tls13"')
             client.start()
             client.run_job(job("one", [task()]))
             client.wait_running("one", 1)
             with open(f"/proc/{client.wait_processes('sleep 3600', 1)[0]}/environ") as environment:
-                self.assertNotIn("GRPC_SSL_CIPHER_SUITES", environment.read())  # by which gRPC is told
+                self.assertNotIn("GRPC_SSL_CIPHER_SUITES", environment.read())  # the agent sets it for gRPC
             server.stop()
             configure(server, folder, "server", 'rpc = true\n  tls_min_version = "tls10"')
             server.start(ready=False)
             self.assertEqual(server.process.wait(20), 1)
             self.assertIn('tls: tls_min_version is "tls10" (expected tls12 or tls13', server.log())
 
-    def test_files_of_certificates_are_never_overwritten(self) -> None:
+    def test_certificate_files_are_never_overwritten(self) -> None:
         with certificates() as folder:
             names = {"nomad-agent-ca", "global-server-nomad", "global-client-nomad"}
             self.assertEqual(set(os.listdir(folder)), {name + end for name in names for end in (".pem", "-key.pem")})

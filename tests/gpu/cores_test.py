@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""No task runs on the cores that another has reserved: not one that ran before, not one that comes later, and not
-after the agent's death."""
+"""Reserved cores exclude all other tasks, whether started earlier or later, and are released after an agent crash."""
 import os
 import sys
 import unittest
@@ -11,7 +10,7 @@ from require import require  # noqa: E402
 
 
 class ReservedCores(unittest.TestCase):
-    def test_they_are_nobody_elses(self) -> None:
+    def test_reserved_cores_are_exclusive(self) -> None:
         require(len(os.sched_getaffinity(0)) >= 2, "needs two cores")
         with Agent() as agent:
             def start(name: str, driver: str, seconds: int, **resources: int) -> int:

@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Templates print what Go's own text/template prints: random ones from fixed seeds, made and rendered by
-template/main.go, rendered again by lib/template (template_probe).
-"""
+"""Compares lib/template (template_probe) with Go's text/template (template/main.go) on seeded random templates."""
 import os
 import subprocess
 import sys
@@ -16,7 +14,7 @@ PROBE = os.path.join(BUILD, "tests", "interop", "template_probe")
 
 
 class RandomTemplates(unittest.TestCase):
-    def test_print_what_go_prints(self) -> None:
+    def test_output_matches_go(self) -> None:
         maker = require_prepared("go/random-templates")
         for seed in ("1", "2"):
             cases = subprocess.run([maker, seed, "2000"], capture_output=True, check=True).stdout

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Traces of a real agent, as a collector gets them by OTLP over HTTP; and a collector that hangs or refuses."""
+"""Trace export over OTLP/HTTP from a real agent, also to a collector that hangs or returns errors."""
 import http.server
 import json
 import os
@@ -60,7 +60,7 @@ class Traces(unittest.TestCase):
         return [span for span in self.collector.spans if span["traceId"] == alloc["ID"].replace("-", "")]
 
     def trace(self, alloc: Any) -> tuple[Any, list[Any]]:
-        """The root and its parts, which follow one another without a gap."""
+        """Returns the root span and its children, and checks that they cover it without gaps."""
         root, *parts = wait_for("the trace", lambda: self.spans(alloc))
         self.assertNotIn("parentSpanId", root)
         self.assertEqual({span["parentSpanId"] for span in parts}, {root["spanId"]})
@@ -94,7 +94,7 @@ class Traces(unittest.TestCase):
         self.trace(self.agent.wait_running("later", 1)[0])
         self.assertEqual(len(self.spans(alloc)), 5)
 
-    def test_the_wait_for_room_is_a_span(self) -> None:
+    def test_the_wait_for_capacity_is_a_span(self) -> None:
         large = [task(Resources={"CPU": 1, "MemoryMB": 150000})]
         self.agent.run_job(job("first", large))
         self.trace(self.agent.wait_running("first", 1)[0])
@@ -137,7 +137,7 @@ class Traces(unittest.TestCase):
         self.trace(self.agent.wait_running("after", 1)[0])
         wait_for("counted", lambda: self.counted("sent"))
 
-    def test_an_address_that_is_none_is_refused(self) -> None:
+    def test_an_invalid_endpoint_is_refused(self) -> None:
         wrong = self.agent.job_file('telemetry { otlp_endpoint = "127.0.0.1:4318" }', "wrong.hcl")
         done = self.agent.cli("config", "validate", self.agent.config, wrong, ok=False)
         self.assertIn("otlp_endpoint must begin with http://", done.stdout + done.stderr)

@@ -11,7 +11,7 @@ import sys
 from typing import Any
 
 from browser import Browser
-from scene import EIGHT_GPUS, client_of, job, node, shell, start, wait_for, wait_nodes
+from ui_fixture import EIGHT_GPUS, client_of, job, node, shell, start, wait_for, wait_nodes
 
 FOLDER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs", "images")
 SERVER = 'name = "server-1"\nserver {\n default_scheduler_config {\n scheduler_algorithm = "spread"\n }\n}'
@@ -58,7 +58,7 @@ def run(server: Any, name: str, count: int, cpu: int, gigabytes: int, device: An
 
 
 def with_more_cores(folder: str) -> dict[str, str]:
-    """The machine with eight GPUs has one core in each socket, so that tests can reserve them anywhere. This has 8."""
+    """Returns the environment of the eight-GPU test machine with eight cores per socket instead of one."""
     def part(kind: str, first: int, threads: int, inside: str = "", more: str = "") -> str:
         cpus, nodes = hex(2**threads - 1 << first), hex(1 << first // 16)
         return (f'<object type="{kind}" os_index="{first}" cpuset="{cpus}" complete_cpuset="{cpus}" nodeset="{nodes}" '
@@ -111,7 +111,7 @@ def take_all(page: Browser, server: Any, folder: str) -> None:
 
     def take(name: str) -> None:
         with open(os.path.join(folder, f"{name}.png"), "wb") as file:
-            file.write(page.picture())
+            file.write(page.screenshot())
 
     visit("", "dark", "Rack c", "Rack a", "Rack g", "storefront")
     take("cluster")

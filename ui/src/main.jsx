@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The frame of the page: navigation, keys, theme, and which page an address means.
+// The application shell: navigation, keyboard shortcuts, theme and routes.
 import './styles/base.css';
 import './styles/parts.css';
 import './styles/pages.css';
@@ -23,7 +23,7 @@ import { Dialog, Toast } from './parts/action.jsx';
 import { Empty, Head } from './parts/basics.jsx';
 import { nextTheme, theme } from './parts/theme.js';
 
-// `key` follows g. `List` is shown at the path itself, `One` for what stands behind it.
+// The shortcut is g, then `key`. `List` renders the path itself, and `One` the paths below it.
 const SECTIONS = [
   { path: '', name: 'Cluster', key: 'c', List: Cluster },
   { path: 'jobs', name: 'Jobs', key: 'j', List: Jobs, One: Job, tabs: JOB_TABS },
@@ -41,8 +41,8 @@ const SECTIONS = [
 const LINK_TEXTS = {
   live: ['good', 'Live'],
   refused: ['quiet', 'No events'],
-  away: ['bad', 'Reconnecting'],
-  troubled: ['bad', 'Reconnecting'],
+  unreachable: ['bad', 'Reconnecting'],
+  failing: ['bad', 'Reconnecting'],
   connecting: ['busy', 'Connecting'],
   hidden: ['quiet', 'Paused'],
 };
@@ -144,7 +144,7 @@ function App() {
         </footer>
       </aside>
       <main ref={main} tabIndex={-1}>
-        {(state === 'away' || reason) && (
+        {(state === 'unreachable' || reason) && (
           <p class="notice bad" role="alert">
             {reason ? `The agent says: ${reason}` : 'The agent does not answer'}. What you see may be out of date.
           </p>

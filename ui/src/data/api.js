@@ -1,28 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
-// Requests to /v1 of the agent that served the page, with the token that the reader has given.
+// Sends API requests with the user's ACL token to the agent that serves the web UI.
 import { signal } from './signal.js';
 
 export const token = signal(localStorage.getItem('drover.token') ?? '');
 token.on((secret) => (secret ? localStorage.setItem('drover.token', secret) : localStorage.removeItem('drover.token')));
 addEventListener('storage', () => token.set(localStorage.getItem('drover.token') ?? ''));
 
-export class Refusal extends Error {
+export class ApiError extends Error {
   constructor(status, text) {
     super(text.trim() || `HTTP ${status}`);
     this.status = status;
   }
 }
 
-// Whether asking again may help by itself.
-export const passing = (error) => !error.status || error.status >= 500 || error.status === 429;
+// Whether a retry may succeed.
+export const isTransient = (error) => !error.status || error.status >= 500 || error.status === 429;
 
-// A template tag that escapes what is put in: v1`job/${id}?namespace=${namespace}`.
+// A template tag that URL-encodes its values: v1`job/${id}?namespace=${namespace}`.
 export const v1 = (texts, ...values) => `/v1/${String.raw({ raw: texts }, ...values.map(encodeURIComponent))}`;
 
 export async function request(path, { method, body, abort, secret = token.get(), also } = {}) {
   const headers = secret ? { 'X-Nomad-Token': secret } : {};
   const response = await fetch(path, { method, headers, body: JSON.stringify(body), signal: abort, cache: 'no-store' });
-  if (!response.ok && response.status !== also) throw new Refusal(response.status, await response.text());
+  if (!response.ok && response.status !== also) throw new ApiError(response.status, await response.text());
   return response;
 }
 
@@ -49,7 +49,7 @@ export async function* records(response) {
   }
 }
 
-// A plain link would go without the token.
+// Downloads with fetch, since a plain link would not send the token.
 export async function download(path, name) {
   const bytes = await (await request(path)).blob();
   const href = URL.createObjectURL(new Blob([bytes], { type: 'application/octet-stream' }));

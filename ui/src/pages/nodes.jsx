@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// All nodes, and one of them: how it is built, who holds what, and its drain.
+// The node list and detail pages: topology, devices, allocations and drain status.
 import { useMemo } from 'preact/hooks';
 import { put, v1 } from '../data/api.js';
 import { useAllocs, useQuery } from '../data/live.js';
@@ -9,7 +9,7 @@ import {
   ended,
   entries,
   holders,
-  holding,
+  isActive,
   jobColours,
   matcher,
   megabytes,
@@ -119,7 +119,7 @@ function Drain({ node, allocs }) {
   const { StartedAt, ForceDeadline, IgnoreSystemJobs } = node.DrainStrategy;
   const concerned = allocs.filter((alloc) => !IgnoreSystemJobs || (alloc.JobType ?? alloc.Job?.Type) !== 'system');
   const gone = concerned.filter((alloc) => ended(alloc) && moment(alloc.ModifyTime) >= moment(StartedAt)).length;
-  const left = concerned.filter(holding);
+  const left = concerned.filter(isActive);
   const moving = left.filter((alloc) => alloc.DesiredTransition?.Migrate || alloc.DesiredStatus !== 'run').length;
   const text = `${number(gone)} of ${count(gone + left.length, 'allocation')} gone, ${moving} on their way`;
   return (
@@ -147,7 +147,7 @@ function Drain({ node, allocs }) {
 
 function Devices({ node }) {
   const held = holders(node.allocs);
-  // A row for each holder: a shared card has more of them than a line takes.
+  // One row per allocation, since those of a shared GPU do not fit on one line.
   const rows = nodeDevices(node).flatMap((device) =>
     (held.get(device.ID) ?? [null]).map((holder) => ({ ...device, holder })),
   );
@@ -195,7 +195,7 @@ const PAIR_COLUMNS = [
 ];
 
 function Details({ node: plain, allocs }) {
-  const node = useMemo(() => load(plain, (allocs.data ?? []).filter(holding)), [plain, allocs.data]);
+  const node = useMemo(() => load(plain, (allocs.data ?? []).filter(isActive)), [plain, allocs.data]);
   const { Attributes: has = {}, LastDrain } = node;
   const pairs = [...entries(node.Meta).map(([name, value]) => [`meta.${name}`, value]), ...entries(has)];
   return (

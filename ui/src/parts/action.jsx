@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Buttons that change something: they ask first where it hurts, and say what came of it.
+// Action buttons, with confirmation dialogs and toasts for the result.
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { signal } from '../data/signal.js';
 
@@ -19,7 +19,7 @@ export function Toast() {
   );
 }
 
-export function say(text, tone = 'good') {
+export function showToast(text, tone = 'good') {
   const now = { text, tone };
   message.set(now);
   if (tone === 'good') setTimeout(() => message.get() === now && message.set(null), 4000);
@@ -38,7 +38,7 @@ export function Dialog({ title, onClose, children }) {
 
 const CELL_CHARS_MAX = 40;
 
-// Text in a cell that may be too narrow for it: a long one opens.
+// Text in a table cell. Clicking a long text opens it in a dialog.
 export function Long({ text }) {
   const [open, setOpen] = useState(false);
   if (!(text?.length > CELL_CHARS_MAX)) return text;
@@ -69,9 +69,9 @@ export function Action({ run, ask, fields, done, disabled, kind = '', children }
     setBusy(true);
     try {
       await action(values);
-      if (done) say(done);
+      if (done) showToast(done);
     } catch (error) {
-      say(error.status === 403 ? 'Your token may not do that.' : error.message, 'bad');
+      showToast(error.status === 403 ? 'Your token may not do that.' : error.message, 'bad');
     }
     setBusy(false);
   };

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-// What an allocation uses, second by second, from the moment the page was opened. Loaded on demand, with uPlot.
+// Live CPU and memory graphs of an allocation, starting when the page opens. Loaded on demand, with uPlot.
 import 'uplot/dist/uPlot.min.css';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import UPlot from 'uplot';
-import { passing, records, request, v1 } from '../data/api.js';
+import { isTransient, records, request, v1 } from '../data/api.js';
 import { useLinked } from '../data/live.js';
 import { megabytes, megahertz } from '../data/model.js';
 import { pause } from '../data/signal.js';
@@ -91,7 +91,7 @@ export default function Graphs({ id, given }) {
           }
         } catch (thrown) {
           if (thrown.status) setError(thrown);
-          if (!passing(thrown)) return;
+          if (!isTransient(thrown)) return;
         }
         await pause(2000, abort);
       }

@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""What reaches the ports of servers by mistake, or from a server that does not belong there: it is told why it is
-refused, and the cluster goes on as if nothing had happened."""
+"""Servers reject malformed traffic and agents of other clusters with a reason, and the cluster is undisturbed."""
 import contextlib
 import os
 import socket
@@ -18,7 +17,7 @@ HTTP2 = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
 
 def said(port: int, data: bytes) -> str:
-    """What a TCP port answers to these bytes until it closes the connection."""
+    """Sends the bytes to a TCP port, and returns everything received until the connection closes."""
     answer = b""
     with socket.create_connection(("127.0.0.1", port), timeout=60) as stream, contextlib.suppress(ConnectionError):
         stream.sendall(data)
@@ -27,9 +26,9 @@ def said(port: int, data: bytes) -> str:
     return answer.decode(errors="replace")
 
 
-class Strangers(unittest.TestCase):
+class ForeignTraffic(unittest.TestCase):
     def test_a_cluster_is_not_disturbed(self) -> None:
-        with cluster() as (servers, _), contextlib.ExitStack() as open_ones:
+        with cluster() as (servers, _), contextlib.ExitStack() as stack:
             for server in servers:
                 server.expect(3, servers)
                 server.start(ready=False)
@@ -37,9 +36,9 @@ class Strangers(unittest.TestCase):
             leader = agree(servers)
             term = self.term(leader)
 
-            self.send_noise(leader, open_ones)
+            self.send_noise(leader, stack)
             other = Server("other")
-            open_ones.push(other)
+            stack.push(other)
             other.start(ready=False)
             wait_for("it leads itself", lambda: other.leader())
             other.run_job(job("its-own", [task()]))
@@ -47,7 +46,7 @@ class Strangers(unittest.TestCase):
             self.assertEqual(refused.returncode, 1)
             self.assertIn('have states of different clusters in region "global"', refused.stderr)
             client = Agent(server=False, servers=[leader.rpc_address], extra='region = "eu"')
-            open_ones.push(client)
+            stack.push(client)
             client.start(ready=False)
             wait_for("it is told why", lambda: 'of region \\"eu\\", the server of region \\"global\\"' in client.log())
             self.assertEqual(leader.get("/v1/nodes"), [])
@@ -62,10 +61,10 @@ class Strangers(unittest.TestCase):
         lines = server.cli("agent-info").stdout.splitlines()
         return str(next(line for line in lines if line.startswith("  term = ")))
 
-    def send_noise(self, server: Server, open_ones: contextlib.ExitStack) -> None:
+    def send_noise(self, server: Server, stack: contextlib.ExitStack) -> None:
         for port in (server.http, server.rpc, server.serf):
-            for _ in range(20):  # these say a little, and then nothing
-                half = open_ones.enter_context(socket.create_connection(("127.0.0.1", port)))
+            for _ in range(20):  # connections that stall after two bytes
+                half = stack.enter_context(socket.create_connection(("127.0.0.1", port)))
                 half.send(b"\0P")
             said(port, NOISE)
         self.assertIn("400 Bad Request", said(server.http, NOISE))

@@ -1,28 +1,28 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the page costs: the bytes of a first visit, and requests and elements with 10,000 allocations.
+"""Measures the web UI's download size, and its requests and DOM size with 10,000 allocations.
 
-Those are placed by the real scheduler on a real node, whose agent is killed before it could start them. Times are
-printed and not judged, since they depend on the machine's load.
+The allocations are placed on nodes whose agents have been killed, so none starts. Times are printed but not asserted,
+since they depend on the machine's load.
 """
 import contextlib
 import urllib.error
 import urllib.request
 
 from browser import DOWN, END
-from scene import PageTest, client_of, job, main, node, start, task, wait_for, wait_nodes
+from ui_fixture import PageTest, client_of, job, main, node, start, task, wait_for, wait_nodes
 
 FIRST_PAGE_BYTES_MAX = 150_000
-ROOMY = "disk_total_mb = 9000000\n disk_free_mb = 9000000"
+LARGE_DISK = "disk_total_mb = 9000000\n disk_free_mb = 9000000"
 
 
-class Weight(PageTest):
+class Footprint(PageTest):
     @classmethod
     def setUpClass(cls) -> None:
         super().setUpClass()
         cls.agent = start(cls.stack, "", client=False)
         with contextlib.ExitStack() as clients:
             for number in range(4):
-                client_of(cls.agent, clients, node(f"n{number}", "dc1", f"r{number % 2}", ROOMY))
+                client_of(cls.agent, clients, node(f"n{number}", "dc1", f"r{number % 2}", LARGE_DISK))
             wait_nodes(cls.agent, 4)
 
     def requests(self, part: str) -> int:
@@ -51,7 +51,7 @@ class Weight(PageTest):
         page = self.visit("/ui/")
         page.script("document.body.append(Object.assign(document.createElement('script'), {text: 'window.ran = 1'}))")
         self.assertIsNone(page.script("return window.ran"))
-        page.until("the browser tells of it", lambda: "Content Security Policy" in "".join(page.complaints()))
+        page.until("the browser tells of it", lambda: "Content Security Policy" in "".join(page.errors()))
         licences = self.agent.get("/ui/licences.txt").decode()
         for name in ("preact", "uplot", "@xterm/xterm", "@codemirror/view", "@tanstack/virtual-core"):
             self.assertRegex(licences, rf"== {name} .*\n\n(.*\n){{0,6}}.*Copyright")
@@ -87,7 +87,7 @@ class Weight(PageTest):
         page.type(DOWN + END)
         page.until("End is at the last row", lambda: page.text(":focus") == "herd-9.g[999]")
 
-        # One more comes by its event: the list is not read again, and nothing else is asked for meanwhile.
+        # A new allocation arrives as an event, without any further API request.
         asked = self.requests("/v1/")
         self.agent.run_job(job("stray", [task()]))
         page.see("10,001 allocations")

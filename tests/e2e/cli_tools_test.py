@@ -21,7 +21,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from drover import BUILD, DROVER, Agent, job, task, wait_for  # noqa: E402
 
 UNTIDY, TIDY = 'job "x"{\nid=1 # c\n   count=2\n}\n', 'job "x" {\n  id    = 1 # c\n  count = 2\n}\n'
-ODD_JOB = "odd;name$(true)"  # a shell must not take it for its own words
+ODD_JOB = "odd;name$(true)"  # completion must quote the shell metacharacters
 
 
 class InFolder(unittest.TestCase):
@@ -57,7 +57,7 @@ class Files(InFolder):
         self.assertEqual([(self.dir / name).read_text() for name in ("bad.hcl", "sub/b.nomad", "notes.txt")],
                          ["a  = = 1\n", TIDY, UNTIDY])
 
-    def test_what_the_package_adds(self) -> None:
+    def test_packaged_completions_and_man_pages(self) -> None:
         subprocess.run(["cmake", "--install", BUILD, "--component", "debian", "--prefix", "/usr"], check=True,
                        env=dict(os.environ, DESTDIR=str(self.dir)), stdout=subprocess.DEVNULL)
         share = self.dir / "usr/share"
@@ -150,7 +150,7 @@ class Cluster(InFolder):
         screen = Terminal(self, [DROVER, "top", "-interval", "100ms", "-address", self.agent.address], self.agent.env,
                           self.dir)
         drawn = screen.until(r"(?s)(Tasks: 11,.*?)((?:\x1b\[1A\x1b\[2K)+)Tasks")
-        self.assertEqual((drawn[1].count("\n"), drawn[2].count("[1A")), (11, 11))  # what fits, and all of it anew
+        self.assertEqual((drawn[1].count("\n"), drawn[2].count("[1A")), (11, 11))  # fills the screen, redraws all rows
 
         spinner = job("spinner", [task(command="/bin/sh", args=["-c", "while :; do :; done"])])
         self.agent.run_job(dict(spinner, Namespace="other"))
@@ -158,13 +158,13 @@ class Cluster(InFolder):
         wait_for("the busy one first", lambda: self.top()[0][2] == "spinner", every=0.2)
 
     def complete_in(self, shell: str, argv: "list[str]", setup: str) -> None:
-        """`drover` is a script here that passes on the questions of completion, and else shows its arguments."""
+        """Tests completion with a wrapper `drover` that forwards completion requests and echoes other arguments."""
         self.assertTrue(shutil.which(shell), f"{shell} is missing: tools/setup installs it")
-        stand_in = self.dir / "drover"
+        launcher = self.dir / "drover"
         real = os.path.abspath(DROVER)
-        stand_in.write_text(f'#!/bin/sh\ncase $1 in __complete|completion) exec "{real}" "$@";; esac\n'
+        launcher.write_text(f'#!/bin/sh\ncase $1 in __complete|completion) exec "{real}" "$@";; esac\n'
                             'IFS="|"; echo "GOT<$*>"\n')
-        stand_in.chmod(0o755)
+        launcher.chmod(0o755)
         (self.dir / "my.nomad.hcl").touch()
         env = dict(self.agent.env, NOMAD_ADDR=self.agent.address, PATH=f"{self.dir}:{os.environ['PATH']}",
                    TMPDIR=str(self.dir))
@@ -181,7 +181,7 @@ class Cluster(InFolder):
                               ("job run my\t", "job|run|my.nomad.hcl")):
             got = []
 
-            def completed() -> bool:  # more than once: the agent has two seconds, which a busy machine may miss
+            def completed() -> bool:  # retried, since a busy machine can exceed completion's 2 s timeout
                 os.write(terminal.fd, f"drover {typed}\n".encode())
                 got.append(terminal.until("GOT<(.*)>")[1])
                 return got[-1] == wanted or len(got) == 20
@@ -197,7 +197,7 @@ class Cluster(InFolder):
     def test_fish(self) -> None:
         self.complete_in("fish", ["fish", "--private"], "drover completion fish | source")
 
-    def test_completion_says_nothing_when_the_agent_does_not(self) -> None:
+    def test_completion_is_silent_if_the_agent_is_unreachable(self) -> None:
         with socket.create_server(("127.0.0.1", 0)) as silent:
             address = f"-address=http://127.0.0.1:{silent.getsockname()[1]}"
             self.assertEqual(self.drover("__complete", "status", address, ""), (0, "", ""))

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""`alloc port-forward` and `alloc cp` with real tasks. The command line talks to a server, which passes all on to the
-node; both have access control."""
+"""`alloc port-forward` and `alloc cp` with real tasks and ACLs, through a server that forwards to the client."""
 import base64
 import hashlib
 import json
@@ -18,7 +17,7 @@ from typing import Any
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "support"))
 from drover import Agent, job, task, wait_for  # noqa: E402
 
-# Sends back what it gets, and after the end of that, its hash.
+# Echoes its input, and appends the input's SHA-256 at EOF.
 ECHO = """
 import hashlib, os, socketserver
 class Echo(socketserver.BaseRequestHandler):
@@ -45,8 +44,8 @@ def echoed(port: int, sent: bytes) -> bytes:
 
 
 def exec_with_handshake(agent: Any, alloc: str, token: str) -> str:
-    """As a page written for Nomad does it, which sends its input right behind the token. What `cat` gives back, or the
-    code and reason of the close frame."""
+    """Runs `cat` like a Nomad web client, which sends input right after the token message. Returns the output, or the
+    close frame's code and reason."""
     with socket.create_connection(("127.0.0.1", agent.http), 60) as peer, peer.makefile("rb") as answer:
         peer.sendall(f"GET /v1/client/allocation/{alloc}/exec?task=t&ws_handshake=true&command=%5B%22/bin/cat%22%5D "
                      "HTTP/1.1\r\nHost: agent\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
@@ -68,11 +67,11 @@ def exec_with_handshake(agent: Any, alloc: str, token: str) -> str:
                 return said.decode()
 
 
-class Reach(unittest.TestCase):
+class RemoteAccess(unittest.TestCase):
     server: Any
     node: Any
     root: str
-    host: str  # allocations: in the host's network, and in one of its own
+    host: str  # allocation IDs: `host` uses the host network, `own` a network namespace
     own: str
 
     @classmethod
@@ -116,7 +115,7 @@ class Reach(unittest.TestCase):
 
     @classmethod
     def serving(cls, name: str) -> str:
-        def listening() -> str:  # of the allocation that runs now: another may have had its port
+        def listening() -> str:  # looks up the allocation each time: a port conflict may have replaced it
             alloc = cls.running(name)
             return alloc if Path(cls.node.alloc_dir(alloc), "alloc/data/port").read_text() else ""
         return str(wait_for(f"{name} listens", listening, every=0.1))
@@ -143,7 +142,7 @@ class Reach(unittest.TestCase):
         self.assertIsNone(process.poll(), said.read_text())
         return [int(port) for port in re.findall(r"127\.0\.0\.1:(\d+) to", said.read_text())]
 
-    def test_connections_side_by_side_and_half_closed(self) -> None:
+    def test_concurrent_and_half_closed_connections(self) -> None:
         number = (self.there / "alloc/data/port").read_text()
         by_label, by_number, idle = self.forward(self.host[:8], "echo", f"0:{number}", "idle")
         with self.assertRaises(ConnectionResetError), socket.create_connection(("127.0.0.1", idle), 60) as peer:
@@ -161,14 +160,14 @@ class Reach(unittest.TestCase):
             with self.assertRaises(ConnectionResetError), socket.create_connection(("127.0.0.1", outside), 60) as peer:
                 peer.recv(1)
 
-    def test_no_other_ports(self) -> None:
+    def test_only_allocated_ports_are_forwarded(self) -> None:
         with socket.create_server(("127.0.0.1", 0)) as of_the_node:
             port = of_the_node.getsockname()[1]
             self.refused(f'has no port "{port}"; it has echo (', "port-forward", self.host, f"0:{port}")
             self.refused("Address already in use", "port-forward", "-job", "host", f"{port}:echo")
         self.refused('found "x:echo"', "port-forward", self.host, "x:echo")
 
-    def test_a_tree_goes_in_and_comes_back(self) -> None:
+    def test_a_tree_is_uploaded_and_downloaded(self) -> None:
         tree, data = self.here / "tree", os.urandom(300_000)
         (tree / "deep/empty").mkdir(parents=True)
         (tree / "deep/a b").write_bytes(data)
@@ -186,7 +185,7 @@ class Reach(unittest.TestCase):
                          ["deep", "deep/a b", "deep/empty", "nothing"])
         self.assertTrue((back / "deep/a b").read_bytes() == data)
 
-    def test_the_task_reads_what_was_put_in(self) -> None:
+    def test_the_task_reads_an_upload(self) -> None:
         self.file.chmod(0o644)
         self.cli("alloc", "cp", str(self.file), f"{self.own}:t/local/new/")
         self.assertEqual(self.cli("alloc", "exec", "-i=false", self.own, "/bin/cat", "/local/new/file").stdout, "text")
@@ -240,7 +239,7 @@ class Reach(unittest.TestCase):
         self.cli("acl", "policy", "apply", name, self.server.job_file(rules, "policy.hcl"))
         return str(json.loads(self.cli("acl", "token", "create", "-policy", name, "-json").stdout)["SecretID"])
 
-    def test_rights(self) -> None:
+    def test_required_capabilities(self) -> None:
         reader, executor = self.token("reader", "read-fs"), self.token("executor", "alloc-exec")
         for token, alloc in ((reader, self.own), (executor, self.host)):  # raw_exec needs alloc-node-exec
             self.refused("403", "port-forward", alloc, "echo", token=token)
