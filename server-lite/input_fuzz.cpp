@@ -3,10 +3,10 @@
 #include <google/protobuf/stubs/logging.h>
 
 #include "proto/raft/peer.pb.h"
-#include "server-lite/gossip_io/frame.h"
-#include "server-lite/login/claims.h"
-#include "server-lite/peers_file.h"
-#include "server-lite/raft_io/wire.h"
+#include "server-lite/auth/login/claims.h"
+#include "server-lite/log/peers_file.h"
+#include "server-lite/log/raft_io/wire.h"
+#include "server-lite/membership/gossip_io/frame.h"
 #include "server-lite/rpc/page.h"
 #include "server-lite/scheduler/version.h"
 
@@ -25,7 +25,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     (void)read_peers(text, {});
 
     (void)Age::parse(text);
-    (void)check_blanks(text, true);
+    (void)check_placeholders(text, true);
     const size_t newline = text.find('\n');
     for (const auto rules : {VersionRules::Lenient, VersionRules::Semver})
         (void)version_matches(text.substr(0, newline), text.substr(newline + 1), rules);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "agent/services/registry.h"
 
-#include "agent/services/offer.h"
+#include "agent/services/resolved_service.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "proto/cluster/cluster.pb.h"
@@ -26,7 +26,7 @@ void Registry::post(std::function<void(Registry&)> job) {
     });
 }
 
-void Registry::put(std::shared_ptr<const Offer> service, Found) {
+void Registry::put(std::shared_ptr<const ResolvedService> service, Found) {
     post([service = std::move(service)](Registry& self) {
         const auto& id = service->row.id();
         self.offered_[id] = {service, &service->row};

@@ -4,7 +4,7 @@
 #include <memory>
 #include <span>
 
-#include "agent/life_hooks.h"
+#include "agent/common/hook_runner.h"
 #include "agent/task/hooks/hook.h"
 
 namespace boost::asio {
@@ -14,7 +14,7 @@ class thread_pool;
 namespace drover::agent {
 
 // `control` and `pool` outlive them or drop them first.
-std::shared_ptr<LifeHooks> make_task_hooks(TaskControl& control, boost::asio::thread_pool& pool,
-                                           std::span<const Hook> table = task_hooks());
+std::shared_ptr<HookRunner> make_task_hooks(TaskControl& control, boost::asio::thread_pool& pool,
+                                            std::span<const Hook> table = task_hooks());
 
 }  // namespace drover::agent

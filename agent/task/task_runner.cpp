@@ -6,16 +6,16 @@
 #include <boost/asio/thread_pool.hpp>
 #include <random>
 
-#include "agent/failpoint.h"
+#include "agent/common/failpoint.h"
+#include "agent/common/strand.h"
+#include "agent/integrations/common/tokens.h"
 #include "agent/logs/logd_client.h"
-#include "agent/neighbour/tokens.h"
 #include "agent/store/store.h"
-#include "agent/strand.h"
 #include "agent/task/events.h"
 #include "agent/task/reserved_devices.h"
 #include "agent/task/shared_cores.h"
 #include "agent/task/start_environment.h"
-#include "agent/task/start_turns.h"
+#include "agent/task/start_limiter.h"
 #include "agent/task/task_spec.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -240,7 +240,7 @@ void TaskRunner::ask_capabilities() {
         }
         if (!self.context_.turns) return self.run_hooks(std::move(*result));
         self.context_.turns->take(
-            self.on_strand([can = std::move(*result)](TaskRunner& next, StartTurns::Turn turn) {
+            self.on_strand([can = std::move(*result)](TaskRunner& next, StartLimiter::Turn turn) {
                 next.turn_ = std::move(turn);
                 next.run_hooks(can);
             }));

@@ -2,10 +2,10 @@
 // /v1/agent/*: what this very process says about itself.
 #include <condition_variable>
 
-#include "api/context.h"
-#include "api/router.h"
 #include "api/routes/metrics.h"
 #include "api/routes/proxy.h"
+#include "api/server/context.h"
+#include "api/server/router.h"
 #include "base/clock.h"
 #include "base/log_lines.h"
 #include "base/strings.h"
@@ -231,8 +231,8 @@ void follow_log(const ExchangePtr& exchange) {
             queue->wake.wait_for(lock, kHeartbeat, [&] { return queue->ended || !queue->lines.empty(); });
             std::string data;
             if (auto lost = std::exchange(queue->dropped, 0))
-                data = log::line_of(format, log::Level::Warn, "http",
-                                    "lines were dropped, the reader is too slow", {{"lines", lost}});
+                data = log::format_log_line(format, log::Level::Warn, "http",
+                                            "lines were dropped, the reader is too slow", {{"lines", lost}});
             for (auto& line : std::exchange(queue->lines, {})) {
                 data += line;
                 if (!ends_with(line, "\n")) data += '\n';

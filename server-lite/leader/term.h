@@ -10,25 +10,25 @@
 #include <functional>
 #include <memory>
 
-#include "server-lite/core.h"
-#include "server-lite/keyring/key_keeper.h"
-#include "server-lite/keyring/signer.h"
+#include "server-lite/leader/alloc_tracer.h"
+#include "server-lite/leader/bootstrapper.h"
+#include "server-lite/leader/core.h"
 #include "server-lite/leader/csi_attacher.h"
 #include "server-lite/leader/csi_calls.h"
 #include "server-lite/leader/deployment_watcher.h"
 #include "server-lite/leader/drainer.h"
 #include "server-lite/leader/effects.h"
 #include "server-lite/leader/evaluations.h"
-#include "server-lite/leader/founder.h"
-#include "server-lite/leader/health.h"
+#include "server-lite/leader/health_monitor.h"
 #include "server-lite/leader/heartbeats.h"
 #include "server-lite/leader/janitor.h"
-#include "server-lite/leader/journeys.h"
-#include "server-lite/leader/launcher.h"
+#include "server-lite/leader/key_rotator.h"
+#include "server-lite/leader/multiregion_watcher.h"
+#include "server-lite/leader/periodic_dispatcher.h"
 #include "server-lite/leader/plan_applier.h"
-#include "server-lite/leader/region_copy.h"
-#include "server-lite/leader/region_rollouts.h"
-#include "server-lite/leader/restart_turns.h"
+#include "server-lite/leader/region_replicator.h"
+#include "server-lite/leader/rolling_restart.h"
+#include "server-lite/leader/signer.h"
 #include "server-lite/leader/upgrade_watcher.h"
 #include "server-lite/leader/variable_locks.h"
 #include "server-lite/leader/workers.h"
@@ -61,23 +61,23 @@ class Term final : public std::enable_shared_from_this<Term> {
 
     Core& core;
 
-    Founder founder{*this};
+    Bootstrapper founder{*this};
     PlanApplier plans{*this};
     Evaluations evaluations{*this};
     Workers workers{*this};
     Heartbeats heartbeats{*this};
     VariableLocks locks{*this};
-    KeyKeeper keys{*this};
+    KeyRotator keys{*this};
     Signer signer{*this};
     DeploymentWatcher deployments{*this};
     Drainer drainer{*this};
-    RestartTurns restarts{*this};
+    RollingRestart restarts{*this};
     Janitor janitor{*this};
-    Launcher launcher{*this};
-    Health health{*this};
-    RegionCopy copy{*this};
-    RegionRollouts regions{*this};
-    Journeys journeys{*this};
+    PeriodicDispatcher launcher{*this};
+    HealthMonitor health{*this};
+    RegionReplicator copy{*this};
+    MultiregionWatcher regions{*this};
+    AllocTracer journeys{*this};
     CsiCalls csi_calls{*this};
     CsiAttacher csi_attacher{*this};
     UpgradeWatcher upgrades{*this};

@@ -7,12 +7,12 @@
 #include <random>
 
 #include "agent/allocdir/task_files.h"
-#include "agent/neighbour/lease.h"
+#include "agent/integrations/common/lease.h"
 #include "agent/task/events.h"
 #include "agent/task/hooks/hook.h"
 #include "agent/task/hooks/notify.h"
-#include "agent/task/prove.h"
 #include "agent/task/runner_context.h"
+#include "agent/task/sign_identity.h"
 #include "base/clock.h"
 #include "base/strings.h"
 #include "proto/client/state.pb.h"
@@ -25,7 +25,7 @@ namespace {
 constexpr const char* kIdentityHook = "identity";
 constexpr int64_t kAskAgainMinNs = kSecond, kAskAgainMaxNs = 15 * kSecond;
 
-class IdentityHook final : public LifeHook, public std::enable_shared_from_this<IdentityHook> {
+class IdentityHook final : public LifecycleHook, public std::enable_shared_from_this<IdentityHook> {
  public:
     explicit IdentityHook(TaskControl& control)
         : control_(control),
@@ -263,7 +263,7 @@ class IdentityHook final : public LifeHook, public std::enable_shared_from_this<
 
 }  // namespace
 
-std::shared_ptr<LifeHook> make_identity_hook(TaskControl& control) {
+std::shared_ptr<LifecycleHook> make_identity_hook(TaskControl& control) {
     const auto& task = *control.context()->task;
     const auto wanted = [](const model::WorkloadIdentity& block) { return block.env() || block.file(); };
     if (!wanted(task.identity()) && std::none_of(task.identities().begin(), task.identities().end(), wanted))

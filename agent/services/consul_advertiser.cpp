@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "agent/services/consul_advertiser.h"
+
+#include <thread>
+
+#include "agent/services/consul_catalog.h"
+#include "agent/services/resolved_service.h"
+#include "base/clock.h"
+#include "base/host_port.h"
+#include "proto/agent/config.pb.h"
+
+namespace drover::agent {
+namespace {
+
+constexpr int64_t kTakeBackNs = 2 * kSecond;
+
+struct Advertised {
+    std::string role;     // "server", "client"
+    std::string service;  // its name
+    std::string tag;      // what is spoken at the address
+    std::string address;  // host:port
+    std::string check;    // its name
+    bool tls = false;
+    bool closed = false;  // to whoever has no certificate, as Consul
+};
+
+std::string or_default(const std::string& configured, const char* usual) {
+    return configured.empty() ? usual : configured;
+}
+
+std::shared_ptr<const ResolvedService> offer_of(const Advertised& what, const agentconfig::Consul& consul) {
+    const auto place = parse_host_port(what.address);
+    auto offer = std::make_shared<ResolvedService>();
+    auto& row = offer->row;
+    row.set_id(fmt::format("_nomad-{}-{}-{}", what.role, what.address, what.tag));
+    row.set_service_name(what.service);
+    row.set_address(place ? place->host : "");
+    row.set_port(place ? place->port : 0);
+    row.add_tags(what.tag);
+    for (const auto& tag : consul.tags()) row.add_tags(tag);
+    row.add_checks()->set_status(std::string(check_status_text(CheckStatus::Critical)));
+    ResolvedCheck check{
+        .run = {.id = row.id(),
+                .type = what.tag == "http" && !what.closed ? Check::Type::Http : Check::Type::Tcp,
+                .host = row.address(),
+                .port = static_cast<uint16_t>(row.port()),
+                .path = "/v1/agent/health?type=" + what.role,
+                .tls = what.tls && !what.closed,
+                .tls_skip_verify = what.tls && !what.closed,  // its name is a role, not this address
+                .interval_ns = 10 * kSecond,
+                .timeout_ns = 2 * kSecond}};
+    check.spec.set_name(what.check);
+    offer->checks.push_back(std::move(check));
+    return offer;
+}
+
+std::vector<Advertised> advertised(const agentconfig::AgentConfig& config,
+                                   const agentconfig::Consul& consul) {
+    std::vector<Advertised> all;
+    const auto& addresses = config.advertise();
+    if (config.server().enabled()) {
+        const auto name = or_default(consul.server_service_name(), "nomad");
+        all.push_back({"server", name, "http", addresses.http(),
+                       or_default(consul.server_http_check_name(), "Nomad Server HTTP Check")});
+        all.push_back({"server", name, "rpc", addresses.rpc(),
+                       or_default(consul.server_rpc_check_name(), "Nomad Server RPC Check")});
+    }
+    if (config.client().enabled())
+        all.push_back({"client", or_default(consul.client_service_name(), "nomad-client"), "http",
+                       addresses.http(),
+                       or_default(consul.client_http_check_name(), "Nomad Client HTTP Check")});
+    for (auto& one : all)
+        if (one.tag == "http") {
+            one.tls = config.tls().http();
+            one.closed = config.tls().verify_https_client();
+        }
+    return all;
+}
+
+}  // namespace
+
+class ConsulAdvertiser::Impl {
+ public:
+    Impl(const agentconfig::AgentConfig& config, const agentconfig::Consul& block,
+         std::shared_ptr<const ConsulClient> consul)
+        // A client on this node has services of its own there, by another owner.
+        : catalogue_(
+              std::make_shared<ConsulCatalog>(io_, std::move(consul), "agent " + config.advertise().http())) {
+        const auto hold = catalogue_->hold();
+        for (const auto& what : advertised(config, block)) {
+            auto offer = offer_of(what, block);
+            ids_.push_back(offer->row.id());
+            catalogue_->put(std::move(offer), [](const CheckResult&) {});
+        }
+        thread_ = std::thread([this] { io_.run(); });
+    }
+    ~Impl() {
+        for (const auto& id : ids_) catalogue_->remove(id);
+        catalogue_->settle(kTakeBackNs);
+        io_.stop();
+        thread_.join();
+    }
+
+ private:
+    boost::asio::io_context io_{1};
+    const boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work_ =
+        boost::asio::make_work_guard(io_);
+    const std::shared_ptr<ConsulCatalog> catalogue_;
+    std::vector<std::string> ids_;
+    std::thread thread_;
+};
+
+std::unique_ptr<ConsulAdvertiser> ConsulAdvertiser::start(const agentconfig::AgentConfig& config,
+                                                          std::shared_ptr<const ConsulClient> consul) {
+    if (!consul || (consul->block().has_auto_advertise() && !consul->block().auto_advertise()))
+        return nullptr;
+    const auto& block = consul->block();
+    return std::unique_ptr<ConsulAdvertiser>(
+        new ConsulAdvertiser(std::make_unique<Impl>(config, block, std::move(consul))));
+}
+
+ConsulAdvertiser::ConsulAdvertiser(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
+ConsulAdvertiser::~ConsulAdvertiser() = default;
+
+}  // namespace drover::agent

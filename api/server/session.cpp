@@ -1,0 +1,499 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "api/server/session.h"
+
+#include <sys/socket.h>
+
+#include <future>
+
+#include <boost/asio/bind_executor.hpp>
+#include <boost/asio/write.hpp>
+#include <boost/beast/core/flat_buffer.hpp>
+#include <boost/beast/http.hpp>
+
+#include "api/server/deadline.h"
+#include "api/server/message.h"
+#include "api/server/router.h"
+#include "api/server/services.h"
+#include "api/server/tls_handshake.h"
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/strings.h"
+
+namespace drover::api {
+namespace {
+
+namespace asio = boost::asio;
+namespace beast = boost::beast;
+namespace http = beast::http;
+using boost::system::error_code;
+using drover::http::Stream;
+using drover::http::TlsContext;
+
+class Session final : public SessionHandle, public std::enable_shared_from_this<Session> {
+ public:
+    Session(NewConnection connection, Services& services, std::function<void()> on_end)
+        : services_(services),
+          stream_(std::move(connection.stream)),
+          tls_(std::move(connection.tls)),
+          deadline_(stream_.get_executor()),
+          remote_(std::move(connection.remote)),
+          of_task_(connection.of_task),
+          refusal_(std::move(connection.refusal)),
+          on_end_(std::move(on_end)),
+          buffer_(kHeaderBytesMax + (16u << 10)) {}
+    ~Session() override { end(); }
+
+    void start() override {
+        deadline_.belongs_to(weak_from_this(), [this] { end(); });
+        post([self = shared_from_this()] { self->tls_ ? self->greet_client() : self->begin(); });
+    }
+    void close() override {
+        post([self = shared_from_this()] { self->shut_down(); });
+    }
+    void post(std::function<void()> job) { asio::post(deadline_.get_executor(), std::move(job)); }
+    // At once when this is the strand.
+    template <class Job>
+    void run(Job job) {
+        asio::dispatch(deadline_.get_executor(), std::move(job));
+    }
+
+    // ---- answers, called by the sink of the current exchange
+    void send(Response response);
+    void write_piece(std::string bytes, std::function<void(error_code)> done);
+    void begin_stream(Response head);
+    void finish_stream();
+    void end();
+    void cut_off();  // so that nobody takes what was sent for the whole
+    void hand_over(std::shared_ptr<Upgrade> next);
+
+ private:
+    void arm(int64_t ms) { deadline_.arm(ms); }
+    void disarm() { deadline_.disarm(); }
+    void rest();  // nothing is being written
+    void shut_down();  // the agent stops
+    void greet_client();
+    void begin() { refusal_.empty() ? read_request() : refuse(429, refusal_); }
+    void linger();
+    void read_request();
+    void wait_for_input();
+    void read_header();
+    void head_failed(error_code error);
+    void read_body();
+    void on_request();
+    void refuse(int status, std::string_view text);
+    void look_for_end();
+    std::string head(const Response& response, Body body) const {
+        return head_of(response, {body, http10_, keep_alive_, head_only_});
+    }
+    bool send_now(std::string& head, std::string& body);
+    void write_now(std::string bytes, std::function<void(error_code)> done);
+    void pump();
+    void after_answer();
+
+    Services& services_;
+    Stream stream_;                    // until an upgrade has it
+    std::shared_ptr<TlsContext> tls_;  // until the handshake
+    Deadline deadline_;
+    const std::string remote_;
+    const bool of_task_;
+    const std::string refusal_;
+    std::function<void()> on_end_;
+    beast::flat_buffer buffer_;
+    std::optional<http::request_parser<RequestBody>> parser_;
+    std::shared_ptr<ports::CancelToken> cancel_;  // of the exchange being answered
+    bool waiting_ = false;                        // for something to read
+    bool idle_ = false;                           // between two requests
+    bool http10_ = false;
+    bool head_only_ = false;
+    bool keep_alive_ = false;
+    bool closed_ = false;
+    bool last_word_said_ = false;
+    bool streaming_ = false;    // a body of unknown length: its reader may pause for as long as it likes
+    bool half_closed_ = false;  // the client sends no more
+    struct Write {
+        std::string bytes;
+        std::function<void(error_code)> done;
+    };
+    std::deque<Write> writes_;
+    bool writing_ = false;
+    std::shared_ptr<Upgrade> upgrade_;  // has the socket
+    std::string log_method_;
+    std::string log_path_;
+    int64_t started_ns_ = 0;
+};
+
+// One per request: what an Exchange holds of its session.
+class Sink final : public ExchangeSink, public BodyStream, public std::enable_shared_from_this<Sink> {
+ public:
+    explicit Sink(std::shared_ptr<Session> session) : session_(std::move(session)) {}
+
+    void send(Response response) override {
+        session_->run([session = session_, response = std::move(response)]() mutable {
+            session->send(std::move(response));
+        });
+    }
+    std::shared_ptr<BodyStream> begin_stream(Response head) override {
+        session_->post([session = session_, head = std::move(head)]() mutable {
+            session->begin_stream(std::move(head));
+        });
+        return shared_from_this();
+    }
+    void upgrade(std::shared_ptr<Upgrade> next) override {
+        session_->post([session = session_, next = std::move(next)]() mutable {
+            session->hand_over(std::move(next));
+        });
+    }
+    void post(std::function<void()> job) override { session_->post(std::move(job)); }
+    Status write(std::string bytes) override {
+        if (bytes.empty()) return {};
+        auto promise = std::make_shared<std::promise<error_code>>();
+        session_->write_piece(std::move(bytes), [promise](error_code error) { promise->set_value(error); });
+        if (auto error = promise->get_future().get())
+            return make_error(Code::Unavailable, "the client is gone: {}", error.message());
+        return {};
+    }
+    void write(std::string bytes, std::function<void(bool taken)> done) override {
+        session_->write_piece(std::move(bytes), [done = std::move(done)](error_code error) { done(!error); });
+    }
+    void finish() override {
+        session_->post([session = session_] { session->finish_stream(); });
+    }
+    void abort() override {
+        session_->post([session = session_] { session->cut_off(); });
+    }
+
+ private:
+    std::shared_ptr<Session> session_;
+};
+
+void Session::rest() {
+    // Gone, or only done with sending (`printf ... | socat`): an answer that is near may still reach it.
+    constexpr int64_t kHalfClosedMs = 500;
+    if (half_closed_)
+        arm(kHalfClosedMs);
+    else
+        disarm();
+}
+
+void Session::end() {
+    if (closed_) return;
+    closed_ = true;
+    deadline_.stop();
+    stream_.finish_writing();
+    stream_.close();
+    if (auto upgrade = std::move(upgrade_)) upgrade->close();
+    for (auto& write : std::exchange(writes_, {}))
+        if (write.done) write.done(asio::error::operation_aborted);
+    if (auto cancel = std::move(cancel_)) cancel->cancel();
+    if (auto done = std::move(on_end_)) done();
+}
+
+void Session::cut_off() {
+    stream_.close();  // without a word: TLS has one for the end
+    end();
+}
+
+// Who waits for an answer is told that there will be none, and can ask another agent.
+void Session::shut_down() {
+    if (!cancel_ || streaming_ || upgrade_) return end();
+    const auto cancel = cancel_;
+    keep_alive_ = false;
+    Response response;
+    response.status = 503;
+    response.content_type = "text/plain; charset=utf-8";
+    response.body = "the agent is shutting down";
+    send(std::move(response));
+    last_word_said_ = true;
+    cancel->cancel();
+}
+
+void Session::greet_client() {
+    arm(services_.options.limits.handshake_timeout_ms);
+    greet(stream_, std::exchange(tls_, nullptr), remote_, [self = shared_from_this()](Greeted greeted) {
+        if (self->closed_) return;
+        if (greeted == Greeted::Yes) return self->begin();
+        if (greeted == Greeted::Refused) return self->linger();
+        if (greeted == Greeted::Gone) return self->end();
+        self->refuse(400, "Client sent an HTTP request to an HTTPS server: https:// is expected");
+    });
+}
+
+// Waits for the first byte with the idle limit, then reads the head with the header limit: a client that
+// trickles a head byte by byte is cut off, one that keeps its connection between requests is not.
+void Session::read_request() {
+    if (closed_) return;
+    streaming_ = false;
+    parser_.emplace();
+    parser_->header_limit(static_cast<uint32_t>(kHeaderBytesMax));
+    parser_->body_limit(kBodyFileBytesMax);  // until read_body() knows what it is for
+    // Not from here: of many that came at once, each would be answered inside the one before.
+    if (buffer_.size() > 0) return post([self = shared_from_this()] { self->read_header(); });
+    idle_ = true;
+    arm(services_.options.limits.idle_timeout_ms);
+    wait_for_input();
+}
+
+// For the next request; or, while one is answered, for the client's end, so that the cluster is not asked in
+// vain.
+void Session::wait_for_input() {
+    if (std::exchange(waiting_, true)) return;
+    auto ready = [self = shared_from_this()](error_code error) {
+        self->waiting_ = false;
+        if (self->closed_ || self->upgrade_) return;
+        if (self->idle_) return error ? self->end() : self->read_header();
+        if (!error && self->cancel_) self->look_for_end();
+    };
+    if (stream_.connection().holds_input()) return post([ready] { ready({}); });
+    stream_.async_wait(POLLIN, std::move(ready));
+}
+
+void Session::read_header() {
+    if (closed_) return;
+    idle_ = false;
+    arm(services_.options.limits.header_timeout_ms);
+    // Most heads come in one piece.
+    constexpr size_t kFirstBytes = 4096;
+    if (buffer_.size() == 0) {
+        const auto space = buffer_.prepare(kFirstBytes);
+        const auto got = stream_.connection().read(static_cast<char*>(space.data()), space.size());
+        if (got) buffer_.commit(got->bytes);  // an error comes again below
+    }
+    if (buffer_.size() > 0) {
+        error_code error;
+        buffer_.consume(parser_->put(buffer_.data(), error));
+        if (error && error != http::error::need_more) return head_failed(error);
+        if (parser_->is_header_done()) return read_body();
+    }
+    http::async_read_header(stream_, buffer_, *parser_,
+                            [self = shared_from_this()](error_code error, size_t) {
+                                error ? self->head_failed(error) : self->read_body();
+                            });
+}
+
+void Session::head_failed(error_code error) {
+    if (error == http::error::header_limit || error == http::error::buffer_overflow)
+        return refuse(431, "Request Header Fields Too Large");
+    if (error == http::error::body_limit) return refuse(413, "http: request body too large");
+    const bool peer_gone = error == http::error::end_of_stream ||
+                           error.category() != make_error_code(http::error::bad_method).category();
+    if (peer_gone) return end();
+    refuse(400, fmt::format("malformed HTTP request: {}", error.message()));
+}
+
+void Session::read_body() {
+    if (closed_) return;
+    if (parser_->is_done()) return on_request();  // there is none
+    auto& message = parser_->get();
+    auto length = parser_->content_length();
+    if (!services_.options.handler &&
+        takes_file(std::string(message.method_string()), std::string(message.target()))) {
+        auto file = make_body_file(services_.options.upload_dir);
+        if (!file) return refuse(500, file.error().message());
+        message.body().file = std::make_shared<UniqueFd>(std::move(*file));
+    } else {
+        if (length && *length > services_.options.limits.body_bytes_max)
+            return refuse(413, "http: request body too large");
+        parser_->body_limit(services_.options.limits.body_bytes_max);
+    }
+    auto read = [self = shared_from_this()](error_code error) {
+        if (error || self->closed_) return self->end();
+        self->arm(self->services_.options.limits.body_timeout_ms);  // here: a write before it ends with no timer
+        http::async_read(self->stream_, self->buffer_, *self->parser_, [self](error_code read_error, size_t) {
+            if (!read_error) return self->on_request();
+            if (read_error == http::error::body_limit)
+                return self->refuse(413, "http: request body too large");
+            if (const auto& why = self->parser_->get().body().error; !why.empty())
+                return self->refuse(500, why);
+            bool malformed = read_error.category() == make_error_code(http::error::bad_method).category();
+            if (malformed && read_error != http::error::end_of_stream &&
+                read_error != http::error::partial_message)
+                return self->refuse(400, fmt::format("malformed HTTP request: {}", read_error.message()));
+            self->end();
+        });
+    };
+    if (!parser_->is_done() && beast::iequals(message[http::field::expect], "100-continue"))
+        return write_now("HTTP/1.1 100 Continue\r\n\r\n", std::move(read));
+    read({});
+}
+
+void Session::on_request() {
+    if (closed_) return;
+    disarm();
+    auto message = parser_->release();
+    started_ns_ = mono_now();
+    ++services_.requests;
+    keep_alive_ = message.keep_alive();
+    head_only_ = message.method() == http::verb::head;
+    log_method_ = std::string(message.method_string());
+    auto request = to_request(std::move(message));
+    http10_ = request.http10;
+    log_path_ = request.target;
+    request.remote = remote_;
+    request.of_task = of_task_;
+    auto target = parse_target(request.target, request);
+    auto exchange =
+        std::make_shared<Exchange>(std::move(request), services_, std::make_shared<Sink>(shared_from_this()));
+    cancel_ = exchange->cancel;
+    if (!target) return exchange->fail(400, target.error().message());
+    if (auto why = too_often(exchange->request, services_.rates, started_ns_); !why.empty())
+        return exchange->fail(429, why, {{"Retry-After", "1"}});
+    if (const auto& other = services_.options.handler)
+        other(exchange);
+    else
+        dispatch(exchange);
+    if (cancel_ == exchange->cancel) wait_for_input();  // not answered yet
+}
+
+// An answer to something that never became a request; the connection cannot go on.
+void Session::refuse(int status, std::string_view text) {
+    if (closed_) return;
+    keep_alive_ = false;
+    http10_ = true;
+    log_path_.clear();
+    Response response;
+    response.status = status;
+    response.content_type = "text/plain; charset=utf-8";
+    response.body = std::string(text);
+    ++services_.errors;
+    send(std::move(response));
+}
+
+void Session::look_for_end() {
+    char byte = 0;
+    const auto seen = stream_.connection().peek(byte);
+    if (!seen) return end();
+    if (seen->bytes > 0) return;  // the next request, pipelined
+    if (seen->wait_for != 0) return wait_for_input();
+    half_closed_ = true;
+    if (!writing_) rest();
+}
+
+void Session::send(Response response) {
+    if (closed_ || last_word_said_) return;
+    cancel_.reset();
+    auto out = head(response, Body::Here);
+    if (head_only_) response.body.clear();
+    if (!log_path_.empty() && log::enabled(log::Level::Debug))
+        log::debug("http", "request complete",
+                   {{"method", log_method_},
+                    {"path", log_path_},
+                    {"status", response.status},
+                    {"duration", format_duration(mono_now() - started_ns_)}});
+    if (!writing_ && send_now(out, response.body)) return after_answer();
+    out += response.body;
+    write_now(std::move(out), [self = shared_from_this()](error_code error) {
+        if (error) return self->end();
+        self->after_answer();
+    });
+}
+
+// Most answers fit into the socket's buffer. What does not is left in the two strings.
+bool Session::send_now(std::string& head, std::string& body) {
+    const auto sent = stream_.connection().write(head, body);
+    const size_t taken = sent ? sent->bytes : 0;
+    const size_t of_head = std::min(taken, head.size());
+    if (taken == head.size() + body.size()) return true;
+    body.erase(0, taken - of_head);
+    head.erase(0, of_head);
+    return false;
+}
+
+void Session::after_answer() {
+    disarm();
+    if (keep_alive_ && !closed_) return read_request();
+    linger();
+}
+
+// Lets the client read the last bytes before the reset that unread input would cause.
+void Session::linger() {
+    if (closed_) return;
+    stream_.finish_writing();
+    constexpr int64_t kLingerMs = 500;
+    arm(kLingerMs);
+    await_end(stream_, [self = shared_from_this()] { self->end(); });
+}
+
+// ---- streams: pieces are written in order; each caller waits for its own
+
+void Session::begin_stream(Response head) {
+    if (closed_ || last_word_said_) return;
+    streaming_ = true;
+    if (http10_) keep_alive_ = false;
+    write_now(this->head(head, http10_ ? Body::UntilClose : Body::Chunked),
+              [self = shared_from_this()](error_code error) {
+                  if (error) self->end();
+              });
+}
+
+void Session::write_piece(std::string bytes, std::function<void(error_code)> done) {
+    post([self = shared_from_this(), bytes = std::move(bytes), done = std::move(done)]() mutable {
+        if (self->closed_ || self->last_word_said_) return done(asio::error::operation_aborted);
+        if (bytes.empty()) return done({});  // as a chunk it would be the end
+        std::string piece =
+            self->http10_ ? std::move(bytes) : fmt::format("{:x}\r\n{}\r\n", bytes.size(), bytes);
+        self->write_now(std::move(piece), std::move(done));
+    });
+}
+
+void Session::finish_stream() {
+    if (closed_) return;
+    cancel_.reset();
+    if (http10_) return end();
+    write_now("0\r\n\r\n", [self = shared_from_this()](error_code error) {
+        if (error) return self->end();
+        self->after_answer();
+    });
+}
+
+void Session::hand_over(std::shared_ptr<Upgrade> next) {
+    if (closed_ || last_word_said_) return;
+    disarm();
+    stream_.stop_waiting();
+    std::string read_ahead(static_cast<const char*>(buffer_.data().data()), buffer_.size());
+    upgrade_ = next;
+    next->start(std::move(stream_), std::move(read_ahead), [self = shared_from_this()] {
+        self->upgrade_.reset();
+        self->end();
+    });
+}
+
+void Session::write_now(std::string bytes, std::function<void(error_code)> done) {
+    writes_.push_back({std::move(bytes), std::move(done)});
+    if (!writing_) pump();
+}
+
+void Session::pump() {
+    if (writes_.empty() || closed_) return;
+    writing_ = true;
+    auto bytes = std::make_shared<std::string>(std::move(writes_.front().bytes));
+    // Asked before each piece: a big answer may take its time, as long as the client takes some of it.
+    auto next_piece = [self = shared_from_this()](error_code error, size_t) -> size_t {
+        constexpr size_t kPieceBytes = 64 << 10;
+        if (error || self->closed_) return 0;
+        if (self->streaming_)
+            self->disarm();
+        else
+            self->arm(self->services_.options.limits.write_timeout_ms);
+        return kPieceBytes;
+    };
+    asio::async_write(stream_, asio::buffer(*bytes), std::move(next_piece),
+                      [self = shared_from_this(), bytes](error_code error, size_t) {
+                          self->writing_ = false;
+                          if (self->closed_) return;  // end() has told everybody
+                          self->rest();
+                          auto done = std::move(self->writes_.front().done);
+                          self->writes_.pop_front();
+                          if (done) done(error);
+                          if (error) return self->end();
+                          if (!self->writing_) self->pump();
+                      });
+}
+
+}  // namespace
+
+std::shared_ptr<SessionHandle> make_session(NewConnection connection, Services& services,
+                                            std::function<void()> on_end) {
+    return std::make_shared<Session>(std::move(connection), services, std::move(on_end));
+}
+
+}  // namespace drover::api

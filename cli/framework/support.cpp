@@ -1,0 +1,270 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/framework/support.h"
+
+#include <istream>
+
+#include "base/escape.h"
+#include "base/strings.h"
+#include "cli/framework/flags.h"
+#include "cli/output/go_template.h"
+#include "proto/model/model.pb.h"
+
+namespace drover::cli {
+namespace {
+
+bool declares(const Invocation& in, std::string_view name) {
+    for (const auto& flag : in.command().flags)
+        if (flag.name == name) return true;
+    return false;
+}
+
+std::string env_text(const char* name) {
+    const char* value = std::getenv(name);
+    return value ? value : "";
+}
+
+}  // namespace
+
+api::Client client_for_extras(const api::Client& client) {
+    auto options = client.options();
+    options.read_timeout_ms = 5'000;
+    return std::move(*api::Client::create(std::move(options)));  // the address was valid before
+}
+
+std::optional<api::Client> make_client(Invocation& in) {
+    auto options = api::ClientOptions::from_environment();
+    if (in.given("address")) options.address = in.text("address");
+    if (in.given("region")) options.region = in.text("region");
+    if (in.given("namespace")) options.namespace_name = in.text("namespace");
+    if (in.given("token")) options.token = in.text("token");
+    if (in.given("ca-cert")) options.tls.ca_file = in.text("ca-cert");
+    if (in.given("ca-path")) options.tls.ca_dir = in.text("ca-path");
+    if (in.given("client-cert")) options.tls.cert_file = in.text("client-cert");
+    if (in.given("client-key")) options.tls.key_file = in.text("client-key");
+    if (in.given("tls-server-name")) options.tls.server_name = in.text("tls-server-name");
+    if (in.given("tls-skip-verify")) options.tls.skip_verify = in.on("tls-skip-verify");
+    auto client = api::Client::create(std::move(options));
+    if (client) return std::move(*client);
+    in.io.error_line(fmt::format("Error initializing client: {}", client.error().message()));
+    return std::nullopt;
+}
+
+int fail_text(Invocation& in, std::string_view text) {
+    in.io.error_line(text);
+    return kExitError;
+}
+
+int usage_error(Invocation& in, std::string_view text) {
+    in.io.error_line(text);
+    in.io.error_line(fmt::format("For additional help try 'drover {} -help'", in.command().name));
+    return in.command().client_error_exit;
+}
+
+bool wants_data(Invocation& in) {
+    return (declares(in, "json") && in.on("json")) || (declares(in, "t") && in.given("t"));
+}
+
+int print_data(Invocation& in, std::string_view json) {
+    bool as_json = declares(in, "json") && in.on("json");
+    bool as_template = declares(in, "t") && in.given("t");
+    if (as_json && as_template) return fail_text(in, "-json and -t exclude one another");
+    if (as_template) return print_template(in, json);
+    auto value = model::json::parse_value(json);
+    if (!value) return fail(in, "Error formatting the data: {}", value.error().message());
+    in.io.line(model::json::encode_value(*value, 4));
+    return kExitOk;
+}
+
+int print_template(Invocation& in, std::string_view json) {
+    auto value = model::json::parse_value(json);
+    if (!value) return fail(in, "Error formatting the data: {}", value.error().message());
+    auto text = render_template(in.text("t"), *value);
+    if (!text) return fail(in, "Error formatting the data: {}", text.error().message());
+    in.io.data_line(*text);
+    return kExitOk;
+}
+
+api::QueryParams page_query(const Invocation& in) {
+    api::QueryParams query;
+    if (in.given("filter")) query.emplace_back("filter", in.text("filter"));
+    if (in.given("per-page")) query.emplace_back("per_page", in.text("per-page"));
+    if (in.given("page-token")) query.emplace_back("next_token", in.text("page-token"));
+    return query;
+}
+
+void show_next_page(Invocation& in, const api::HttpReply& reply) {
+    auto next = reply.next_token();
+    if (next.empty()) return;
+    // The same question again, but for the token: a secret is not printed.
+    std::string given;
+    for (const auto* flags : {&general_flags(), &in.command().flags})
+        for (const auto& flag : *flags)
+            if (flag.name != "token" && flag.name != "page-token")
+                for (const auto& value : in.list(flag.name))
+                    given += fmt::format(" -{}={}", flag.name, shell_word(value));
+    given += " -page-token " + shell_word(next);
+    for (const auto& argument : in.args) given += " " + shell_word(argument);
+    in.io.line(fmt::format("\nThere are more. The next page:\n\ndrover {}{}", in.command().name, given));
+}
+
+void ui_hint(Invocation& in, api::Client& client, std::string_view what, std::string_view path) {
+    for (const char* name : {"NOMAD_CLI_SHOW_HINTS", "DROVER_CLI_SHOW_HINTS"})
+        if (auto text = env_text(name); text == "0" || text == "false") return;
+    auto reply = client.get("/v1/agent/self");
+    if (!reply) return;
+    auto value = model::json::parse_value(reply->body);
+    if (!value) return;
+    const auto* at = &*value;
+    for (std::string_view key : {"config", "UI", "ShowCLIHints"}) {
+        const auto& fields = at->map_value().fields();
+        auto it = fields.find(std::string(key));
+        if (it == fields.end()) return;
+        at = &it->second;
+    }
+    if (!at->bool_value()) return;
+    in.io.err(fmt::format("\n\n==> {} in the Web UI: {}{}\n", what, client.address(), visible(path)));
+}
+
+std::optional<int> refusal(Invocation& in, std::string_view question, std::string_view on_no) {
+    in.io.out(for_terminal(question) + " [y/N] ");
+    std::string line;
+    if (!in.io.in || !std::getline(*in.io.in, line)) return fail_text(in, "Failed to parse answer: EOF");
+    auto answer = to_lower(trim(line));
+    if (answer == "y") return std::nullopt;
+    const bool no = answer.empty() || answer[0] == 'n';
+    in.io.line(no ? on_no : "Nothing was done: only y is a yes");
+    return no || answer[0] == 'y' ? kExitOk : kExitError;
+}
+
+size_t id_length(const Invocation& in) {
+    return declares(in, "verbose") && in.on("verbose") ? kFullId : kShortId;
+}
+
+std::optional<std::string> id_query(Invocation& in, std::string_view typed) {
+    const auto digits = std::count_if(typed.begin(), typed.end(), [](char c) { return c != '-'; });
+    if (digits < 2) {
+        fail(in, "At least two characters of an id are needed, found {}", quoted(typed));
+        return std::nullopt;
+    }
+    auto prefix = to_lower(typed);
+    if (digits % 2 == 1) prefix.resize(prefix.find_last_not_of('-'));
+    return prefix;
+}
+
+bool id_begins_with(std::string_view id, std::string_view typed) {
+    return starts_with(replace_all(id, "-", ""), replace_all(to_lower(typed), "-", ""));
+}
+
+std::optional<std::string> resolve_alloc(Invocation& in, api::Client& client, const std::string& text) {
+    auto allocs = find_by_id<model::AllocationListStub>(
+        in, client, "/v1/allocations", text, "Error querying allocation",
+        {{"namespace", client.options().namespace_name.empty() ? "*" : client.options().namespace_name}});
+    if (!allocs) return std::nullopt;
+    if (allocs->size() == 1) return allocs->front().id();
+    if (allocs->empty()) {
+        fail(in, "No allocation(s) with prefix or id {} found", quoted(text));
+        return std::nullopt;
+    }
+    std::vector<Row> rows = {{"ID", "Node ID", "Task Group", "Version", "Desired", "Status"}};
+    for (const auto& alloc : *allocs)
+        rows.push_back({limit_id(alloc.id(), kFullId), limit_id(alloc.node_id(), kShortId),
+                        alloc.task_group(), std::to_string(alloc.job_version()), alloc.desired_status(),
+                        alloc.client_status()});
+    fail(in, "Prefix {} matched multiple allocations\n\n{}", quoted(text), table(rows));
+    return std::nullopt;
+}
+
+std::optional<std::string> resolve_eval(Invocation& in, api::Client& client, const std::string& text) {
+    auto evals =
+        find_by_id<model::Evaluation>(in, client, "/v1/evaluations", text, "Error querying evaluation");
+    if (!evals) return std::nullopt;
+    if (evals->size() == 1) return evals->front().id();
+    if (evals->empty()) {
+        fail(in, "No evaluation(s) with prefix or id {} found", quoted(text));
+        return std::nullopt;
+    }
+    std::vector<Row> rows = {{"ID", "Priority", "Triggered By", "Status", "Placement Failures"}};
+    for (const auto& eval : *evals)
+        rows.push_back({limit_id(eval.id(), kFullId), std::to_string(eval.priority()), eval.triggered_by(),
+                        eval.status(), eval.failed_tg_allocs().empty() ? "false" : "true"});
+    fail(in, "Prefix {} matched multiple evaluations\n\n{}", quoted(text), table(rows));
+    return std::nullopt;
+}
+
+std::optional<std::string> resolve_node(Invocation& in, api::Client& client, const std::string& text) {
+    auto nodes = find_by_id<model::NodeListStub>(in, client, "/v1/nodes", text, "Error querying node info");
+    if (!nodes) return std::nullopt;
+    if (nodes->size() == 1) return nodes->front().id();
+    if (nodes->empty()) {
+        fail(in, "No node(s) with prefix {} found", quoted(text));
+        return std::nullopt;
+    }
+    std::vector<Row> rows = {{"ID", "Node Pool", "DC", "Name", "Class", "Drain", "Eligibility", "Status"}};
+    for (const auto& node : *nodes)
+        rows.push_back({limit_id(node.id(), kFullId), node.node_pool(), node.datacenter(), node.name(),
+                        node.node_class(), node.drain() ? "true" : "false", node.scheduling_eligibility(),
+                        node.status()});
+    fail(in, "Prefix {} matched multiple nodes\n\n{}", quoted(text), table(rows));
+    return std::nullopt;
+}
+
+std::optional<JobName> resolve_job(Invocation& in, api::Client& client, const std::string& prefix,
+                                   std::string_view lead) {
+    auto jobs = get_list<model::JobListStub>(client, "/v1/jobs", {{"prefix", prefix}});
+    if (!jobs) {
+        fail(in, "{}: {}", lead, jobs.error().message());
+        return std::nullopt;
+    }
+    if (jobs->empty()) {
+        fail(in, "No job(s) with prefix or ID {} found", quoted(prefix));
+        return std::nullopt;
+    }
+    std::vector<const model::JobListStub*> same;
+    for (const auto& job : *jobs)
+        if (job.id() == prefix) same.push_back(&job);
+    if (same.size() == 1) return JobName{same[0]->id(), same[0]->namespace_(), true};
+    if (same.empty() && jobs->size() == 1) return JobName{(*jobs)[0].id(), (*jobs)[0].namespace_(), false};
+    fail(in, "Prefix {} matched multiple jobs\n\n{}", quoted(prefix),
+         jobs_table(*jobs, client.options().namespace_name == "*"));
+    return std::nullopt;
+}
+
+std::string job_path(std::string_view job_id, std::string_view tail) {
+    return fmt::format("/v1/job/{}{}", api::escape_segment(job_id), tail);
+}
+
+std::string jobs_table(const std::vector<model::JobListStub>& jobs, bool with_namespace) {
+    std::vector<Row> rows;
+    rows.push_back({"ID"});
+    if (with_namespace) rows[0].push_back("Namespace");
+    for (const char* title : {"Type", "Priority", "Status", "Submit Date"}) rows[0].push_back(title);
+    for (const auto& job : jobs) {
+        Row row = {job.id()};
+        if (with_namespace) row.push_back(job.namespace_());
+        auto type = job.type();
+        if (job.periodic()) type += "/periodic";
+        if (job.parameterized_job()) type += "/parameterized";
+        row.push_back(type);
+        row.push_back(std::to_string(job.priority()));
+        row.push_back(job.stop() ? fmt::format("{} (stopped)", job.status()) : job.status());
+        row.push_back(format_time(job.submit_time()));
+        rows.push_back(std::move(row));
+    }
+    return table(rows);
+}
+
+const model::Value& field(const model::Value& object, std::string_view name) {
+    static const model::Value none;
+    const auto& fields = object.map_value().fields();
+    auto it = fields.find(std::string(name));
+    return it == fields.end() ? none : it->second;
+}
+
+std::string text_of(const model::Value& value) {
+    if (value.kind_case() == model::Value::kStringValue) return value.string_value();
+    if (value.kind_case() == model::Value::KIND_NOT_SET || value.kind_case() == model::Value::kNullValue)
+        return "";
+    return model::json::encode_value(value);
+}
+
+}  // namespace drover::cli

@@ -1,0 +1,258 @@
+// SPDX-License-Identifier: Apache-2.0
+// job run, job validate, job plan: what takes a job file.
+#include "base/clock.h"
+#include "base/strings.h"
+#include "cli/output/diff_text.h"
+#include "cli/job/job_file.h"
+#include "cli/job/job_run_wait.h"
+#include "cli/job/monitor.h"
+#include "cli/output/show.h"
+#include "cli/verbs.h"
+#include "model/canonicalize.h"
+#include "model/json/json.h"
+#include "model/status.h"
+#include "model/validate.h"
+#include "proto/model/model.pb.h"
+
+namespace drover::cli {
+namespace {
+
+constexpr int kExitPlanError = 255;
+
+void print_warnings(Invocation& in, std::string_view warnings) {
+    if (warnings.empty()) return;
+    auto text = fmt::format("Job Warnings:\n{}", warnings);
+    in.io.line(in.io.colour ? paint(text, "1;33") + "\n" : text + "\n");
+}
+
+std::string yellow(const Invocation& in, std::string_view text) {
+    return in.io.colour ? paint(text, "33") : std::string(text);
+}
+
+int print_job_json(Invocation& in, const model::Job& job) {
+    std::string out = "{\n    \"Job\": ";
+    model::json::encode_to(out, job, {.view = model::json::View::Output, .indent = 4}, 1);
+    in.io.line(out + "\n}");
+    return kExitOk;
+}
+
+// "Enforcing job modify index 3: job exists with conflicting job modify index: 11", out of the answer's text.
+std::string conflict_of(std::string_view text) {
+    auto start = text.find("Enforcing job modify index");
+    if (start == std::string_view::npos) return "";
+    auto found = text.substr(start);
+    auto end = found.find(')');
+    return std::string(end == std::string_view::npos ? found : found.substr(0, end));
+}
+
+std::string job_ui_path(const model::Job& job) {
+    return fmt::format("/ui/jobs/{}@{}", job.id(), job.namespace_().empty() ? "default" : job.namespace_());
+}
+
+}  // namespace
+
+int job_run(Invocation& in) {
+    cluster::JobRegisterRequest request;
+    auto& job = *request.mutable_job();
+    if (auto read = read_job_file(in, in.args[0], job, *request.mutable_submission()); !read)
+        return fail_text(in, read.error().message());
+    if (in.given("consul-namespace")) job.set_consul_namespace(in.text("consul-namespace"));
+    if (in.on("output")) return print_job_json(in, job);
+    if (in.on("wait")) {
+        if (in.on("detach")) return fail(in, "-wait and -detach exclude one another");
+        if (auto why = cannot_wait_for(job); !why.empty()) return fail_text(in, why);
+    }
+
+    auto client = make_client_for(in, job);
+    if (!client) return kExitError;
+    auto check_index = in.text("check-index");
+    if (!check_index.empty()) {
+        auto index = parse_uint(check_index);
+        if (!index)
+            return fail(in, "Error parsing check-index value {}: a number is expected", quoted(check_index));
+        request.set_enforce_index(true);
+        request.set_job_modify_index(*index);
+    }
+    add_config_places(in.args[0], request.submission(), *request.mutable_config_places());
+    request.set_policy_override(in.on("policy-override"));
+    request.set_preserve_counts(in.on("preserve-counts"));
+    request.set_preserve_resources(in.on("preserve-resources"));
+    request.set_eval_priority(in.number("eval-priority"));
+
+    cluster::JobRegisterResponse response;
+    if (auto sent = client->put_message("/v1/jobs", request, response); !sent) {
+        auto conflict = conflict_of(sent.error().message());
+        if (conflict.empty()) return fail(in, "Error submitting job: {}", sent.error().message());
+        in.io.error_line(conflict);
+        return fail(in, "Job not updated");
+    }
+    print_warnings(in, response.warnings());
+    bool parameterized = model::is_parameterized(job);
+    bool periodic = model::is_periodic(job);
+    if (in.on("detach") || periodic || parameterized || response.eval_id().empty()) {
+        in.io.line("Job registration successful");
+        if (model::is_periodic_active(job))
+            in.io.line("Approximate next launch time: " + next_launch_text(job.periodic(), in.io.clock()));
+        if (!periodic && !parameterized && !response.eval_id().empty())
+            in.io.line("Evaluation ID: " + response.eval_id());
+        ui_hint(in, *client, "View this job", job_ui_path(job));
+        return kExitOk;
+    }
+    ui_hint(in, *client, "View this job", job_ui_path(job));
+    const int placed = monitor_eval(in, *client, response.eval_id());
+    if (!in.on("wait") || placed == kExitError) return placed;
+    return wait_for_job(in, *client, job.id(), response.job_modify_index());
+}
+
+int job_validate(Invocation& in) {
+    model::Job job;
+    model::JobSubmission submission;
+    if (auto read = read_job_file(in, in.args[0], job, submission); !read)
+        return fail_text(in, read.error().message());
+    auto client = make_client_for(in, job);
+    if (!client) return kExitPlanError;
+    cluster::JobPlanRequest request;
+    *request.mutable_job() = job;
+    add_config_places(in.args[0], submission, *request.mutable_config_places());
+    cluster::JobValidateResponse response;
+    auto asked = client->put_message("/v1/validate/job", request, response);
+    if (!asked) {
+        // Without an agent the job itself can still be checked.
+        in.io.warn_line(fmt::format(
+            "No agent has checked this: what tasks say to their drivers may still be wrong.\n{}\n",
+            asked.error().message()));
+        response.set_warnings(model::format_warnings(model::job_warnings(job)));
+        model::canonicalize(job);
+        if (auto valid = model::validate(job); !valid) response.set_error(valid.error().message());
+    }
+    if (!response.error().empty()) return fail(in, "Job validation errors:\n{}", response.error());
+    print_warnings(in, response.warnings());
+    in.io.line(in.io.colour ? paint("Job validation successful", "1;32") : "Job validation successful");
+    return kExitOk;
+}
+
+namespace {
+
+bool changes_allocs(const cluster::JobPlanResponse& plan) {
+    if (plan.diff().type() == "None") return false;
+    for (const auto& [group, updates] : plan.annotations().desired_tg_updates())
+        if (updates.place() + updates.stop() + updates.migrate() + updates.destructive_update() +
+                updates.canary() >
+            0)
+            return true;
+    return false;
+}
+
+std::string dry_run_text(Invocation& in, const cluster::JobPlanResponse& plan, const model::Job& job) {
+    std::string out;
+    if (plan.failed_tg_allocs().empty()) {
+        out = "- All tasks successfully allocated.";
+        if (in.io.colour) out = paint(out, "1;32");
+        out += '\n';
+    } else {
+        const bool system = job.type() == model::kJobTypeSystem;
+        out = yellow(in, system ? "- WARNING: Failed to place allocations on all nodes."
+                                : "- WARNING: Failed to place all allocations.") +
+              "\n";
+        std::map<std::string, const model::AllocationMetric*> groups;
+        for (const auto& [name, metrics] : plan.failed_tg_allocs()) groups[name] = &metrics;
+        bool first = true;
+        for (const auto& [name, metrics] : groups) {
+            if (!std::exchange(first, false)) out += '\n';
+            out += fmt::format("  {}\n{}\n", yellow(in, failed_group_title(name, *metrics)),
+                               yellow(in, metrics_text(*metrics, false, "    ")));
+        }
+    }
+    for (const auto& eval : plan.created_evals())
+        if (eval.triggered_by() == model::kTriggerRollingUpdate)
+            out += fmt::format("- Rolling update, next evaluation will be in {}.\n",
+                               format_duration(eval.wait()));
+    if (plan.next_periodic_launch() > 0) {
+        auto now = in.io.clock() / kSecond * kSecond;
+        out += fmt::format("- If submitted now, next periodic launch would be at {} ({} from now).\n",
+                           format_time(plan.next_periodic_launch()),
+                           format_duration(plan.next_periodic_launch() / kSecond * kSecond - now));
+    }
+    return out;
+}
+
+// Where the first allocation of each group would go, and why there.
+std::string explained_text(const cluster::JobPlanResponse& plan) {
+    std::string out;
+    for (const auto& alloc : plan.explained()) {
+        const auto& metrics = alloc.metrics();
+        const auto fit = metrics.nodes_evaluated() - metrics.nodes_filtered() - metrics.nodes_exhausted();
+        out += fmt::format("\nTask Group {}: {} would go to {}, of {} with room for it\n{}\n",
+                           quoted(alloc.task_group()), alloc.name(), alloc.node_name(),
+                           fit == 1 ? "1 node" : fmt::format("{} nodes", fit), scores_table(metrics));
+    }
+    return out.empty() ? "\nNothing would be placed.\n" : out;
+}
+
+std::string preemptions_text(const cluster::JobPlanResponse& plan) {
+    std::vector<Row> rows = {{"Alloc ID", "Job ID", "Task Group"}};
+    for (const auto& alloc : plan.annotations().preempted_allocs())
+        rows.push_back({alloc.id(), alloc.job_id(), alloc.task_group()});
+    uint64_t all = 0;
+    for (const auto& [group, updates] : plan.annotations().desired_tg_updates()) all += updates.preemptions();
+    const uint64_t shown = rows.size() - 1;
+    std::string text = shown == 0 ? "" : table(rows) + "\n";
+    if (all > shown) text += fmt::format("{} allocations in namespaces that you may not read\n", all - shown);
+    return text.empty() ? "" : "Preemptions:\n\n" + text;
+}
+
+// The command that runs just what was planned, and a word of caution.
+std::string run_hint(Invocation& in, uint64_t index) {
+    std::string flags;
+    for (const char* name : {"var", "var-file", "region", "namespace"})
+        for (const auto& item : in.list(name)) {  // in Nomad's quotes, where these do
+            const bool common = item.find_first_of("$`\\!\n\t") == std::string::npos;
+            flags += fmt::format("-{}={} ", name, common ? quoted(item) : shell_word(item));
+        }
+    if (!in.on("hcl2-strict")) flags += "-hcl2-strict=false ";
+    if (in.on("json")) flags += "-json ";
+    return fmt::format(
+        "{}\nTo run just this plan:\n\ndrover job run -check-index {} {}{}\n\n"
+        "If somebody changes the job first, this submits nothing: plan again then.",
+        in.io.bold(fmt::format("Job Modify Index: {}", index)), index, flags, shell_word(in.args[0]));
+}
+
+}  // namespace
+
+int job_plan(Invocation& in) {
+    cluster::JobPlanRequest request;
+    model::JobSubmission submission;
+    auto& job = *request.mutable_job();
+    auto read = read_job_file(in, in.args[0], job, submission);
+    if (!read) return fail_text(in, read.error().message()), kExitPlanError;
+    auto client = make_client_for(in, job);
+    if (!client) return kExitPlanError;
+    add_config_places(in.args[0], submission, *request.mutable_config_places());
+    request.set_diff(true);
+    request.set_explain(in.on("explain"));
+    request.set_policy_override(in.on("policy-override"));
+    model::json::EncodeOptions encode;
+    encode.view = model::json::View::Api;
+    auto reply = client->put(job_path(job.id().empty() ? "-" : job.id(), "/plan"),
+                             model::json::encode(request, encode));
+    if (!reply) return fail(in, "Error during plan: {}", reply.error().message()), kExitPlanError;
+    cluster::JobPlanResponse plan;
+    if (auto decoded = model::json::decode(reply->body, plan); !decoded)
+        return fail(in, "Error during plan: {}", decoded.error().message()), kExitPlanError;
+    int code = changes_allocs(plan) ? 1 : 0;
+    if (in.on("json-output") || in.given("t")) {
+        auto value = in.given("t") ? print_template(in, reply->body) : kExitOk;
+        if (!in.given("t")) in.io.line(model::json::encode(plan, {.indent = 4}));
+        return value == kExitOk ? code : kExitPlanError;
+    }
+    if (in.on("diff")) in.io.line(diff_text(plan.diff(), {in.on("verbose"), in.io.colour}) + "\n");
+    in.io.line(in.io.bold("Scheduler dry-run:"));
+    in.io.line(dry_run_text(in, plan, job));
+    if (in.on("explain")) in.io.line(in.io.bold("Scores of the best nodes:") + explained_text(plan));
+    print_warnings(in, plan.warnings());
+    if (auto text = preemptions_text(plan); !text.empty()) in.io.line(text);
+    in.io.line(run_hint(in, plan.job_modify_index()));
+    return code;
+}
+
+}  // namespace drover::cli

@@ -1,0 +1,210 @@
+// SPDX-License-Identifier: Apache-2.0
+// operator snapshot: copies of the state of all servers.
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/files.h"
+#include "base/strings.h"
+#include "cli/framework/support.h"
+#include "cli/verbs.h"
+#include "proto/raft/snapshot.pb.h"
+#include "server-lite/backup/data_key.h"
+#include "server-lite/backup/offline.h"
+
+namespace drover::cli {
+namespace {
+
+constexpr std::string_view kSnapshot = "/v1/operator/snapshot";
+
+using SnapshotHeaders = std::map<std::string, std::string>;
+
+Result<server::KeyProtection> key_protection(const Invocation& in) {
+    server::KeyProtection protection{in.text("passphrase-file"), in.text("vault-transit-key"), {}};
+    if (in.given("passphrase-file") && in.given("vault-transit-key"))
+        return Error(Code::InvalidArgument, "use -passphrase-file or -vault-transit-key, not both");
+    // An unset variable in a script must not produce a backup without keys.
+    for (const char* flag : {"passphrase-file", "vault-transit-key"})
+        if (in.given(flag) && protection.empty())
+            return make_error(Code::InvalidArgument, "-{} is empty", flag);
+    if (protection.transit_key.empty()) return protection;
+    const auto variable = [](const char* name) {
+        const char* const value = std::getenv(name);
+        return std::string(value ? value : "");
+    };
+    protection.vault = {.address = variable("VAULT_ADDR"),
+                        .token = variable("VAULT_TOKEN"),
+                        .namespace_name = variable("VAULT_NAMESPACE"),
+                        .tls = {.ca_file = variable("VAULT_CACERT"),
+                                .ca_dir = variable("VAULT_CAPATH"),
+                                .cert_file = variable("VAULT_CLIENT_CERT"),
+                                .key_file = variable("VAULT_CLIENT_KEY"),
+                                .server_name = variable("VAULT_TLS_SERVER_NAME")}};
+    if (protection.vault.address.empty() || protection.vault.token.empty())
+        return Error(Code::InvalidArgument, "-vault-transit-key needs VAULT_ADDR and VAULT_TOKEN");
+    return protection;
+}
+
+// Checks the whole file. Returns its wrapped data key, which is empty if it has no root keys.
+Result<std::string> read_wrapped_key(int fd, const std::string& name) {
+    std::map<std::string, server::RecordKind> kinds;
+    cmd::KeyBundle keys;
+    DROVER_CHECK(server::count_records(fd, name, kinds, &keys));
+    return keys.wrapped_key();
+}
+
+// Writes the file and reads it back. Returns its wrapped data key.
+Result<std::string> download_snapshot(const Invocation& in, api::Client& client, int fd,
+                                      const std::string& name) {
+    DROVER_TRY(const auto protection, key_protection(in));
+    SnapshotHeaders headers;
+    if (!protection.empty()) {
+        if (in.on("redact"))
+            return Error(Code::InvalidArgument, "-redact excludes -passphrase-file and -vault-transit-key");
+        DROVER_TRY(const auto data_key, server::new_data_key(protection));
+        headers["x-drover-data-key"] = base64_encode(data_key.key.bytes());
+        headers["x-drover-wrapped-key"] = data_key.wrapped;
+    }
+    api::QueryParams query;
+    if (in.on("stale")) query.emplace_back("stale", "true");
+    Status written;
+    const auto write = [&](std::string_view bytes) {
+        written = write_all(fd, bytes);
+        return written.has_value();
+    };
+    const auto too_old = [] {
+        return Error(Code::Unimplemented,
+                     "this agent or its leader is too old to include root keys: upgrade it");
+    };
+    if (auto received = client.stream(kSnapshot, query, write, std::move(headers)); !received)
+        return received.error().code() == Code::Unimplemented && !protection.empty() ? too_old()
+                                                                                     : received.error();
+    DROVER_CHECK(written);
+    if (::fsync(fd) != 0 || ::lseek(fd, 0, SEEK_SET) != 0) return Error::from_errno("write " + name);
+    DROVER_TRY(auto wrapped, read_wrapped_key(fd, name));
+    if (wrapped.empty() && !protection.empty()) return too_old();
+    return wrapped;
+}
+
+Status upload_snapshot(const Invocation& in, api::Client& client, int fd) {
+    DROVER_TRY(const auto protection, key_protection(in));
+    SnapshotHeaders headers;
+    if (!protection.empty()) {
+        DROVER_TRY(const auto wrapped, read_wrapped_key(fd, in.args[0]));
+        if (wrapped.empty()) {
+            in.io.warn_line("The snapshot has no root keys; using those of the servers.");
+        } else {
+            DROVER_TRY(const auto data_key, server::unwrap_data_key(wrapped, protection));
+            headers["x-drover-data-key"] = base64_encode(data_key.bytes());
+        }
+    }
+    api::QueryParams query;
+    if (in.on("force")) query.emplace_back("force", "true");
+    DROVER_CHECK(client.put_file(kSnapshot, in.args[0], query, std::move(headers)));
+    return {};
+}
+
+// Opened for reading; what is wrong is said.
+UniqueFd open_snapshot(Invocation& in) {
+    UniqueFd file(::open(in.args[0].c_str(), O_RDONLY | O_CLOEXEC));
+    if (!file) fail(in, "Error opening snapshot file: {}", Error::from_errno("open " + in.args[0]).message());
+    return file;
+}
+
+}  // namespace
+
+int snapshot_save(Invocation& in) {
+    const auto now = in.io.clock();
+    const auto name = in.args.empty() ? fmt::format("drover-state-{}.snap", now / kSecond) : in.args[0];
+    struct stat there {};
+    if (::lstat(name.c_str(), &there) == 0) return fail(in, "Destination file already exists: \"{}\"", name);
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    const auto part = name + ".tmp";
+    const UniqueFd file(::open(part.c_str(), O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600));
+    if (!file) return fail(in, "Failed to create file: {}", Error::from_errno("open " + part).message());
+    auto wrapped = download_snapshot(in, *client, file.get(), name);
+    if (wrapped && ::rename(part.c_str(), name.c_str()) != 0) wrapped = Error::from_errno("rename " + part);
+    if (!wrapped) {
+        ::unlink(part.c_str());
+        return fail(in, "Failed to save the state: {}", wrapped.error().message());
+    }
+    in.io.line(fmt::format("State file written to {}", name));
+    if (wrapped->empty()) {
+        in.io.line(
+            "The root keys that seal variables are not in it: keep the servers' keystore directories too.");
+        in.io.line("To include them, save with -passphrase-file or -vault-transit-key.");
+    } else {
+        in.io.line(fmt::format("It includes the root keys, encrypted with {}.",
+                               server::describe_wrapping(*wrapped)));
+    }
+    in.io.line("ACL tokens and node secrets are in it unencrypted: protect it like a management token.");
+    return kExitOk;
+}
+
+int snapshot_restore(Invocation& in) {
+    const auto file = open_snapshot(in);
+    if (!file) return kExitError;
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    if (const auto restored = upload_snapshot(in, *client, file.get()); !restored)
+        return fail(in, "Failed to restore snapshot: {}", restored.error().message());
+    in.io.line("Snapshot Restored");
+    return kExitOk;
+}
+
+int snapshot_verify(Invocation& in) {
+    const auto file = open_snapshot(in);
+    if (!file) return kExitError;
+    const auto protection = key_protection(in);
+    if (!protection) return fail(in, "Failed to verify snapshot: {}", protection.error().message());
+    const auto verified = server::verify_snapshot(file.get(), in.args[0], *protection);
+    if (!verified) return fail(in, "Failed to verify snapshot: {}", verified.error().message());
+    in.io.line(fmt::format("Snapshot is complete: index {}, {} root key(s), {} variable(s) decrypted",
+                           verified->index, verified->root_keys, verified->variables));
+    return kExitOk;
+}
+
+int snapshot_inspect(Invocation& in) {
+    const auto file = open_snapshot(in);
+    if (!file) return kExitError;
+    std::map<std::string, server::RecordKind> kinds;
+    const auto meta = server::count_records(file.get(), in.args[0], kinds);
+    if (!meta) return fail(in, "Error inspecting snapshot: {}", meta.error().message());
+    std::vector<std::pair<std::string, server::RecordKind>> sorted(kinds.begin(), kinds.end());
+    std::stable_sort(sorted.begin(), sorted.end(),
+                     [](const auto& a, const auto& b) { return a.second.bytes > b.second.bytes; });
+    server::RecordKind all;
+    std::vector<Row> rows = {{"Type", "Count", "Size"}};
+    std::string stats;
+    for (const auto& [name, kind] : sorted) {
+        all.count += kind.count;
+        all.bytes += kind.bytes;
+        rows.push_back({name, std::to_string(kind.count), format_bytes(kind.bytes)});
+        stats += fmt::format(R"({}{{"Name":"{}","Count":{},"Size":{}}})", stats.empty() ? "" : ",", name,
+                             kind.count, kind.bytes);
+    }
+    if (in.on("json"))
+        return print_data(in, fmt::format(R"({{"Meta":{},"Stats":[{}],"TotalSize":{}}})",
+                                          model::json::encode(*meta), stats, all.bytes));
+    rows.push_back({"", "", ""});
+    rows.push_back({"Total", std::to_string(all.count), format_bytes(all.bytes)});
+    in.io.line(key_values({{"Created", format_time(meta->created())},
+                           {"ID", meta->id()},
+                           {"Size", format_bytes(meta->size())},
+                           {"Index", std::to_string(meta->index())},
+                           {"Term", std::to_string(meta->term())},
+                           {"Version", std::to_string(meta->version())}}) +
+               "\n\n" + table(rows, Empty::Keep));
+    return kExitOk;
+}
+
+int snapshot_state(Invocation& in) {
+    const auto file = open_snapshot(in);
+    if (!file) return kExitError;
+    const auto done = server::read_snapshot_state(file.get(), in.args[0], in.text("filter"), in.io.out);
+    return done ? kExitOk : fail(in, "Failed to read the state: {}", done.error().message());
+}
+
+}  // namespace drover::cli

@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+// Whether a job may be stored: what its fields say, and whether it may follow the version that is there.
+#pragma once
+#include <string>
+#include <vector>
+
+#include "model/canonicalize.h"
+#include "proto/cluster/cluster.pb.h"
+#include "server-lite/leader/core.h"
+
+namespace drover::server {
+
+// Everything that must be said about a job before it may be stored. Fills in what was left out, and `warnings`.
+Status admit(Core& core, const State& state, model::Job& job, const cluster::WriteOptions& write,
+             const DriverConfigs::Places& places, std::string& warnings);
+
+// Sets the fields that tie a dispatched or periodic child to its parent from the stored job with the same ID,
+// so that an update cannot add, change or remove them.
+void keep_parent(const State& state, model::Job& job);
+
+// PermissionDenied unless the token's policies let it mount each volume of the job as the job wants to, and
+// run its storage plugins.
+Status may_mount(const Core& core, const State& state, const std::string& token, const model::Job& job);
+
+// Whether a periodic job, which is valid otherwise, will be launched: its time zone exists, and there is a
+// time left.
+Status admit_schedule(const Core& core, const model::Job& job);
+
+// What a job of the namespace gets that does not say it.
+model::CanonicalizeOptions defaults_of(const Core& core, const State& state, const std::string& ns);
+
+// A job's type stays. Whether it is launched by itself may only change while it is stopped: nothing would end
+// what it has started.
+Status may_follow(const model::Job& existing, const model::Job& job);
+
+}  // namespace drover::server

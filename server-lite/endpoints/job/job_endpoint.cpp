@@ -1,0 +1,433 @@
+// SPDX-License-Identifier: Apache-2.0
+// The Job service, but for its dry runs (job_plan_endpoint.cpp).
+#include "base/bytes.h"
+#include "base/clock.h"
+#include "base/strings.h"
+#include "base/uuid.h"
+#include "model/diff.h"
+#include "model/expression_budget.h"
+#include "model/job_compare.h"
+#include "model/status.h"
+#include "model/validate.h"
+#include "proto/agent/config.pb.h"
+#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/job/job_admission.h"
+#include "server-lite/endpoints/operator/namespace_admission.h"
+#include "server-lite/state/job_health.h"
+
+namespace drover::server {
+namespace {
+
+using cluster::JobRegisterResponse;
+using model::Job;
+
+bool wants_eval(const Job& job) {
+    return !model::is_periodic(job) && !model::is_parameterized(job);
+}
+
+// Keeps what runs: counts (and resources) of groups that exist already.
+void preserve(Job& job, const Job* existing, const cluster::JobRegisterRequest& request) {
+    if (!existing || existing->stop()) return;
+    for (auto& group : *job.mutable_task_groups()) {
+        const auto* old = model::find_group(*existing, group.name());
+        if (!old) continue;
+        if (request.preserve_counts()) group.set_count(old->count());
+        if (!request.preserve_resources()) continue;
+        for (auto& task : *group.mutable_tasks())
+            if (const auto* old_task = model::find_task(*old, task.name()))
+                *task.mutable_resources() = old_task->resources();
+    }
+}
+
+// What is answered when the log entry of this index has changed the job, just now or, to a request that
+// is repeated, before.
+template <class Response>
+Response changed_at(uint64_t index, const State& state, const std::string& ns, const std::string& id,
+                    const std::string& eval_id) {
+    Response response;
+    response.mutable_meta()->set_index(index);
+    response.set_eval_id(eval_id);
+    if (!eval_id.empty()) response.set_eval_create_index(index);
+    const auto job = state.job(ns, id);  // unless it was purged
+    response.set_job_modify_index(job ? job->job_modify_index() : index);
+    return response;
+}
+template <class Response, class Request>
+Response changed_before(const Request& request, const State& state, uint64_t index) {
+    const auto ns = namespace_of(request.write());
+    return changed_at<Response>(index, state, ns, request.job_id(),
+                                eval_made_at(index, state, ns, request.job_id()));
+}
+
+void put_job(Core& core, cmd::JobUpsert upsert, const std::string& request_id, std::string warnings,
+             std::function<void(Result<JobRegisterResponse>)> done) {
+    const std::string ns = upsert.job().namespace_(), id = upsert.job().id(), eval_id = upsert.eval().id();
+    upsert.set_is_launched(true);
+    upsert.set_versions_kept(static_cast<uint32_t>(core.config.job_tracked_versions()));
+    cmd::Command command;
+    command.set_request_id(request_id);
+    command.set_in_namespace(ns);
+    *command.mutable_job_upsert() = std::move(upsert);
+    core.propose(std::move(command), [&core, ns, id, eval_id, warnings = std::move(warnings),
+                                      done = std::move(done)](Result<uint64_t> index) {
+        if (!index) return done(std::move(index).error());
+        auto response = changed_at<JobRegisterResponse>(*index, *core.store.snapshot(), ns, id, eval_id);
+        response.set_warnings(warnings);
+        done(std::move(response));
+    });
+}
+
+uint64_t source_bytes_max(const Core& core) {
+    return parse_bytes(core.config.job_max_source_size()).value_or(0);
+}
+
+bool keeps_source(const Core& core, const model::JobSubmission& submission, std::string& warnings) {
+    const auto limit = source_bytes_max(core);
+    if (limit == 0) return false;
+    size_t bytes = submission.source().size() + submission.variables().size();
+    for (const auto& [name, value] : submission.variable_flags()) bytes += name.size() + value.size();
+    if (bytes <= limit) return true;
+    if (!warnings.empty()) warnings += "\n\n";
+    warnings += model::format_warnings({fmt::format(
+        "the job's source is not stored: it has {} bytes, and job_max_source_size allows {}", bytes, limit)});
+    return false;
+}
+
+void job_register(Core& core, const cluster::JobRegisterRequest& request,
+                  std::function<void(Result<JobRegisterResponse>)> done) {
+    const auto state = core.store.snapshot();
+    if (state->config().reject_job_registration())
+        return done(make_error(Code::PermissionDenied, "job registration, dispatch, and scale are disabled"));
+    Job job = request.job();
+    std::string warnings;
+    if (auto status = admit(core, *state, job, request.write(), request.config_places(), warnings); !status)
+        return done(std::move(status).error());
+    if (auto may = may_mount(core, *state, request.write().auth_token(), job); !may) return done(may.error());
+    preserve(job, state->job(job.namespace_(), job.id()).get(), request);
+    cmd::JobUpsert upsert;
+    if (wants_eval(job)) {
+        *upsert.mutable_eval() = core.new_eval(job, model::kTriggerJobRegister);
+        if (request.eval_priority() > 0) upsert.mutable_eval()->set_priority(request.eval_priority());
+    }
+    upsert.set_enforce_index(request.enforce_index());
+    upsert.set_job_modify_index(request.job_modify_index());
+    if (request.has_submission() && keeps_source(core, request.submission(), warnings))
+        *upsert.mutable_submission() = request.submission();
+    *upsert.mutable_job() = std::move(job);
+    put_job(core, std::move(upsert), request.write().request_id(), std::move(warnings), std::move(done));
+}
+
+void job_deregister(Core& core, const cluster::JobDeregisterRequest& request,
+                    std::function<void(Result<cluster::JobDeregisterResponse>)> done) {
+    if (request.job_id().empty())
+        return done(make_error(Code::InvalidArgument, "missing job ID for deregistering"));
+    const auto state = core.store.snapshot();
+    const auto ns = namespace_of(request.write());
+    const auto job = state->job(ns, request.job_id());
+    if (!job) {  // nothing to do, and no error
+        cluster::JobDeregisterResponse response;
+        response.mutable_meta()->set_index(state->index);
+        return done(std::move(response));
+    }
+    cmd::Command command;
+    command.set_request_id(request.write().request_id());
+    auto& deregister = *command.mutable_job_deregister();
+    deregister.set_namespace_(ns);
+    deregister.set_job_id(request.job_id());
+    deregister.set_purge(request.purge());
+    deregister.set_no_shutdown_delay(request.no_shutdown_delay());
+    std::string eval_id;
+    // What an earlier version of it started is stopped too.
+    if (wants_eval(*job) || state->job_of_live_alloc(ns, job->id())) {
+        auto& eval = *deregister.mutable_eval();
+        eval = core.new_eval(*job, model::kTriggerJobDeregister);
+        if (request.eval_priority() > 0) eval.set_priority(request.eval_priority());
+        eval_id = eval.id();
+    }
+    core.propose(std::move(command), [&core, ns, id = job->id(), eval_id,
+                                      done = std::move(done)](Result<uint64_t> index) {
+        if (!index) return done(std::move(index).error());
+        done(changed_at<cluster::JobDeregisterResponse>(*index, *core.store.snapshot(), ns, id, eval_id));
+    });
+}
+
+void job_evaluate(Core& core, const cluster::JobEvaluateRequest& request,
+                  std::function<void(Result<JobRegisterResponse>)> done) {
+    const auto state = core.store.snapshot();
+    const auto ns = namespace_of(request.write());
+    const auto job = state->job(ns, request.job_id());
+    if (!job) return done(make_error(Code::NotFound, "job not found"));
+    if (model::is_periodic(*job))
+        return done(make_error(Code::InvalidArgument, "can't evaluate periodic job"));
+    if (model::is_parameterized(*job))
+        return done(make_error(Code::InvalidArgument, "can't evaluate parameterized job"));
+    cmd::Command command;
+    command.set_request_id(request.write().request_id());
+    auto& transition = *command.mutable_alloc_transition();
+    if (request.force_reschedule() || request.eval_options().force_reschedule())
+        for (const auto& record : state->job_allocs(ns, job->id()))
+            if (record->alloc->client_status() == model::kAllocClientFailed &&
+                record->alloc->next_allocation().empty())
+                (*transition.mutable_transitions())[record->alloc->id()].set_force_reschedule(true);
+    auto& eval = *transition.add_evals();
+    eval = core.new_eval(*job, model::kTriggerJobRegister);
+    core.propose(std::move(command), [&core, ns, id = job->id(), eval_id = eval.id(),
+                                      done = std::move(done)](Result<uint64_t> index) {
+        if (!index) return done(std::move(index).error());
+        done(changed_at<JobRegisterResponse>(*index, *core.store.snapshot(), ns, id, eval_id));
+    });
+}
+
+void job_revert(Core& core, const cluster::JobRevertRequest& request,
+                std::function<void(Result<JobRegisterResponse>)> done) {
+    const auto state = core.store.snapshot();
+    const auto ns = namespace_of(request.write());
+    const auto current = state->job(ns, request.job_id());
+    if (!current) return done(make_error(Code::NotFound, "job not found"));
+    if (request.job_version() == current->version())
+        return done(make_error(Code::InvalidArgument, "can't revert to current version"));
+    if (request.has_enforce_prior_version() && request.enforce_prior_version() != current->version())
+        return done(make_error(Code::FailedPrecondition, "Current job has version {}; enforcing version {}",
+                               current->version(), request.enforce_prior_version()));
+    const auto wanted = state->job_version(ns, request.job_id(), request.job_version());
+    if (!wanted)
+        return done(make_error(Code::NotFound, "job \"{}\" in namespace \"{}\" at version {} not found",
+                               request.job_id(), ns, request.job_version()));
+    if (auto may = may_follow(*current, *wanted); !may) return done(std::move(may).error());
+    if (auto may = admit_to_namespace(*state, *wanted); !may) return done(std::move(may).error());
+    if (auto may = may_mount(core, *state, request.write().auth_token(), *wanted); !may)
+        return done(may.error());
+    cmd::JobUpsert upsert;
+    *upsert.mutable_job() = *wanted;
+    upsert.mutable_job()->set_stop(false);
+    keep_parent(*state, *upsert.mutable_job());
+    if (wants_eval(upsert.job())) *upsert.mutable_eval() = core.new_eval(*wanted, model::kTriggerJobRegister);
+    auto submission = state->submission(ns, request.job_id(), wanted->version());
+    if (!submission && wanted->stop() && wanted->version() > 0)  // stopping creates a version without one
+        submission = state->submission(ns, request.job_id(), wanted->version() - 1);
+    if (submission) *upsert.mutable_submission() = *submission;
+    upsert.set_enforce_index(true);
+    upsert.set_job_modify_index(current->job_modify_index());
+    put_job(core, std::move(upsert), request.write().request_id(), "", std::move(done));
+}
+
+model::JobListStub stub_of(const State& state, const Job& job) {
+    model::JobListStub stub;
+    stub.set_id(job.id());
+    stub.set_parent_id(job.parent_id());
+    stub.set_name(job.name());
+    stub.set_namespace_(job.namespace_());
+    *stub.mutable_datacenters() = job.datacenters();
+    stub.set_type(job.type());
+    stub.set_priority(job.priority());
+    stub.set_periodic(model::is_periodic(job));
+    stub.set_parameterized_job(model::is_parameterized(job));
+    stub.set_stop(job.stop());
+    stub.set_status(job.status());
+    stub.set_status_description(job.status_description());
+    if (auto summary = state.summary(job.namespace_(), job.id())) *stub.mutable_job_summary() = *summary;
+    stub.mutable_job_summary()->mutable_children();  // clients look into it
+    stub.set_create_index(job.create_index());
+    stub.set_modify_index(job.modify_index());
+    stub.set_job_modify_index(job.job_modify_index());
+    stub.set_submit_time(job.submit_time());
+    *stub.mutable_meta() = job.meta();
+    stub.set_node_pool(job.node_pool());
+    if (job.has_multiregion()) *stub.mutable_multiregion() = job.multiregion();
+    return stub;
+}
+
+Status job_list(const cluster::ListRequest& request, const State& state, const ListFilter& sight,
+                cluster::JobListResponse& response) {
+    static const Filter::View kViews[] = {{Job::descriptor(), ""}, {model::JobListStub::descriptor(), ""}};
+    const auto& query = request.query();
+    DROVER_TRY(auto page, Page::of(query, kViews, *response.mutable_meta()));
+    const size_t dot = query.next_token().find('.');  // "<namespace>.<id>"
+    const auto next = dot == std::string::npos
+                          ? query.next_token()
+                          : job_key(query.next_token().substr(0, dot), query.next_token().substr(dot + 1));
+    auto add = [&](std::string_view, const JobPtr& job) {
+        // In a list of all namespaces.
+        if (!job->id().starts_with(query.prefix()) || !sight.sees(job->namespace_())) return true;
+        auto seen = [&](size_t view) -> std::shared_ptr<const google::protobuf::Message> {
+            if (view == 0) return job;
+            return std::make_shared<model::JobListStub>(stub_of(state, *job));
+        };
+        if (page.takes(seen, [&] { return fmt::format("{}.{}", job->namespace_(), job->id()); }))
+            *response.add_jobs() = stub_of(state, *job);
+        return !page.full();
+    };
+    each_by_key(state.jobs, sight.everywhere() ? "" : job_key(sight.asked(), query.prefix()), next,
+                query.reverse(), add);
+    return page.status();
+}
+
+Status job_list_with_health(const cluster::ListRequest& request, const State& state, const ListFilter& sight,
+                            cluster::JobListResponse& response) {
+    DROVER_CHECK(job_list(request, state, sight, response));
+    for (auto& stub : *response.mutable_jobs())
+        *stub.mutable_health() = job_health(state, *state.job(stub.namespace_(), stub.id()));
+    return {};
+}
+
+Result<uint64_t> job_versions(const cluster::JobVersionsRequest& request, const State& state,
+                              cluster::JobVersionsResponse& response) {
+    const auto versions = state.job_versions(namespace_of(request.query()), request.job_id());
+    if (versions.empty()) return state.table(TableId::Jobs);
+    uint64_t index = 0;
+    for (const auto& job : versions) {
+        *response.add_versions() = full_job(*job);
+        index = std::max(index, job->modify_index());
+    }
+    if (!request.diffs()) return index;
+    if (!request.has_diff_version() && request.diff_tag().empty()) {
+        for (size_t i = 0; i + 1 < versions.size(); ++i)
+            *response.add_diffs() = model::diff_jobs(versions[i + 1].get(), versions[i].get(), true);
+        return index;
+    }
+    const auto base = std::ranges::find_if(versions, [&](const JobPtr& job) {
+        return request.has_diff_version() ? job->version() == request.diff_version()
+                                          : job->version_tag().name() == request.diff_tag();
+    });
+    if (base == versions.end())
+        return request.has_diff_version()
+                   ? make_error(Code::OutOfRange, "diff_version {}: the job has no such version",
+                                request.diff_version())
+                   : make_error(Code::OutOfRange, "diff_tag {:?}: the job has no version with this tag",
+                                request.diff_tag());
+    for (const auto& job : versions)
+        if (job != *base) *response.add_diffs() = model::diff_jobs(base->get(), job.get(), true);
+    return index;
+}
+
+Result<uint64_t> job_allocs(const cluster::JobAllocationsRequest& request, const State& state,
+                            const Redactor& onlooker, cluster::AllocListResponse& response) {
+    const auto ns = namespace_of(request.query());
+    const auto job = state.job(ns, request.job_id());
+    std::vector<AllocPtr> records = state.job_allocs(ns, request.job_id());
+    std::erase_if(records, [&](const AllocPtr& record) {  // without a job: purged, and about to end
+        return !job || (!request.all() && record->job->create_index() != job->create_index());
+    });
+    add_stubs(std::move(records), onlooker, response);
+    return state.table(TableId::Allocs);
+}
+
+std::string ns_of(const cluster::JobGetRequest& r) {
+    return namespace_of(r.query());
+}
+
+template <class Request>
+std::string key_of(const Request& r) {
+    return job_key(namespace_of(r.query()), r.job_id());
+}
+
+}  // namespace
+
+void register_job_endpoints(Endpoints& e) {
+    using namespace cluster;
+    auto& core = e.core();
+    e.write_at_once<JobRegisterRequest, JobRegisterResponse>(
+        "Job.Register",
+        [&core](auto r, auto done) {
+            // The calling thread may be one that serves connections.
+            if (!model::has_expressions(r->job())) return job_register(core, *r, done);
+            if (!core.pool.post([&core, r, done] { job_register(core, *r, done); }))
+                done(Error(Code::Cancelled, "the server is shutting down"));
+        },
+        [](const JobRegisterRequest& r, const State& s, uint64_t index) {
+            const auto& id = r.job().id();
+            const auto ns = r.job().namespace_().empty() ? namespace_of(r.write()) : r.job().namespace_();
+            return changed_at<JobRegisterResponse>(index, s, ns, id, eval_made_at(index, s, ns, id));
+        });
+    e.write<JobDeregisterRequest, JobDeregisterResponse>(
+        "Job.Deregister", [&core](auto r, auto done) { job_deregister(core, *r, done); },
+        changed_before<JobDeregisterResponse, JobDeregisterRequest>);
+    e.write<JobEvaluateRequest, JobRegisterResponse>(
+        "Job.Evaluate", [&core](auto r, auto done) { job_evaluate(core, *r, done); },
+        changed_before<JobRegisterResponse, JobEvaluateRequest>);
+    e.write<JobRevertRequest, JobRegisterResponse>(
+        "Job.Revert", [&core](auto r, auto done) { job_revert(core, *r, done); },
+        changed_before<JobRegisterResponse, JobRevertRequest>);
+
+    e.look_up<JobGetRequest, JobGetResponse>(
+        "Job.Get", [](const auto& r) { return Endpoints::Keys{watch::row<Jobs>(key_of(r))}; },
+        [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+            const auto job = s.job(ns_of(r), r.job_id());
+            if (!job) return s.table(TableId::Jobs);
+            *out.mutable_job() = full_job(*job);
+            return job->modify_index();
+        });
+    e.list<ListRequest, JobListResponse>("Job.List", {TableId::Jobs, TableId::Summaries}, job_list);
+    e.list<ListRequest, JobListResponse>(
+        "Job.ListWithHealth",
+        {TableId::Jobs, TableId::Summaries, TableId::Allocs, TableId::Evals, TableId::Deployments},
+        job_list_with_health);
+    e.read<JobVersionsRequest, JobVersionsResponse>(
+        "Job.Versions",
+        [](const auto& r) { return Endpoints::Keys{watch::group<Versions>(Versions::ByJob, key_of(r))}; },
+        job_versions);
+    e.look_up<JobSubmissionRequest, JobSubmissionResponse>(
+        "Job.Submission",
+        [](const auto& r) {
+            return Endpoints::Keys{
+                watch::row<Submissions>(version_key(namespace_of(r.query()), r.job_id(), r.version()))};
+        },
+        [&core](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+            const auto found = s.submission(namespace_of(r.query()), r.job_id(), r.version());
+            if (found && source_bytes_max(core) > 0) *out.mutable_submission() = *found;
+            return s.table(TableId::Submissions);
+        });
+    e.look_up<JobGetRequest, JobSummaryResponse>(
+        "Job.Summary", [](const auto& r) { return Endpoints::Keys{watch::row<Summaries>(key_of(r))}; },
+        [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+            const auto summary = s.summary(ns_of(r), r.job_id());
+            if (!summary) return s.table(TableId::Summaries);
+            *out.mutable_summary() = *summary;
+            return summary->modify_index();
+        });
+    e.read<JobAllocationsRequest, AllocListResponse>(
+        "Job.Allocations",
+        [](const auto& r) { return Endpoints::Keys{watch::group<Allocs>(Allocs::ByJob, key_of(r))}; },
+        [&e](const auto& r, const State& s, auto& out) {
+            return job_allocs(r, s, e.onlooker(r.query(), s), out);
+        });
+    e.read<JobGetRequest, EvalListResponse>(
+        "Job.Evaluations",
+        [](const auto& r) { return Endpoints::Keys{watch::group<Evals>(Evals::ByJob, key_of(r))}; },
+        [&e, &core](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+            auto evals = s.job_evals(ns_of(r), r.job_id());
+            std::sort(evals.begin(), evals.end(), [](const EvalPtr& a, const EvalPtr& b) {
+                return std::pair(a->create_index(), a->id()) < std::pair(b->create_index(), b->id());
+            });
+            const auto onlooker = e.onlooker(r.query(), s);
+            for (const auto& eval : evals) *out.add_evals() = shown_eval(core, onlooker, *eval);
+            return s.table(TableId::Evals);
+        });
+    e.read<JobAllocationsRequest, DeploymentListResponse>(
+        "Job.Deployments",
+        [](const auto& r) {
+            return Endpoints::Keys{watch::group<Deployments>(Deployments::ByJob, key_of(r))};
+        },
+        [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+            const auto ns = namespace_of(r.query());
+            const auto job = s.job(ns, r.job_id());
+            for (const auto& deployment : s.job_deployments(ns, r.job_id())) {
+                if (!r.all() && job && deployment->job_create_index() != job->create_index()) continue;
+                *out.add_deployments() = *deployment;
+            }
+            return s.table(TableId::Deployments);
+        });
+    e.read<JobGetRequest, DeploymentGetResponse>(
+        "Job.LatestDeployment",
+        [](const auto& r) {
+            return Endpoints::Keys{watch::group<Deployments>(Deployments::ByJob, key_of(r))};
+        },
+        [](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+            const auto deployment = s.latest_deployment(ns_of(r), r.job_id());
+            if (!deployment) return s.table(TableId::Deployments);
+            *out.mutable_deployment() = *deployment;
+            return deployment->modify_index();
+        });
+}
+
+}  // namespace drover::server

@@ -1,0 +1,298 @@
+// SPDX-License-Identifier: Apache-2.0
+// The Cluster service: who leads, settings, figures, garbage collection. And which regions there are.
+#include "base/clock.h"
+#include "base/host_port.h"
+#include "base/version.h"
+#include "model/resources.h"
+#include "model/status.h"
+#include "ports/metrics.h"
+#include "proto/agent/config.pb.h"
+#include "proto/cluster/regions.pb.h"
+#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/leader/term.h"
+#include "server-lite/membership/members.h"
+#include "server-lite/rpc/servers.h"
+
+namespace drover::server {
+namespace {
+
+std::string own_address(Core& core) {
+    return core.rpc_address().empty() ? "127.0.0.1:4647" : core.rpc_address();
+}
+
+std::string leader_of(Core& core) {
+    auto address = leader_address(core);
+    return address.empty() && core.leader() ? own_address(core) : address;
+}
+
+// On the leader; nothing waits elsewhere.
+struct Queues {
+    EvalBroker::Stats broker;
+    size_t blocked = 0, escaped = 0, for_quota = 0, plans = 0, heartbeats = 0;
+};
+Queues queues(const Core& core) {
+    const auto term = core.term();
+    if (!term) return {};
+    const auto& [blocked, batch] = std::tie(term->evaluations.blocked, term->evaluations.batch);
+    return {term->evaluations.broker.stats(),
+            blocked.size() + batch.size(),
+            blocked.escaped() + batch.count([](const auto& eval) { return eval.escaped_computed_class(); }),
+            blocked.for_quota() +
+                batch.count([](const auto& eval) { return !eval.quota_limit_reached().empty(); }),
+            term->plans.depth(),
+            term->heartbeats.active()};
+}
+
+cluster::StatsResponse stats(Core& core) {
+    const auto state = core.store.snapshot();
+    cluster::StatsResponse out;
+    auto set = [&](const std::string& section, const std::string& key, auto value) {
+        (*(*out.mutable_sections())[section].mutable_values())[key] = fmt::format("{}", value);
+    };
+    set("nomad", "server", true);
+    set("nomad", "leader", core.leader());
+    set("nomad", "leader_addr", leader_of(core));
+    set("nomad", "bootstrap", core.config.bootstrap_expect() == 1);
+    set("nomad", "known_regions", known_regions(core).size());
+    set("raft", "state", core.leader() ? "Leader" : "Follower");
+    const auto standing = core.log->standing();
+    set("raft", "term", standing.term);
+    set("raft", "last_log_index", standing.last_index);
+    set("raft", "commit_index", standing.commit_index);
+    set("raft", "applied_index", standing.applied_index);
+    set("raft", "last_snapshot_index", standing.snapshot_index);
+    int64_t voters = 0;
+    std::string members;
+    for (const auto& peer : core.log->peers()) {
+        voters += peer.voter;
+        members += fmt::format("{}{{Suffrage:{} ID:{} Address:{}}}", members.empty() ? "" : " ",
+                               peer.voter ? "Voter" : "Nonvoter", peer.id, peer.address);
+    }
+    set("raft", "num_peers", std::max<int64_t>(voters - 1, 0));
+    set("raft", "latest_configuration", "[" + members + "]");
+    const auto queued = queues(core);
+    const auto& broker = queued.broker;
+    set("broker", "ready", broker.ready);
+    set("broker", "unacked", broker.unacked);
+    set("broker", "pending", broker.pending);
+    set("broker", "waiting", broker.waiting);
+    set("broker", "blocked", queued.blocked);
+    set("broker", "escaped", queued.escaped);
+    set("broker", "plan_queue", queued.plans);
+    set("heartbeat", "active", queued.heartbeats);
+    set("state", "jobs", state->jobs.size());
+    set("state", "evals", state->evals.size());
+    set("state", "allocs", state->allocs.size());
+    set("state", "nodes", state->nodes.size());
+    set("state", "deployments", state->deployments.size());
+    set("state", "watchers", core.store.watchers());
+    return out;
+}
+
+using Labels = std::map<std::string, std::string>;
+
+void gauge(cluster::MetricsResponse& out, std::string_view name, const Labels& labels, int64_t value) {
+    ports::add_gauge(out, name, labels, value);
+}
+
+void node_metrics(const State& state, const std::string& id, cluster::MetricsResponse& out) {
+    const auto node = state.node(id);
+    if (!node) return;
+    const Labels labels = {{"node_id", id},
+                           {"datacenter", node->datacenter()},
+                           {"node_class", node->node_class()},
+                           {"node_pool", node->node_pool()},
+                           {"node_status", node->status()},
+                           {"node_scheduling_eligibility", node->scheduling_eligibility()}};
+    const auto all = model::available(*node);
+    const auto& used = state.usage_of(id).used;
+    gauge(out, "client.allocated.cpu", labels, used.cpu);
+    gauge(out, "client.allocated.memory", labels, used.memory_mb);
+    gauge(out, "client.allocated.max_memory", labels, used.memory_max_mb);
+    gauge(out, "client.allocated.disk", labels, used.disk_mb);
+    gauge(out, "client.unallocated.cpu", labels, all.cpu - used.cpu);
+    gauge(out, "client.unallocated.memory", labels, all.memory_mb - used.memory_mb);
+    gauge(out, "client.unallocated.disk", labels, all.disk_mb - used.disk_mb);
+    int64_t pending = 0, running = 0, terminal = 0;
+    for (const auto& record : state.node_allocs(id)) {
+        const auto& status = record->alloc->client_status();
+        if (status == model::kAllocClientPending)
+            ++pending;
+        else if (status == model::kAllocClientRunning)
+            ++running;
+        else if (status != model::kAllocClientUnknown)
+            ++terminal;
+    }
+    gauge(out, "client.allocations.pending", labels, pending);
+    gauge(out, "client.allocations.running", labels, running);
+    gauge(out, "client.allocations.terminal", labels, terminal);
+}
+
+void job_metrics(const State& state, const acl::Permissions& rights, cluster::MetricsResponse& out) {
+    static const auto kRead = acl::RequiredCapability::parse("read-job").value();
+    std::map<std::string, int64_t> by_status = {{"pending", 0}, {"running", 0}, {"dead", 0}};
+    state.jobs.each([&](std::string_view, const JobPtr& job) {
+        ++by_status[job->status()];
+        const auto summary = state.summary(job->namespace_(), job->id());
+        if (!summary || !rights.may(kRead, job->namespace_())) return true;
+        for (const auto& [group, count] : summary->summary()) {
+            const Labels labels = {
+                {"job", job->id()}, {"task_group", group}, {"namespace", job->namespace_()}};
+            gauge(out, "nomad.job_summary.queued", labels, count.queued());
+            gauge(out, "nomad.job_summary.starting", labels, count.starting());
+            gauge(out, "nomad.job_summary.running", labels, count.running());
+            gauge(out, "nomad.job_summary.complete", labels, count.complete());
+            gauge(out, "nomad.job_summary.failed", labels, count.failed());
+            gauge(out, "nomad.job_summary.lost", labels, count.lost());
+            gauge(out, "nomad.job_summary.unknown", labels, count.unknown());
+        }
+        return true;
+    });
+    for (const auto& [status, count] : by_status) gauge(out, "nomad.job_status." + status, {}, count);
+}
+
+void consensus_metrics(Core& core, cluster::MetricsResponse& out) {
+    const auto standing = core.log->standing();
+    const auto term = core.term();
+    ports::add_gauge(out, "raft.leading", {}, term != nullptr);
+    ports::add_gauge(out, "raft.term", {}, standing.term);
+    ports::add_gauge(out, "raft.lastIndex", {}, standing.last_index);
+    ports::add_gauge(out, "raft.commitIndex", {}, standing.commit_index);
+    ports::add_gauge(out, "raft.appliedIndex", {}, standing.applied_index);
+    ports::add_gauge(out, "state.snapshotIndex", {}, standing.snapshot_index);
+    if (!term) return;
+    const auto health = term->health.now();
+    ports::add_gauge(out, "nomad.autopilot.healthy", {}, health.healthy());
+    ports::add_gauge(out, "nomad.autopilot.failure_tolerance", {}, health.failure_tolerance());
+    for (const auto& other : health.servers())
+        if (!other.leader() && other.last_contact() >= 0)
+            core.measures.observe(ServerMetrics::Timer::LastContact, other.last_contact());
+}
+
+void node_status_metrics(const State& state, cluster::MetricsResponse& out) {
+    std::map<std::string, int64_t> by_status = {
+        {"initializing", 0}, {"ready", 0}, {"down", 0}, {"disconnected", 0}};
+    state.nodes.each([&](std::string_view, const NodePtr& node) { ++by_status[node->status()]; });
+    for (const auto& [status, count] : by_status) gauge(out, "nomad.nodes", {{"status", status}}, count);
+}
+
+void name_readable_namespaces(const State& state, const acl::Permissions& rights,
+                              cluster::MetricsResponse& out) {
+    static const auto kRead = acl::RequiredCapability::parse("read-job").value();
+    state.namespaces.each([&](std::string_view, const RowPtr<Namespaces>& one) {
+        if (rights.may(kRead, one->name()))
+            ports::add_counter(out, ports::kReadableNamespace, {{"namespace", one->name()}}, 1);
+    });
+}
+
+cluster::MetricsResponse metrics(Core& core, const cluster::MetricsRequest& r) {
+    const auto state = core.store.snapshot();
+    cluster::MetricsResponse out;
+    static const auto kReadNodes = acl::RequiredCapability::parse("node:read").value();
+    // Everybody is answered; whoever has a secret that is none, as those who have none.
+    auto caller = core.callers.of(*state, r.auth_token());
+    if (!caller) caller = core.callers.of(*state, "");
+    const auto& rights = (*caller)->rights;
+    if (!r.node_id().empty() && rights.may(kReadNodes)) node_metrics(*state, r.node_id(), out);
+    if (!r.node_id().empty()) name_readable_namespaces(*state, rights, out);
+    if (!r.server()) return out;
+    if (rights.may(kReadNodes)) node_status_metrics(*state, out);
+    consensus_metrics(core, out);
+    core.measures.write(out);
+    job_metrics(*state, rights, out);
+    auto set = [&](const char* name, size_t value) { gauge(out, name, {}, static_cast<int64_t>(value)); };
+    const auto queued = queues(core);
+    const auto& broker = queued.broker;
+    set("nomad.broker.total_ready", broker.ready);
+    set("nomad.broker.total_unacked", broker.unacked);
+    set("nomad.broker.total_pending", broker.pending);
+    set("nomad.broker.total_waiting", broker.waiting);
+    set("nomad.broker.total_cancelable", broker.cancelable);
+    set("nomad.blocked_evals.total_blocked", queued.blocked);
+    set("nomad.blocked_evals.total_escaped", queued.escaped);
+    set("nomad.blocked_evals.total_quota_limit", queued.for_quota);
+    set("nomad.plan.queue_depth", queued.plans);
+    set("nomad.heartbeat.active", queued.heartbeats);
+    return out;
+}
+
+void set_config(Core& core, const cluster::SetSchedulerConfigRequest& r,
+                std::function<void(Result<cluster::SetSchedulerConfigResponse>)> done) {
+    const auto& algorithm = r.config().scheduler_algorithm();
+    if (!algorithm.empty() && algorithm != "binpack" && algorithm != "spread")
+        return done(make_error(Code::InvalidArgument, "invalid scheduler algorithm: {}", algorithm));
+    cmd::Command command;
+    command.set_request_id(r.write().request_id());
+    auto& set = *command.mutable_scheduler_config();
+    *set.mutable_config() = r.config();
+    if (algorithm.empty()) set.mutable_config()->set_scheduler_algorithm("binpack");
+    set.set_check(r.has_cas_index());
+    set.set_cas_index(r.cas_index());
+    core.propose(std::move(command), [&core, done = std::move(done)](Result<uint64_t> index) {
+        cluster::SetSchedulerConfigResponse response;
+        if (!index && index.error().code() != Code::Aborted) return done(std::move(index).error());
+        response.set_updated(index.has_value());
+        response.mutable_meta()->set_index(index ? *index : core.store.snapshot()->index);
+        if (!index) return done(std::move(response));
+        // Whoever has paused the broker counts on it from the answer on.
+        if (const auto term = core.term())
+            term->evaluations.config_changed([done, response] { done(response); });
+        else
+            done(std::move(response));
+    });
+}
+
+}  // namespace
+
+void register_cluster_endpoints(Endpoints& e) {
+    using namespace cluster;
+    using Keys = Endpoints::Keys;
+    auto& core = e.core();
+    e.tell<StatusRequest, LeaderResponse>("Cluster.Leader", [&core] {
+        LeaderResponse response;
+        response.set_address(leader_of(core));
+        return response;
+    });
+    e.tell<StatusRequest, PeersResponse>("Cluster.Peers", [&core] {
+        PeersResponse response;
+        for (auto& address : server_addresses(core)) response.add_addresses(std::move(address));
+        if (response.addresses().empty() && core.leader()) response.add_addresses(own_address(core));
+        return response;
+    });
+    e.answer<StatusRequest, model::ServerMembers>("Cluster.Members",
+                                                  [&core](auto, auto done) { done(server_members(core)); });
+    e.answer<StatusRequest, RegionListResponse>("Regions.List", [&core](auto, auto done) {
+        RegionListResponse response;
+        for (auto& region : known_regions(core)) response.add_names(std::move(region));
+        done(std::move(response));
+    });
+    e.look_up<ListRequest, SchedulerConfigResponse>(
+        "Cluster.SchedulerConfig", [](const auto&) { return Keys{watch::table(TableId::Config)}; },
+        [](const auto&, const State& s, auto& out) -> Result<uint64_t> {
+            *out.mutable_scheduler_config() = s.config();
+            return s.config().modify_index();
+        });
+    e.write<SetSchedulerConfigRequest, SetSchedulerConfigResponse>(
+        "Cluster.SetSchedulerConfig", [&core](auto r, auto done) { set_config(core, *r, done); },
+        [](const SetSchedulerConfigRequest&, const State&, uint64_t index) {
+            SetSchedulerConfigResponse response;
+            response.set_updated(true);
+            response.mutable_meta()->set_index(index);
+            return response;
+        });
+    e.answer<StatusRequest, StatsResponse>("Cluster.Stats", [&core](auto, auto done) { done(stats(core)); });
+    e.inquire<MetricsRequest, MetricsResponse>("Cluster.Metrics",
+                                               [&core](auto r, auto done) { done(metrics(core, *r)); });
+    e.write<StatusRequest, WriteMeta>("Cluster.GarbageCollect", [&core](auto, auto done) {
+        const auto term = core.term();
+        if (!term) return done(Core::not_leading());
+        term->janitor.collect_all([done](Result<uint64_t> index) {
+            if (!index) return done(std::move(index).error());
+            WriteMeta meta;
+            meta.set_index(*index);
+            done(std::move(meta));
+        });
+    });
+}
+
+}  // namespace drover::server

@@ -1,0 +1,232 @@
+// SPDX-License-Identifier: Apache-2.0
+// The Event service: changes as Nomad's event stream tells them.
+#include "proto/agent/config.pb.h"
+#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/state/csi_plugins.h"
+
+namespace drover::server {
+namespace {
+
+constexpr size_t kEntriesLooked = 256;    // in one go
+constexpr size_t kAnswerBytes = 4 << 20;  // where an answer ends
+// After so many changes that it does not want, a follower is told to go on from there.
+constexpr size_t kUnwantedMax = 100;
+
+// Nomad's other topics: followers may ask for them, and nothing happens there.
+constexpr std::string_view kQuiet[] = {"NodePool",       "Operator",   "ACLToken",
+                                       "ACLPolicy",      "ACLRole",    "ACLAuthMethod",
+                                       "ACLBindingRule", "HostVolume", "CSIPlugin"};
+
+void show(const model::Job& job, model::EventPayload& out) {
+    *out.mutable_job() = full_job(job);
+}
+void show(const model::Evaluation& eval, model::EventPayload& out) {
+    *out.mutable_evaluation() = eval;
+}
+void show(const model::Deployment& deployment, model::EventPayload& out) {
+    *out.mutable_deployment() = deployment;
+}
+void show(const model::Node& node, model::EventPayload& out) {
+    *out.mutable_node() = node;
+    out.mutable_node()->clear_secret_id();
+    out.mutable_node()->set_drain(node.has_drain_strategy());
+}
+void show(const model::ServiceRegistration& service, model::EventPayload& out) {
+    *out.mutable_service() = service;
+}
+void show(const cmd::StoredVariable& variable, model::EventPayload& out) {
+    *out.mutable_variable() = variable.meta();
+}
+void show(const model::CSIVolume& volume, model::EventPayload& out) {
+    *out.mutable_volume() = redacted_csi_volume(volume);
+}
+
+const std::string& namespace_of_row(const cmd::StoredVariable& variable) {
+    return variable.meta().namespace_();
+}
+std::string namespace_of_row(const AllocRecord& record) {
+    return std::string(record.brief.ns);
+}
+const std::string& namespace_of_row(const model::Node&) {
+    static const std::string kNone;
+    return kNone;
+}
+const std::string& namespace_of_row(const auto& row) {
+    return row.namespace_();
+}
+
+// What a caller needs to be told of a row.
+bool may_see(const Caller& caller, const model::Node&) {
+    static const auto kNeed = acl::RequiredCapability::parse("node:read").value();
+    return caller.rights.may(kNeed);
+}
+bool may_see(const Caller& caller, const cmd::StoredVariable& variable) {
+    static const auto kList = acl::capability(acl::Scope::Variables, "list").value();
+    return caller.rights.may_use_variable(kList, variable.meta().namespace_(), variable.meta().path());
+}
+bool may_see(const Caller& caller, const model::CSIVolume& volume) {
+    static const auto kNeed = acl::RequiredCapability::parse("csi-read-volume").value();
+    return caller.rights.may(kNeed, volume.namespace_());
+}
+bool may_see(const Caller& caller, const auto& row) {
+    static const auto kNeed = acl::RequiredCapability::parse("read-job").value();
+    return caller.rights.may(kNeed, namespace_of_row(row));
+}
+
+// The topics and ids that a follower asks for.
+class Wanted {
+ public:
+    static Result<Wanted> parse(const cluster::EventListRequest& request, CallerPtr caller = nullptr) {
+        Wanted wanted;
+        wanted.caller_ = std::move(caller);
+        wanted.namespace_ = namespace_of(request.query());
+        for (const auto& text : request.topics()) {
+            const auto colon = text.find(':');
+            const auto topic = text.substr(0, colon);
+            if (topic != "*" && !known(topic))
+                return make_error(
+                    Code::InvalidArgument,
+                    "topic \"{}\": Job, Allocation, another kind of object or \"*\" is expected, with "
+                    "\":ID\" for one of them",
+                    text);
+            wanted.keys_[topic].insert(colon == std::string::npos ? "*" : text.substr(colon + 1));
+        }
+        if (wanted.keys_.empty()) wanted.keys_["*"].insert("*");
+        return wanted;
+    }
+
+    template <class T>
+    bool topic() const {
+        return keys_.contains("*") || keys_.contains(T::kTopic);
+    }
+    template <class T>
+    bool takes(const typename T::Row& row) const {
+        const auto& of = namespace_of_row(row);
+        if ((namespace_ != "*" && !of.empty() && of != namespace_) || !may_see(*caller_, row)) return false;
+        const auto ids = T::event_keys(row);
+        for (const std::string_view topic : {std::string_view("*"), T::kTopic}) {
+            const auto found = keys_.find(topic);
+            if (found == keys_.end()) continue;
+            if (found->second.contains("*")) return true;
+            for (const auto& id : ids)
+                if (found->second.contains(id)) return true;
+        }
+        return false;
+    }
+
+    // A topic that the caller may not follow is refused; of all topics it gets what it may see, if anything.
+    Status permitted() const {
+        const auto& rights = caller_->rights;
+        const auto may = [&](std::string_view right) {
+            const auto need = acl::RequiredCapability::parse(right).value();
+            return namespace_ == "*" ? rights.may_in_any_namespace(need) : rights.may(need, namespace_);
+        };
+        for (const auto& [topic, ids] : keys_) {
+            if (rights.management() || topic == Variables::kTopic) continue;
+            const bool allowed = topic == "*"             ? may("read-job") || may("node:read")
+                                 : topic == Nodes::kTopic ? may("node:read")
+                                 : topic == "Operator"    ? may("operator:read")
+                                 : topic == "HostVolume"  ? may("host-volume-read")
+                                 : topic == "CSIVolume"   ? may("csi-read-volume")
+                                 : topic == "NodePool" || topic.starts_with("ACL") ? false
+                                                                                   : may("read-job");
+            if (!allowed) return permission_denied();
+        }
+        return {};
+    }
+
+ private:
+    static bool known(std::string_view topic) {
+        bool known = std::find(std::begin(kQuiet), std::end(kQuiet), topic) != std::end(kQuiet);
+        each_table([&]<class T>(T) {
+            if constexpr (HasEvents<T>) known |= topic == T::kTopic;
+        });
+        return known;
+    }
+    CallerPtr caller_;
+    std::string namespace_;
+    std::map<std::string, std::set<std::string>, std::less<>> keys_;  // by topic; "*": all
+};
+
+void tell_change(const Change& change, const Wanted& wanted, const Redactor& onlooker, model::Events& out) {
+    visit(change, [&]<class T>(T, const auto* before, const auto* after) {
+        if constexpr (HasEvents<T>) {
+            const auto& row = after ? *after : *before;
+            if (!wanted.takes<T>(row)) return;
+            auto& event = *out.add_events();
+            event.set_topic(std::string(T::kTopic));
+            event.set_type(std::string(change.cause));
+            if constexpr (std::is_same_v<T, ServiceRegistrations>)  // also when its allocation has ended
+                event.set_type(after ? "ServiceRegistration" : "ServiceDeregistration");
+            const auto ids = T::event_keys(row);
+            event.set_key(ids[0]);
+            event.mutable_filter_keys()->Assign(ids.begin() + 1, ids.end());
+            event.set_namespace_(namespace_of_row(row));
+            event.set_index(change.index);
+            if constexpr (std::is_same_v<T, Allocs>)
+                *event.mutable_payload()->mutable_allocation() = onlooker.shown(spelled_alloc(row));
+            else
+                show(row, *event.mutable_payload());
+            if constexpr (std::is_same_v<T, Evals>)
+                onlooker.hide_nodes(*event.mutable_payload()->mutable_evaluation());
+        }
+    });
+}
+
+Result<uint64_t> list_events(const Core& core, const cluster::EventListRequest& r, const State& state,
+                             cluster::EventListResponse& out) {
+    DROVER_TRY(auto caller, core.callers.of(*core.store.snapshot(), r.query().auth_token()));
+    DROVER_TRY(const auto wanted, Wanted::parse(r, std::move(caller)));
+    DROVER_CHECK(wanted.permitted());
+    const auto& history = core.store.history();
+    uint64_t from = r.query().min_index();
+    if (from == 0) from = history.before_newest(static_cast<size_t>(core.config.event_buffer_size()));
+    const auto part = history.after(from, kEntriesLooked);
+    if (part.lost > from) {
+        if (r.resume())
+            return make_error(
+                Code::OutOfRange,
+                "subscription closed by server, client should resubscribe: it has seen what happened up to "
+                "index {}, and only what came after {} is still known",
+                from, part.lost);
+        from = part.lost;
+    }
+    const Redactor onlooker(core.callers, state, r.query().auth_token());
+    size_t looked = 0, bytes = 0;
+    for (const auto& entry : part.entries) {
+        model::Events events;
+        for (const auto& change : *entry) tell_change(change, wanted, onlooker, events);
+        from = entry->front().index;
+        looked += entry->size();
+        if (events.events().empty()) continue;
+        events.set_index(from);
+        bytes += events.ByteSizeLong();
+        *out.add_entries() = std::move(events);
+        if (bytes > kAnswerBytes) break;
+    }
+    if (!out.entries().empty() || looked > kUnwantedMax) return from;
+    // Nothing yet: wait. A new follower is told where it begins.
+    return r.query().min_index() == 0 ? std::max(from, state.index)
+                                      : std::max(r.query().min_index(), part.lost);
+}
+
+}  // namespace
+
+void register_event_endpoints(Endpoints& e) {
+    using namespace cluster;
+    auto& core = e.core();
+    e.read<EventListRequest, EventListResponse>(
+        "Event.List",
+        [](const auto& r) {
+            Endpoints::Keys keys;
+            const auto wanted = Wanted::parse(r);
+            each_table([&]<class T>(T) {
+                if constexpr (HasEvents<T>)
+                    if (wanted && wanted->template topic<T>()) keys.push_back(watch::table(T::kId));
+            });
+            return keys;
+        },
+        [&core](const auto& r, const State& state, auto& out) { return list_events(core, r, state, out); });
+}
+
+}  // namespace drover::server
