@@ -10,7 +10,7 @@
 namespace drover::acl {
 namespace {
 
-// A capability's bit is its place in the list of its scope.
+// A capability's bit number is its index in its scope's list.
 constexpr std::string_view kNamespace[] = {"alloc-exec",
                                            "alloc-lifecycle",
                                            "alloc-node-exec",
@@ -58,13 +58,13 @@ constexpr std::string_view kNamespace[] = {"alloc-exec",
 constexpr std::string_view kVariables[] = {"list", "read", "write", "destroy"};
 constexpr std::string_view kNodePool[] = {"read", "write", "delete"};
 constexpr std::string_view kHostVolume[] = {"mount-readonly", "mount-readwrite"};
-constexpr std::string_view kLevels[] = {"list", "read", "write"};  // where a rule has no finer words
+constexpr std::string_view kLevels[] = {"list", "read", "write"};  // for scopes that have only levels
 constexpr std::string_view kOperator[] = {"read",         "write",          "snapshot-save", "license-read",
                                           "keyring-read", "keyring-rotate", "keyring-delete"};
 constexpr std::string_view kSentinel[] = {"read", "write", "sentinel-read", "sentinel-submit",
                                           "sentinel-delete"};
 
-std::span<const std::string_view> words(Scope scope) {
+std::span<const std::string_view> names_of(Scope scope) {
     switch (scope) {
         case Scope::Namespace:
             return kNamespace;
@@ -83,12 +83,12 @@ std::span<const std::string_view> words(Scope scope) {
     }
 }
 
-// "a|b" as bits. For the tables here alone: an unknown word is a mistake of ours.
+// Converts "a|b" to a bit mask. Only for the tables in this file, since it asserts that the names exist.
 CapabilitySet bits(Scope scope, std::string_view text) {
     CapabilitySet out = 0;
-    for (const auto& word : split(text, '|')) {
-        const auto list = words(scope);
-        const auto found = std::find(list.begin(), list.end(), word);
+    for (const auto& name : split(text, '|')) {
+        const auto list = names_of(scope);
+        const auto found = std::find(list.begin(), list.end(), name);
         DROVER_ASSERT(found != list.end());
         out |= CapabilitySet{1} << (found - list.begin());
     }
@@ -97,7 +97,7 @@ CapabilitySet bits(Scope scope, std::string_view text) {
 
 struct Level {
     Scope scope;
-    std::string_view word, means;
+    std::string_view name, grants;
 };
 constexpr std::string_view kNamespaceRead =
     "list-jobs|parse-job|read-job|csi-list-volume|csi-read-volume|read-job-scaling|list-scaling-policies|"
@@ -129,7 +129,7 @@ constexpr Level kLevelTable[] = {
     {Scope::Sentinel, "write", "read|write|sentinel-read|sentinel-submit|sentinel-delete"},
 };
 
-// What one capability brings with it.
+// Capabilities that imply others.
 constexpr Level kImplied[] = {
     {Scope::Namespace, "host-volume-write",
      "host-volume-register|host-volume-create|host-volume-delete|host-volume-read"},
@@ -140,31 +140,31 @@ constexpr Level kImplied[] = {
 
 }  // namespace
 
-std::optional<CapabilitySet> capability(Scope scope, std::string_view word) {
-    const auto list = words(scope);
-    const auto found = std::find(list.begin(), list.end(), word);
+std::optional<CapabilitySet> capability(Scope scope, std::string_view name) {
+    const auto list = names_of(scope);
+    const auto found = std::find(list.begin(), list.end(), name);
     if (found == list.end()) return std::nullopt;
     CapabilitySet out = CapabilitySet{1} << (found - list.begin());
     for (const auto& more : kImplied)
-        if (more.scope == scope && more.word == word) out |= bits(scope, more.means);
+        if (more.scope == scope && more.name == name) out |= bits(scope, more.grants);
     return out;
 }
 
-std::optional<CapabilitySet> level(Scope scope, std::string_view word) {
+std::optional<CapabilitySet> level(Scope scope, std::string_view name) {
     for (const auto& row : kLevelTable)
-        if (row.scope == scope && row.word == word) return bits(scope, row.means);
+        if (row.scope == scope && row.name == name) return bits(scope, row.grants);
     return std::nullopt;
 }
 
 std::vector<std::string> capability_names(Scope scope) {
-    const auto list = words(scope);
+    const auto list = names_of(scope);
     return {list.begin(), list.end()};
 }
 
 std::vector<std::string> level_names(Scope scope) {
     std::vector<std::string> out;
     for (const auto& row : kLevelTable)
-        if (row.scope == scope) out.emplace_back(row.word);
+        if (row.scope == scope) out.emplace_back(row.name);
     return out;
 }
 
@@ -176,33 +176,33 @@ std::optional<RequiredCapability> RequiredCapability::parse(std::string_view tex
     };
     RequiredCapability out;
     std::optional<Scope> scope;
-    for (const auto& word : split(text, '|')) {
-        // For the last two, the cluster's port has looked at the caller's certificate.
-        if (word == "open" || word == "server" || word == "federation") {
+    for (const auto& name : split(text, '|')) {
+        // For "server" and "federation", the RPC listener has already verified the caller's certificate.
+        if (name == "open" || name == "server" || name == "federation") {
             out.open = true;
-        } else if (word == "management") {
+        } else if (name == "management") {
             out.management = true;
-        } else if (word == "client") {
+        } else if (name == "client") {
             out.client = true;
-        } else if (word == "workload") {
+        } else if (name == "workload") {
             out.workload = true;
-        } else if (word == "each") {
+        } else if (name == "each") {
             out.each = true;
         } else {
-            const auto colon = word.find(':');
-            Scope of = Scope::Namespace;
+            const auto colon = name.find(':');
+            Scope name_scope = Scope::Namespace;
             if (colon != std::string::npos) {
                 const auto found = std::find_if(std::begin(kScopes), std::end(kScopes), [&](const auto& row) {
-                    return row.first == word.substr(0, colon);
+                    return row.first == name.substr(0, colon);
                 });
                 if (found == std::end(kScopes)) return std::nullopt;
-                of = found->second;
+                name_scope = found->second;
             }
-            const auto list = words(of);
-            const auto place = std::find(list.begin(), list.end(), word.substr(colon + 1));
-            if (place == list.end() || scope.value_or(of) != of) return std::nullopt;
-            scope = of;
-            out.any_of |= CapabilitySet{1} << (place - list.begin());
+            const auto list = names_of(name_scope);
+            const auto position = std::find(list.begin(), list.end(), name.substr(colon + 1));
+            if (position == list.end() || scope.value_or(name_scope) != name_scope) return std::nullopt;
+            scope = name_scope;
+            out.any_of |= CapabilitySet{1} << (position - list.begin());
         }
     }
     out.scope = scope.value_or(Scope::Namespace);

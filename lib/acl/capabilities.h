@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The words of access control: what each kind of object can be done to, and what the levels of a policy stand
-// for. A set of rights over one object is a set of bits, so that a request is judged without memory.
+// The ACL capabilities of each scope, and those that each policy level grants. Capability sets are bit masks,
+// so that authorizing a request does not allocate.
 #pragma once
 #include <cstdint>
 #include <optional>
@@ -10,7 +10,7 @@
 
 namespace drover::acl {
 
-// What a rule of a policy is about.
+// The kind of object that a policy rule applies to.
 enum class Scope : uint8_t {
     Namespace,
     Variables,
@@ -24,25 +24,25 @@ enum class Scope : uint8_t {
     Sentinel,
 };
 
-using CapabilitySet = uint64_t;  // their meaning depends on the scope
+using CapabilitySet = uint64_t;  // a bit mask; each scope numbers its own capabilities
 
-// Of one word ("submit-job", "read"); nullopt: the scope has no such word. "deny" is none of them.
-std::optional<CapabilitySet> capability(Scope scope, std::string_view word);
-// What a level ("read", "write", "scale", "list") stands for, itself included where it is asked for by name;
-// nullopt: the scope has no such level.
-std::optional<CapabilitySet> level(Scope scope, std::string_view word);
-// What is known, for messages.
+// Returns the named capability and those that it implies, or nullopt for an unknown name or "deny".
+std::optional<CapabilitySet> capability(Scope scope, std::string_view name);
+// Returns the capabilities that a policy level such as "read" grants, or nullopt if the scope lacks the
+// level.
+std::optional<CapabilitySet> level(Scope scope, std::string_view name);
+// Lists the valid names, for error messages and the reference.
 std::vector<std::string> capability_names(Scope scope);
 std::vector<std::string> level_names(Scope scope);
 
-// What a method or a route asks of its caller, from text such as "submit-job|register-job" or "node:read";
-// any one of them is enough. cluster/policy.proto lists the words of their own.
+// The capabilities that an RPC or route accepts, such as "submit-job|register-job" or "node:read". Any one of
+// them is sufficient. proto/cluster/policy.proto explains the flags.
 struct RequiredCapability {
     Scope scope = Scope::Namespace;
     CapabilitySet any_of = 0;
     bool open = false, management = false, client = false, workload = false, each = false;
 
-    // nullopt: there is a word in it that nobody knows, or there are two scopes.
+    // Returns nullopt if a name is unknown or the capabilities belong to different scopes.
     static std::optional<RequiredCapability> parse(std::string_view text);
 };
 

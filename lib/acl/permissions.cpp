@@ -9,11 +9,11 @@
 namespace drover::acl {
 namespace {
 
-// A variable's name among the rules: its namespace, a zero byte, its path.
+// Builds a variable's rule key, "NAMESPACE\0PATH", without allocating.
 class VariableName {
  public:
     VariableName(std::string_view ns, std::string_view path) {
-        if (ns.size() + 1 + path.size() > sizeof text_) return;  // longer than any variable's: fits no rule
+        if (ns.size() + 1 + path.size() > sizeof text_) return;  // too long for a variable; matches no rule
         std::copy(ns.begin(), ns.end(), text_);
         text_[ns.size()] = '\0';
         std::copy(path.begin(), path.end(), text_ + ns.size() + 1);
@@ -28,7 +28,7 @@ class VariableName {
 
 }  // namespace
 
-const Permissions::Rule* Permissions::Rules::of(std::string_view name) const {
+const Permissions::Rule* Permissions::Rules::match(std::string_view name) const {
     if (const auto found = exact.find(name); found != exact.end()) return &found->second;
     const Rule* closest = nullptr;
     size_t least = 0;
@@ -48,25 +48,25 @@ void Permissions::add_to(Rules& rules, Scope scope, const Policy& policy) {
     auto& rule = (policy.name().find('*') == std::string::npos ? rules.exact : rules.globs)[policy.name()];
     rule.denied |= policy.policy() == "deny";
     rule.granted |= level(scope, policy.policy()).value_or(0);
-    for (const auto& word : policy.capabilities()) {
-        rule.denied |= word == "deny";
-        rule.granted |= capability(scope, word).value_or(0);
+    for (const auto& name : policy.capabilities()) {
+        rule.denied |= name == "deny";
+        rule.granted |= capability(scope, name).value_or(0);
     }
 }
 
-void Permissions::add_level(Scope scope, std::string_view word) {
-    denied_[at(scope)] |= word == "deny";
-    levels_[at(scope)] |= level(scope, word).value_or(0);
+void Permissions::add_level(Scope scope, std::string_view name) {
+    denied_[at(scope)] |= name == "deny";
+    levels_[at(scope)] |= level(scope, name).value_or(0);
 }
 
 void Permissions::add(const model::PolicyRules& policy) {
     for (const auto& rule : policy.namespaces()) {
         add_to(named_[at(Scope::Namespace)], Scope::Namespace, rule);
         for (const auto& path : rule.variables().paths()) {
-            model::NamedPolicy of_path;
-            of_path.set_name(std::string(VariableName(rule.name(), path.path_spec()).text()));
-            *of_path.mutable_capabilities() = path.capabilities();
-            add_to(named_[at(Scope::Variables)], Scope::Variables, of_path);
+            model::NamedPolicy path_rule;
+            path_rule.set_name(std::string(VariableName(rule.name(), path.path_spec()).text()));
+            *path_rule.mutable_capabilities() = path.capabilities();
+            add_to(named_[at(Scope::Variables)], Scope::Variables, path_rule);
         }
     }
     for (const auto& rule : policy.node_pools()) add_to(named_[at(Scope::NodePool)], Scope::NodePool, rule);
@@ -77,52 +77,52 @@ void Permissions::add(const model::PolicyRules& policy) {
     add_level(Scope::Quota, policy.quota().policy());
     add_level(Scope::Plugin, policy.plugin().policy());
     add_level(Scope::Operator, policy.operator_().policy());
-    for (const auto& word : policy.operator_().capabilities())
-        operator_capabilities_ |= capability(Scope::Operator, word).value_or(0);
+    for (const auto& name : policy.operator_().capabilities())
+        operator_capabilities_ |= capability(Scope::Operator, name).value_or(0);
 }
 
 void Permissions::add_own_variable(std::string_view ns, std::string_view path) {
     own_variables_[std::string(VariableName(ns, path).text())] = *capability(Scope::Variables, "read");
 }
 
-bool Permissions::may(const RequiredCapability& need, std::string_view name) const {
-    if (need.open || management_) return true;
-    if (need.scope == Scope::Variables) return false;  // they have a path: may_use_variable()
-    if (need.scope <= Scope::HostVolume) {
-        const auto* rule = named_[at(need.scope)].of(name);
-        return rule && (rule->bits() & need.any_of) != 0;
+bool Permissions::may(const RequiredCapability& required, std::string_view name) const {
+    if (required.open || management_) return true;
+    if (required.scope == Scope::Variables) return false;  // needs a path; see may_use_variable()
+    if (required.scope <= Scope::HostVolume) {
+        const auto* rule = named_[at(required.scope)].match(name);
+        return rule && (rule->bits() & required.any_of) != 0;
     }
-    CapabilitySet granted = denied_[at(need.scope)] ? 0 : levels_[at(need.scope)];
-    if (need.scope == Scope::Operator) granted |= operator_capabilities_;
-    return (granted & need.any_of) != 0;
+    CapabilitySet granted = denied_[at(required.scope)] ? 0 : levels_[at(required.scope)];
+    if (required.scope == Scope::Operator) granted |= operator_capabilities_;
+    return (granted & required.any_of) != 0;
 }
 
-bool Permissions::may_in_any_namespace(const RequiredCapability& need) const {
-    if (need.open || management_) return true;
-    if (need.scope > Scope::HostVolume) return may(need);
-    const auto grants = [&](const auto& entry) { return (entry.second.bits() & need.any_of) != 0; };
-    const auto& rules = named_[at(need.scope)];
+bool Permissions::may_in_any_namespace(const RequiredCapability& required) const {
+    if (required.open || management_) return true;
+    if (required.scope > Scope::HostVolume) return may(required);
+    const auto grants = [&](const auto& entry) { return (entry.second.bits() & required.any_of) != 0; };
+    const auto& rules = named_[at(required.scope)];
     return std::any_of(rules.exact.begin(), rules.exact.end(), grants) ||
            std::any_of(rules.globs.begin(), rules.globs.end(), grants);
 }
 
 bool Permissions::may_see_namespace(std::string_view name) const {
     if (management_) return true;
-    const auto* rule = named_[at(Scope::Namespace)].of(name);
+    const auto* rule = named_[at(Scope::Namespace)].match(name);
     return rule && rule->bits() != 0;
 }
 
-bool Permissions::may_use_variable(CapabilitySet what, std::string_view ns, std::string_view path) const {
+bool Permissions::may_use_variable(CapabilitySet wanted, std::string_view ns, std::string_view path) const {
     if (management_) return true;
     const VariableName full(ns, path);
     const auto name = full.text();
     const auto& rules = named_[at(Scope::Variables)];
     if (const auto exact = rules.exact.find(name); exact != rules.exact.end())
-        return (exact->second.bits() & what) == what;
+        return (exact->second.bits() & wanted) == wanted;
     if (const auto own = own_variables_.find(name); own != own_variables_.end())
-        return (own->second & what) == what;
-    const auto* rule = rules.of(name);
-    return rule && (rule->bits() & what) == what;
+        return (own->second & wanted) == wanted;
+    const auto* rule = rules.match(name);
+    return rule && (rule->bits() & wanted) == wanted;
 }
 
 }  // namespace drover::acl

@@ -21,7 +21,7 @@ constexpr size_t kNameMax = 128;
 struct Kind {
     std::string_view block;
     Scope scope;
-    std::string_view name_characters;  // besides letters and digits; empty: it has no name
+    std::string_view name_characters;  // allowed besides letters and digits; empty if the name is not checked
 };
 constexpr Kind kKinds[] = {
     {"namespace", Scope::Namespace, "-*"},
@@ -36,24 +36,23 @@ constexpr Kind kKinds[] = {
     {"path", Scope::Variables, ""},
 };
 
-// Each level is accepted where it means something, and `scale` in all but plugins, since policies have it
-// there.
+// Returns the levels that a rule may name. Some grant nothing in this scope, but existing policies use them.
 std::vector<std::string> accepted_levels(Scope scope) {
     if (scope == Scope::Plugin) return {"deny", "list", "read", "write"};
     return {"deny", "read", "write", "scale"};
 }
 
-// Says what is wrong with a word, and what would be right.
-void check_word(const std::string& word, std::string_view what, std::vector<std::string> known,
-                const hcl::Range& place, hcl::Diagnostics& diagnostics) {
-    if (std::find(known.begin(), known.end(), word) != known.end()) return;
-    const auto meant = closest(word, known);
+// Reports an error, with a suggestion, if `name` is not in `known`.
+void check_known(const std::string& name, std::string_view what, std::vector<std::string> known,
+                 const hcl::Range& range, hcl::Diagnostics& diagnostics) {
+    if (std::find(known.begin(), known.end(), name) != known.end()) return;
+    const auto suggestion = closest(name, known);
     std::sort(known.begin(), known.end());
     diagnostics.error(
         fmt::format("Invalid {}", what),
-        fmt::format("\"{}\" is none.{} Known are: {}.", word,
-                    meant ? fmt::format(" Did you mean \"{}\"?", *meant) : "", join(known, ", ")),
-        place);
+        fmt::format("\"{}\" is unknown.{} Expected one of: {}.", name,
+                    suggestion ? fmt::format(" Did you mean \"{}\"?", *suggestion) : "", join(known, ", ")),
+        range);
 }
 
 void check_name(const Kind& kind, const hcl::Block& block, hcl::Diagnostics& diagnostics) {
@@ -63,8 +62,8 @@ void check_name(const Kind& kind, const hcl::Block& block, hcl::Diagnostics& dia
                kind.name_characters.find(c) != std::string_view::npos;
     };
     if (!name.empty() && name.size() <= kNameMax && std::all_of(name.begin(), name.end(), fits)) return;
-    diagnostics.error(fmt::format("Invalid name of a {}", kind.block),
-                      fmt::format("A name has 1 to {} letters, digits and characters of \"{}\".", kNameMax,
+    diagnostics.error(fmt::format("Invalid {} name", kind.block),
+                      fmt::format("Expected 1 to {} letters, digits or characters from \"{}\".", kNameMax,
                                   kind.name_characters),
                       block.def_range);
 }
@@ -72,11 +71,11 @@ void check_name(const Kind& kind, const hcl::Block& block, hcl::Diagnostics& dia
 void check_path(const hcl::Block& block, hcl::Diagnostics& diagnostics) {
     const auto& path = block.labels.at(0);
     if (path.empty() || path[0] == '/')
-        diagnostics.error("Invalid path of variables", "A path is not empty and does not begin with a slash.",
+        diagnostics.error("Invalid variable path", "The path must not be empty or begin with a slash.",
                           block.def_range);
 }
 
-// Decodes a rule as its schema says, and checks what only access control knows.
+// Decodes one rule and validates its label, level and capabilities.
 void read_rule(const hcl::Block& block, const hcl::EvalContext& context, Message& message,
                hcl::Diagnostics& diagnostics, const jobspec::DecodeOptions& inner) {
     jobspec::decode_block(block, context, message, diagnostics, inner);
@@ -89,20 +88,20 @@ void read_rule(const hcl::Block& block, const hcl::EvalContext& context, Message
         else if (!kind->name_characters.empty())
             check_name(*kind, block, diagnostics);
     }
-    hcl::Diagnostics said;  // by decode_block()
+    hcl::Diagnostics reported;  // decode_block() has already reported these
     const auto* reflection = message.GetReflection();
-    for (const auto& attribute : block.body->everything(said).attributes) {
+    for (const auto& attribute : block.body->everything(reported).attributes) {
         const auto* field = message.GetDescriptor()->FindFieldByName(attribute.name);
         if (!field || field->cpp_type() != google::protobuf::FieldDescriptor::CPPTYPE_STRING) continue;
         if (attribute.name == "policy")
-            check_word(reflection->GetString(message, field), "policy", accepted_levels(kind->scope),
-                       attribute.range, diagnostics);
+            check_known(reflection->GetString(message, field), "policy", accepted_levels(kind->scope),
+                        attribute.range, diagnostics);
         if (attribute.name != "capabilities") continue;
         auto known = capability_names(kind->scope);
         known.emplace_back("deny");
         for (int i = 0; i < reflection->FieldSize(message, field); ++i)
-            check_word(reflection->GetRepeatedString(message, field, i), "capability", known, attribute.range,
-                       diagnostics);
+            check_known(reflection->GetRepeatedString(message, field, i), "capability", known,
+                        attribute.range, diagnostics);
     }
 }
 
@@ -110,21 +109,22 @@ void read_rule(const hcl::Block& block, const hcl::EvalContext& context, Message
 
 Result<model::PolicyRules> parse_policy(const std::string& text, const std::string& name) {
     if (text.size() > kPolicyBytesMax)
-        return Error(Code::InvalidArgument, fmt::format("{}: a policy has at most {} bytes, this one {}",
-                                                        name, kPolicyBytesMax, text.size()));
+        return Error(Code::InvalidArgument,
+                     fmt::format("{}: policy too large: expected at most {} bytes, found {}", name,
+                                 kPolicyBytesMax, text.size()));
     hcl::Diagnostics diagnostics;
     const auto file = hcl::parse_hcl1(text, name, diagnostics);
     if (diagnostics.has_errors()) return diagnostics.status().error();
 
-    jobspec::DecodeOptions of_paths, options;
+    jobspec::DecodeOptions path_options, options;
     const auto hook = [](const jobspec::DecodeOptions& inner) {
         return [&inner](const hcl::Block& block, const hcl::EvalContext& context, Message& message,
-                        hcl::Diagnostics& said) { read_rule(block, context, message, said, inner); };
+                        hcl::Diagnostics& reported) { read_rule(block, context, message, reported, inner); };
     };
     static const jobspec::DecodeOptions kPlain;
-    of_paths.hooks["drover.model.VariablesPathPolicy"] = hook(kPlain);
+    path_options.hooks["drover.model.VariablesPathPolicy"] = hook(kPlain);
     for (const char* type : {"NamespacePolicy", "NamedPolicy", "LevelPolicy", "OperatorPolicy"})
-        options.hooks[fmt::format("drover.model.{}", type)] = hook(of_paths);
+        options.hooks[fmt::format("drover.model.{}", type)] = hook(path_options);
     hcl::EvalContext context;
     context.variables_allowed = false;
     model::PolicyRules rules;

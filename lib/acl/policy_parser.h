@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The text of a policy, as operators write it.
+// Parses and validates ACL policies.
 #pragma once
 #include <string>
 
@@ -13,8 +13,8 @@ namespace drover::acl {
 
 inline constexpr size_t kPolicyBytesMax = 1u << 20;
 
-// Reads HCL or its JSON. Strict, for who writes a policy: unknown keys, levels, capabilities and names that
-// nothing can have are InvalidArgument, one a line, `<name>:<line>,<col>: ...`.
+// Parses a policy in HCL or JSON. Returns InvalidArgument for unknown keys, levels and capabilities and for
+// invalid names, with one `<name>:<line>,<col>: ...` line per error.
 Result<model::PolicyRules> parse_policy(const std::string& text, const std::string& name);
 
 }  // namespace drover::acl

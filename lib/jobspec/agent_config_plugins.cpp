@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Keys of the client that say something of a driver, as configurations have them that are older than plugin
-// blocks.
+// Translates legacy driver settings in the `client` block into the drivers' `plugin` blocks.
 #include <algorithm>
 
 #include "base/strings.h"
@@ -23,8 +22,8 @@ Fields& config_of(const std::string& driver, AgentConfig& config) {
     return *found.mutable_config()->mutable_fields();
 }
 
-// The fields of a block inside, which files hold as a list of one; null when it is no block: its plugin will
-// say so.
+// Returns the fields of a nested block, which the parser stores as a one-element list. Returns null if the
+// value is not a block; the plugin reports that error.
 Fields* block_in(Fields& fields, const std::string& name) {
     model::Value* value = &fields[name];
     if (value->list_value().values_size() == 1) value = value->mutable_list_value()->mutable_values(0);
@@ -42,16 +41,16 @@ void complete_plugin_blocks(AgentConfig& config) {
             (*paths.mutable_map_value()->mutable_fields())[source].set_string_value(destination);
         for (const char* driver : {"exec", "java"}) config_of(driver, config).insert({"chroot_env", paths});
     }
-    const auto switched = [&client](const char* option) -> std::optional<model::Value> {
+    const auto bool_option = [&client](const char* option) -> std::optional<model::Value> {
         const auto found = client.options().find(option);
         if (found == client.options().end()) return std::nullopt;
         model::Value on;
         on.set_bool_value(found->second == "1" || to_upper(found->second) == "TRUE");
         return on;
     };
-    if (const auto enabled = switched("driver.raw_exec.enable"))
+    if (const auto enabled = bool_option("driver.raw_exec.enable"))
         config_of("raw_exec", config).insert({"enabled", *enabled});
-    if (const auto enabled = switched("docker.volumes.enabled"))
+    if (const auto enabled = bool_option("docker.volumes.enabled"))
         if (Fields* volumes = block_in(config_of("docker", config), "volumes"))
             volumes->insert({"enabled", *enabled});
     if (const auto caps = client.options().find("docker.caps.allowlist");

@@ -23,7 +23,7 @@ bool is_list_option(const std::string& name) {
     return std::ranges::count(kListOptions, std::string_view(current_option_name(name))) > 0;
 }
 
-// Sorted, and without duplicates.
+// Sorts a comma-separated list and removes duplicates.
 std::string normalized_list(const std::string& text) {
     std::set<std::string> entries;
     for (const auto& entry : split(text, ',')) entries.emplace(trim(entry));

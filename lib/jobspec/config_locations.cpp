@@ -6,50 +6,50 @@
 namespace drover::jobspec {
 namespace {
 
-// Paths as free_form() makes them: each block is one more object in the list of its name.
-void note_places(const hcl::Body& body, const std::string& path, ConfigPlaces& places) {
-    hcl::Diagnostics said;  // by whoever parsed the file for its values
-    const auto all = body.everything(said);
+// Records locations under the paths that free_form() produces, where blocks of one type form a list.
+void record_locations(const hcl::Body& body, const std::string& path, ConfigPlaces& locations) {
+    hcl::Diagnostics reported;  // already reported when the values were decoded
+    const auto all = body.everything(reported);
     const std::string prefix = path.empty() ? "" : path + ".";
-    for (const auto& attribute : all.attributes) places[prefix + attribute.name] = attribute.range.text();
+    for (const auto& attribute : all.attributes) locations[prefix + attribute.name] = attribute.range.text();
     std::map<std::string, size_t> counts;
     for (const auto& block : all.blocks) {
         std::string at = fmt::format("{}{}[{}]", prefix, block.type, counts[block.type]++);
         for (const std::string& label : block.labels) at += fmt::format(".{}[0]", label);
-        places[at] = block.def_range.text();
-        note_places(*block.body, at, places);
+        locations[at] = block.def_range.text();
+        record_locations(*block.body, at, locations);
     }
 }
 
 std::vector<hcl::Block> blocks_named(const hcl::Body& body, const std::string& type,
                                      std::vector<std::string> labels) {
-    hcl::Diagnostics said;
+    hcl::Diagnostics reported;
     hcl::BodyPtr rest;
-    return body.partial_content({{}, {{type, std::move(labels)}}}, &rest, said).blocks;
+    return body.partial_content({{}, {{type, std::move(labels)}}}, &rest, reported).blocks;
 }
 
 }  // namespace
 
 ConfigPlaces config_locations(const hcl::Block& config) {
-    ConfigPlaces places{{"", config.def_range.text()}};
-    note_places(*config.body, "", places);
-    return places;
+    ConfigPlaces locations{{"", config.def_range.text()}};
+    record_locations(*config.body, "", locations);
+    return locations;
 }
 
 ConfigPlaces task_config_locations(const std::string& text, const std::string& filename) {
-    hcl::Diagnostics said;
-    const auto file = hcl::parse(text, filename, said);
+    hcl::Diagnostics reported;
+    const auto file = hcl::parse(text, filename, reported);
     ConfigPlaces out;
-    if (said.has_errors()) return out;
+    if (reported.has_errors()) return out;
     const auto add_tasks = [&](const hcl::Body& body, const std::string* group) {
         for (const auto& task : blocks_named(body, "task", {"name"}))
             for (const auto& config : blocks_named(*task.body, "config", {}))
-                for (auto& [path, place] : config_locations(config))
+                for (auto& [path, location] : config_locations(config))
                     out[fmt::format("{}/{}/{}", group ? *group : task.labels[0], task.labels[0], path)] =
-                        std::move(place);
+                        std::move(location);
     };
     for (const auto& job : blocks_named(*file.body, "job", {"name"})) {
-        add_tasks(*job.body, nullptr);  // each is a group of its own
+        add_tasks(*job.body, nullptr);  // a task outside a group forms a group with its name
         for (const auto& group : blocks_named(*job.body, "group", {"name"}))
             add_tasks(*group.body, &group.labels[0]);
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Where the parts of a free-form `config` block were written, for whoever finds a mistake in it later: a
-// plugin's schema is known only to agents and servers, and they get values, not files.
+// Source locations of the keys in a free-form `config` block. The block is validated later against a plugin's
+// schema, when only its values are left, and errors should still point into the file.
 #pragma once
 #include <map>
 #include <string>
@@ -11,11 +11,13 @@ struct Block;
 
 namespace drover::jobspec {
 
-// By path in the config ("volume[1].path"; "": the whole block): "web.hcl:29,5-23".
+// Maps a path such as "volume[1].path" to a location such as "web.hcl:29,5-23". The empty path is the whole
+// block.
 using ConfigPlaces = std::map<std::string, std::string>;
 ConfigPlaces config_locations(const hcl::Block& config);
 
-// Of all tasks of a job file; each path begins with "GROUP/TASK/". What `dynamic` blocks make has no place.
+// Returns the locations for all tasks of a job file, with paths prefixed by "GROUP/TASK/". Omits the output
+// of `dynamic` blocks.
 ConfigPlaces task_config_locations(const std::string& text, const std::string& filename);
 
 }  // namespace drover::jobspec

@@ -29,7 +29,7 @@ std::vector<std::string> unenforced_settings(const agentconfig::AgentConfig& con
 
 struct UiPolicy {
     std::map<std::string, std::string> sources;  // by directive, such as "img-src"
-    std::vector<std::string> problems;           // of directives that are left out
+    std::vector<std::string> problems;           // one for each invalid directive, which is omitted
 };
 UiPolicy read_ui_policy(const agentconfig::AgentConfig& config);
 
