@@ -52,11 +52,7 @@ Status validate_agent_config(const agentconfig::AgentConfig& config, bool dev);
 // `docker.volumes.enabled`) into the drivers' plugin blocks, where these do not say something themselves.
 void complete_plugin_blocks(agentconfig::AgentConfig& config);
 
-// Every key that does something, as "server.enabled"; a block stands for all that is in it.
-std::vector<std::string> working_keys();
-
-// The other keys of a merged configuration, where they ask for something else than the defaults do: for the warning at
-// the start.
+// Returns the unsupported keys of a merged configuration that differ from their defaults, for a warning.
 std::vector<std::string> idle_keys(const agentconfig::AgentConfig& config, bool dev);
 
 }  // namespace drover::jobspec

@@ -218,29 +218,34 @@ TEST(AgentConfig, OptionsOfDriversAreInTheirPluginBlocks) {
     EXPECT_EQ(join(idle_keys(whole, false), " "), "client.options.docker.privileged.enabled");
 }
 
-// The table of docs/operating/agent.md: | block | `key` default, `other`... |
-TEST(AgentConfig, KeysThatDoSomethingAreInTheDocs) {
-    const auto page = read_file("docs/operating/agent.md");
-    ASSERT_TRUE(page) << page.error().message();
-    std::vector<std::string> shown;
-    auto quoted = [](const std::string& cell) {
-        std::vector<std::string> words, parts = split(cell, '`');
-        for (size_t i = 1; i < parts.size(); i += 2) words.push_back(parts[i]);
-        return words;
-    };
-    const size_t table = page->find("## Keys that do something");
-    ASSERT_NE(table, std::string::npos);
-    for (const std::string& line : split(page->substr(table, page->find("\n## ", table + 1) - table), '\n')) {
-        const auto cells = split(line, '|');
-        if (!starts_with(line, "|") || cells.size() < 3) continue;
-        const auto block = quoted(cells[1]), keys = quoted(cells[2]);
-        for (const std::string& key : keys) shown.push_back(block.empty() ? key : block[0] + "." + key);
-        if (keys.empty() && !block.empty()) shown.push_back(block[0]);
-    }
-    auto working = working_keys();
-    std::sort(working.begin(), working.end());
-    std::sort(shown.begin(), shown.end());
-    EXPECT_EQ(join(shown, "\n"), join(working, "\n"));
+std::string unsupported_keys_in(const std::string& text) {
+    AgentConfig file, merged = default_agent_config();
+    EXPECT_TRUE(parse_agent_config(text, "agent.hcl", file)) << text;
+    merge_agent_config(merged, file);
+    return join(idle_keys(merged, false), " ");
+}
+
+TEST(AgentConfig, SupportedKeysCauseNoWarning) {
+    for (const char* text : {
+             "server { raft_snapshot_threshold = 100 }",
+             "server { raft_trailing_logs = 100 }",
+             "server { default_scheduler_config { preemption_config { service_scheduler_enabled = true } } }",
+             R"(client { template { function_blacklist = ["env"] } })",
+         })
+        EXPECT_EQ(unsupported_keys_in(text), "") << text;
+}
+
+TEST(AgentConfig, SupportOfAKeyCanDependOnItsBlock) {
+    EXPECT_EQ(unsupported_keys_in("server { server_join { retry_max = 3 } }"), "");
+    EXPECT_EQ(unsupported_keys_in("client { server_join { retry_max = 3 } }"),
+              "client.server_join.retry_max");
+    EXPECT_EQ(unsupported_keys_in(R"(vault { default_identity { extra_claims { a = "b" } } })"), "");
+    EXPECT_EQ(unsupported_keys_in(R"(consul { task_identity { extra_claims { a = "b" } } })"),
+              "consul.task_identity.extra_claims");
+}
+
+TEST(AgentConfig, AnUnsupportedBlockIsReportedAsAWhole) {
+    EXPECT_EQ(unsupported_keys_in("rpc { accept_backlog = 1 }"), "rpc");
 }
 
 }  // namespace
