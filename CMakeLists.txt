@@ -45,6 +45,7 @@ add_subdirectory(daemon)
 add_subdirectory(cli)
 add_subdirectory(tests)
 add_subdirectory(bench)
+add_subdirectory(tools/reference)
 drover_assign_unity_groups(${PROJECT_SOURCE_DIR})
 
 # All tests and what they need, also where a plain build leaves them out (preset release).

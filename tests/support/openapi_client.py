@@ -1,0 +1,131 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Calls an agent's HTTP API and validates each request and response against docs/reference/openapi.json."""
+import contextlib
+import http.client
+import json
+import urllib.parse
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import jsonschema  # type: ignore[import]
+
+from drover import DEADLINE
+
+DOCUMENT = json.loads((Path(__file__).resolve().parents[2] / "docs/reference/openapi.json").read_text())
+OPERATIONS = {f"{method.upper()} {path}": operation
+              for path, methods in DOCUMENT["paths"].items() for method, operation in methods.items()}
+WEBSOCKET_HEADERS = {"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Version": "13",
+                     "Sec-WebSocket-Key": "AAAAAAAAAAAAAAAAAAAAAA=="}
+
+
+def strict(schema: Any) -> Any:
+    """Converts an OpenAPI schema to a JSON Schema that also rejects undocumented properties."""
+    if isinstance(schema, list):
+        return [strict(item) for item in schema]
+    if not isinstance(schema, dict):
+        return schema
+    result = {key: strict(value) for key, value in schema.items()}
+    if "properties" in result:
+        result["additionalProperties"] = False
+    return {"if": {"type": "null"}, "else": result} if result.get("nullable") else result
+
+
+COMPONENTS = strict(DOCUMENT["components"])
+
+
+def schema_errors(value: Any, schema: Any) -> list[str]:
+    validator = jsonschema.Draft7Validator({"allOf": [strict(schema)], "components": COMPONENTS})
+    return [f"{error.json_path}: {error.message}" for error in validator.iter_errors(value)]
+
+
+def resolve(item: Any) -> Any:
+    if "$ref" not in item:
+        return item
+    kind, name = item["$ref"].split("/")[-2:]
+    return DOCUMENT["components"][kind][name]
+
+
+def first_value(stream: Any, on_heartbeat: Callable[[], object]) -> Any:
+    """Returns the first value of a JSON stream that is not a heartbeat."""
+    data = b""
+    while byte := stream.read(1):
+        data += byte
+        if byte == b"}":
+            with contextlib.suppress(json.JSONDecodeError):
+                if value := json.loads(data):
+                    return value
+                data = b""
+                on_heartbeat()
+    raise AssertionError(f"the stream ended without a value: {data!r}")
+
+
+def policy_granting(capability: str) -> str:
+    rule, _, name = capability.rpartition(":")
+    grant = f'capabilities = ["{name}"]'
+    if rule == "variables":
+        return f'namespace "*" {{ variables {{ path "*" {{ {grant} }} }} }}'
+    if not rule:
+        return f'namespace "*" {{ {grant} }}'
+    return f"operator {{ {grant} }}" if rule == "operator" else f'{rule} {{ policy = "{name}" }}'
+
+
+class OpenApiClient:
+    def __init__(self, agent: Any) -> None:
+        self.agent = agent
+        self.ids: dict[str, str] = {}  # the values of {placeholders} in targets
+        self.succeeded: set[str] = set()  # keys of OPERATIONS
+        self.tokens: dict[str, str] = {}  # by capability
+        self.on_heartbeat: Callable[[], object] = lambda: None  # can give an idle stream something to send
+
+    def token_for(self, operation: Any) -> str:
+        """Returns a token with only the documented capability, or the management token if the rule is more complex."""
+        if "x-capabilities" not in operation:
+            return "" if operation["description"] == "ACL: none." else str(self.agent.token)
+        capability = operation["x-capabilities"][-1]
+        if capability not in self.tokens:
+            name = capability.replace(":", "-")
+            self.agent.put(f"/v1/acl/policy/{name}", {"Name": name, "Rules": policy_granting(capability)})
+            token = self.agent.put("/v1/acl/token", {"Type": "client", "Policies": [name]})
+            self.tokens[capability] = token["SecretID"]
+        return self.tokens[capability]
+
+    def call(self, request: str, body: Any = None, status: int = 200, headers: dict[str, str] | None = None) -> Any:
+        """Sends a request such as "GET /v1/job/{job_id}?stale=true", and returns the validated response body."""
+        name, _, query = request.partition("?")
+        operation = OPERATIONS[name]
+        parameters = {item["name"]: item for item in map(resolve, operation["parameters"]) if item["in"] == "query"}
+        required = {key for key, item in parameters.items() if item.get("required")}
+        assert required <= set(urllib.parse.parse_qs(query)) <= set(parameters), f"{request}: wrong parameters"
+        if body is None:
+            assert not operation.get("requestBody", {}).get("required"), f"{request}: the body is not optional"
+        elif not isinstance(body, bytes):
+            errors = schema_errors(body, operation["requestBody"]["content"]["application/json"]["schema"])
+            assert not errors, f"{request}: invalid request: {errors}"
+            body = json.dumps(body).encode()
+
+        method, target = request.format(**self.ids).split()
+        headers = {"X-Nomad-Token": self.token_for(operation), **(headers or {})}
+        with contextlib.closing(http.client.HTTPConnection(self.agent.ip, self.agent.http, DEADLINE)) as connection:
+            connection.request(method, target, body, headers | (WEBSOCKET_HEADERS if status == 101 else {}))
+            response = connection.getresponse()
+            assert response.status == status, f"{request}: status {response.status}: {response.read()!r}"
+            responses = operation["responses"]
+            if status < 400:
+                self.succeeded.add(name)
+            key = str(status) if status < 400 or str(status) in responses else "default"
+            return self._read_body(request, response, resolve(responses[key]))
+
+    def _read_body(self, request: str, response: http.client.HTTPResponse, documented: Any) -> Any:
+        if "content" not in documented:
+            assert not response.read(), f"{request}: the response has an undocumented body"
+            return None
+        media_type = response.headers.get_content_type()
+        assert media_type in documented["content"], f"{request}: undocumented media type {media_type}"
+        if media_type != "application/json":
+            return response.read()
+        value = first_value(response, self.on_heartbeat) if documented.get("x-stream") else json.load(response)
+        errors = schema_errors(value, documented["content"][media_type]["schema"])
+        assert not errors, f"{request}: invalid response: {errors}"
+        assert value != [], f"{request}: an empty list does not exercise the schema"
+        return value
