@@ -134,7 +134,7 @@ TEST(PolicyParser, ReportsErrorLocations) {
     EXPECT_EQ(parse_error(R"({"namespace": {"default": {"policy": "read"}}})"), "");
     const auto error = parse_error("namespace \"default\" {\n  capabilities = [\"read-jobs\"]\n}");
     EXPECT_NE(error.find("dev.hcl:2,3"), std::string::npos) << error;
-    EXPECT_NE(name.find("Did you mean \"read-job\"?"), std::string::npos) << name;
+    EXPECT_NE(error.find("Did you mean \"read-job\"?"), std::string::npos) << error;
     EXPECT_NE(parse_error("node { policy = \"all\" }").find("deny, read, scale, write"), std::string::npos);
     EXPECT_NE(parse_error("namespace \"a b\" { policy = \"read\" }").find("dev.hcl:1"), std::string::npos);
     EXPECT_NE(parse_error("nodes { policy = \"read\" }").find("nodes"), std::string::npos);
