@@ -51,7 +51,7 @@ class Key:
         if self.required:
             return "required"
         if self.kind != "HCL_ATTRIBUTE":
-            return ""
+            return {"HCL_LABEL": "required", "HCL_MAP": "none"}.get(self.kind, "")
         value = getattr(defaults, self.field.name)
         literal = self._literal(value)
         stated = self._stated_default

@@ -63,7 +63,7 @@ class Builder:
         if field.message_type:
             item = self.message(field.message_type)
         else:
-            item = TIME_SCHEMAS.get(kind) or scalars.get(field.type, {"type": "integer", "format": "int64"})
+            item = TIME_SCHEMAS.get(kind, scalars.get(field.type, {"type": "integer", "format": "int64"}))
         return {"type": "array", "items": item} if is_repeated(field) else item
 
     def properties(self, message: Any) -> Json:

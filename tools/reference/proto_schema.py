@@ -35,8 +35,10 @@ class Schema:
         sources = [*ROOT.glob("proto/model/*.proto"), *ROOT.glob("proto/cluster/*.proto"),
                    ROOT / "proto/agent/config.proto", HERE / "http_bodies.proto"]
         with tempfile.NamedTemporaryFile() as output:
-            subprocess.run(["protoc", "-I", ROOT, "--include_imports", "--include_source_info", "-o", output.name,
-                            *sources], check=True)
+            protoc = subprocess.run(["protoc", "-I", ROOT, "--include_imports", "--include_source_info",
+                                     "-o", output.name, *sources], stderr=subprocess.PIPE, text=True)
+            if protoc.returncode != 0:
+                raise SourceError(protoc.stderr)
             files = descriptor_pb2.FileDescriptorSet.FromString(output.read()).file
         self.pool = descriptor_pool.DescriptorPool()
         self.factory = message_factory.MessageFactory(self.pool)
