@@ -10,7 +10,7 @@
 namespace drover::server {
 namespace {
 
-// What is sealed: nonce, ciphertext, tag.
+// The output format is nonce, ciphertext, tag.
 constexpr size_t kNonceBytes = 12;
 constexpr size_t kTagBytes = 16;
 

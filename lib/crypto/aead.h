@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// AES-GCM from OpenSSL: without the key nobody reads what was sealed, or changes it unseen.
+// Authenticated encryption with OpenSSL's AES-GCM.
 #pragma once
 #include <array>
 #include <string>
@@ -9,8 +9,8 @@
 
 namespace drover::server {
 
-// The bytes of a key: 32, or 16 or 24 for gossip, where Nomad's operators have such. They are wiped when
-// it goes.
+// An AES key, wiped on destruction. It has 32 bytes; 16 and 24 are accepted for gossip keys taken over from
+// Nomad.
 class Key {
  public:
     static constexpr size_t kBytes = 32;
@@ -30,10 +30,10 @@ class Key {
 
 void wipe(std::string& secret);
 
-// `about` is not secret and not kept, but must be the same again: what was sealed for one place cannot
-// be passed off as that of another.
+// `aad` is authenticated but neither encrypted nor stored. Decryption needs the same value, which binds the
+// ciphertext to its context.
 Result<std::string> encrypt(const Key& key, std::string_view plain, std::string_view about);
-// DataLoss when it is not what seal() made with this key about this.
+// Fails with DataLoss if the ciphertext was altered, or if the key or `aad` differs.
 Result<std::string> decrypt(const Key& key, std::string_view sealed, std::string_view about);
 
 }  // namespace drover::server

@@ -24,7 +24,7 @@ using google::protobuf::io::CodedOutputStream;
 constexpr uint32_t kBackupFormat = 1;
 // Older versions refuse this format, where they would otherwise restore the state and drop its keys.
 constexpr uint32_t kBackupFormatWithKeys = 2;
-constexpr uint64_t kSmallFileBytesMax = 1u << 20;  // all but state.bin
+constexpr uint64_t kSmallFileBytesMax = 1u << 20;  // limit for every file except state.bin
 constexpr uint32_t kStateRecordBytesMax = 256u << 20;
 constexpr size_t kArchiveBlockBytes = 128u << 10;
 
@@ -54,7 +54,7 @@ Error said_by(archive* by, std::string_view doing) {
                       why ? why : "unknown error");
 }
 
-// The file as it comes out of libarchive, with its checksum on the way.
+// Receives libarchive's output, writes it to the file and hashes it.
 struct Output {
     int fd;
     Sha256 sum;
@@ -77,7 +77,8 @@ class ArchiveWriter {
     explicit ArchiveWriter(Output& out) {
         archive_write_add_filter_gzip(to_.get());
         archive_write_set_format_pax_restricted(to_.get());
-        archive_write_set_bytes_in_last_block(to_.get(), 1);  // no padding, of which a part could be missing
+        // no padding, whose truncation would go unnoticed
+        archive_write_set_bytes_in_last_block(to_.get(), 1);
         archive_write_open(to_.get(), &out, nullptr, &Output::write, nullptr);
     }
     Status begin(const char* name, uint64_t size, int64_t time) {
@@ -115,7 +116,7 @@ std::string framed(std::string_view record) {
     return out.append(record);
 }
 
-// A small file after another, and between them the large one.
+// Reads the archive's files in order, and hashes each.
 class ArchiveReader final : public google::protobuf::io::CopyingInputStream {
  public:
     ArchiveReader(int fd, const std::string& file) : file_(file) {
@@ -126,7 +127,7 @@ class ArchiveReader final : public google::protobuf::io::CopyingInputStream {
     Error damaged(std::string_view what) const {
         return make_error(Code::InvalidArgument, "{}: {}", file_, what);
     }
-    // The next file has to have this name.
+    // Advances to the next file, which must have this name.
     Status next(std::string_view name) {
         archive_entry* entry = nullptr;
         const int got = opened_ ? archive_read_next_header(from_.get(), &entry) : ARCHIVE_FATAL;

@@ -12,19 +12,20 @@ namespace drover::server {
 
 struct ArchiveInfo {
     uint64_t bytes = 0;
-    std::string sha256;  // of the whole file
+    std::string sha256;  // checksum of the whole file
 };
-// `meta`: index, term and time. `state` is called twice and writes the same both times.
+// Writes a snapshot file. The caller sets the index, term and time in `meta`. `state` is called twice, and
+// must write the same records both times.
 Result<ArchiveInfo> write_archive(int fd, cmd::BackupMeta meta, const SnapshotWriter& state,
                                   const cmd::KeyBundle* keys = nullptr);
 
-// Hands each record over as it is read from `fd`, which is at the beginning. Only when this returns is it
-// sure that the file is whole: who acts on the records reads it twice. Errors name `file`.
-// `keys` stays empty if the file has none.
+// Streams the records from `fd`, which must be at offset 0. Checksums are verified only at the end, so a
+// caller that acts on the records must read the file twice. Errors name `file`. `keys` stays empty if the
+// file has none.
 Result<cmd::BackupMeta> read_archive(int fd, const std::string& file, const raft::RecordSink& record,
                                      cmd::KeyBundle* keys = nullptr);
 
-// The state that is in the file, whole; or why this version cannot read it.
+// Loads the file's whole state, or explains why this version cannot read it.
 Result<cmd::BackupMeta> read_archive(int fd, const std::string& file, StateReader& state,
                                      cmd::KeyBundle* keys = nullptr);
 

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: a saved state is read back as it was, and whatever is no whole one is refused, with what was found.
-// Method: files in memory; damage at every place.
+// Tests that a snapshot round-trips, and that damaged or foreign files are rejected with a specific error.
 #include "server-lite/backup/archive.h"
 
 #include <archive.h>
@@ -97,7 +96,7 @@ TEST(Archive, DamageIsFoundWhereverItIs) {
     const auto good = saved();
     for (size_t at = 0; at < good.size(); at += 97) {
         if (at + 8 <= good.size()) EXPECT_NE(refusal(good.substr(0, at)), "") << "cut at " << at;
-        // Of the gzip header and trailer some bytes mean nothing for what is in the file.
+        // Some bytes of the gzip header and trailer do not affect the contents.
         if (at < 10 || at + 8 > good.size()) continue;
         auto bad = good;
         bad[at] = static_cast<char>(bad[at] ^ 0x10);

@@ -18,7 +18,7 @@ namespace {
 
 using raft::LogEntry;
 
-// "scheduler_config" -> "SchedulerConfig": what a record is called.
+// Converts a field name to a record type name: "scheduler_config" becomes "SchedulerConfig".
 std::string shown_name(std::string_view field) {
     std::string out;
     for (const auto& word : split(field, '_')) {
@@ -40,7 +40,7 @@ std::shared_ptr<const google::protobuf::Message> shown(const RowPtr<T>& row) {
         return std::make_shared<model::Allocation>(spelled_alloc(*row));
     } else if constexpr (std::is_same_v<T, Nodes>) {
         auto node = std::make_shared<model::Node>(*row);
-        node->clear_secret_id();  // who has it can speak for the node
+        node->clear_secret_id();  // the secret would let a reader impersonate the node
         return node;
     } else {
         return row;
@@ -55,7 +55,7 @@ const google::protobuf::Descriptor* type_of() {
         return T::Row::descriptor();
 }
 
-// An expression is for some of the tables: those that have the fields that it names.
+// Prints only the tables that have the fields named in `filter`.
 Status write_json(const State& state, const std::string& filter, const std::string& meta,
                   const TextSink& text) {
     text("{\n");

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a server's data directory and a saved state have in them, for who looks at them while no server uses
-// them. Nothing is changed. For cli/.
+// Read-only inspection of a stopped server's data directory and of snapshot files, for the CLI.
 #pragma once
 #include <functional>
 #include <map>
@@ -20,8 +19,8 @@ namespace drover::server {
 using TextSink = std::function<void(std::string_view)>;
 
 struct LogInfo {
-    std::string path;  // of the log's file
-    std::string id;    // of the server
+    std::string path;  // path of raft.db
+    std::string id;    // server ID
     uint64_t first = 0, last = 0, term = 0, snapshot = 0;
     struct Member {
         std::string id, address;
@@ -29,18 +28,18 @@ struct LogInfo {
     };
     std::vector<Member> members;
 };
-// `data_dir`: that of the agent, or the server's below it. NotFound where there is no log, Unavailable while
-// a server uses it.
+// `data_dir` is the agent's data directory, or the server directory inside it. Fails with NotFound if there
+// is no log, and with Unavailable while a server has it open.
 Result<LogInfo> read_log_info(const std::string& data_dir);
-// Each entry as a JSON object.
+// Prints each log entry as a JSON object.
 Status read_log(const std::string& data_dir, int indent, const TextSink& entry);
-// The state after the entry of this index (0: the last) as a JSON object, with a list for each table.
+// Prints the state after entry `last_index` (0: the last entry) as a JSON object with one list per table.
 Status read_log_state(const std::string& data_dir, uint64_t last_index, const TextSink& text);
 
 struct RecordKind {
     uint64_t count = 0, bytes = 0;
 };
-// What a saved state consists of.
+// Counts the records of a snapshot, and their bytes, by type.
 Result<cmd::BackupMeta> count_records(int fd, const std::string& file,
                                       std::map<std::string, RecordKind>& kinds,
                                       cmd::KeyBundle* keys = nullptr);
@@ -53,7 +52,7 @@ struct VerifiedSnapshot {
 // Succeeds if the file alone restores its whole state.
 Result<VerifiedSnapshot> verify_snapshot(int fd, const std::string& file, const KeyProtection& protection);
 
-// As read_log_state; of each table the rows that the expression fits.
+// Prints a snapshot's state like read_log_state(), but only the rows that match `filter`.
 Status read_snapshot_state(int fd, const std::string& file, const std::string& filter, const TextSink& text);
 
 }  // namespace drover::server

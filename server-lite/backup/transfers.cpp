@@ -15,7 +15,7 @@ namespace {
 
 constexpr size_t kTransfersMax = 8;
 constexpr int64_t kForgottenNs = 5 * kMinute;
-constexpr int64_t kTransferStalledNs = 30 * kSecond;  // then it gives way when all slots are taken
+constexpr int64_t kTransferStalledNs = 30 * kSecond;  // idle time after which a new transfer may evict it
 constexpr uint64_t kTransferBytesMax = 1ull << 40;
 
 }  // namespace

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Transfers: files on their way to or from another process, piece by piece: saved states are larger than a
-// message may be. The files have no names, so a kill leaves nothing of them. Thread-safe.
+// Snapshot uploads and downloads in progress. They move in chunks, because a snapshot can exceed the RPC size
+// limit. The temporary files are unlinked, so a crash leaves nothing behind. Thread-safe.
 #pragma once
 #include <functional>
 #include <map>
@@ -17,15 +17,15 @@ class Transfers {
  public:
     static constexpr size_t kChunkBytes = 1u << 20;
 
-    // `dir`: where there is room; empty: that of temporary files.
+    // `dir` holds the files. If it is empty, the system's temporary directory does.
     explicit Transfers(std::string dir) : dir_(std::move(dir)) {}
 
     // Returns a file filled by `write`. If that fails, as on a full disk, tries again in memory.
     Result<UniqueFd> stage(const std::function<Status(int fd)>& write) const;
     Status offer(const std::string& id, UniqueFd file, uint64_t size, int64_t now);
-    // Reading the last piece ends the transfer.
+    // Reading the last chunk ends the transfer.
     Result<std::string> read(const std::string& id, uint64_t offset, int64_t now);
-    // The first piece (offset 0) makes the file; each goes where the last has ended, or where it was before.
+    // Offset 0 creates the file. Each later chunk must continue the file or repeat an earlier offset.
     Status write(const std::string& id, uint64_t offset, std::string_view data, int64_t now);
     Result<UniqueFd> take(const std::string& id, uint64_t size);  // NotFound unless it has this size
 

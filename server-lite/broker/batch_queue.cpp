@@ -10,7 +10,7 @@
 
 namespace drover::server {
 namespace {
-// With room on more nodes than this, asking the scheduler is quicker than comparing with each.
+// If more nodes than this gain capacity, running the scheduler is cheaper than checking each node.
 constexpr size_t kRoomsMax = 64;
 }  // namespace
 
@@ -24,13 +24,13 @@ BatchQueue::Rank BatchQueue::rank_of(const model::Evaluation& eval) {
 
 std::vector<BatchQueue::Amounts> BatchQueue::needs_of(const model::Evaluation& eval, const State& state) {
     const auto job = state.job(eval.namespace_(), eval.job_id());
-    // What it may preempt, and what it replaces, is room too.
+    // The job may also gain capacity by preemption, or by replacing its own allocations.
     if (!job || may_preempt(state.config(), job->type()) || job->version() > 0) return {};
     std::vector<Amounts> out;
     for (const auto& [name, metric] : eval.failed_tg_allocs()) {
         const auto* group = model::find_group(*job, name);
         if (!group) return {};
-        // An allocation that ends on one node gives its value of the property to all others.
+        // With distinct_property, an allocation that ends on one node can make other nodes feasible.
         for (const auto& [why, nodes] : metric.constraint_filtered())
             if (why.starts_with("distinct_property")) return {};
         auto& need = out.emplace_back(Amounts{model::comparable(model::ask_of(*group, false))});
@@ -39,7 +39,7 @@ std::vector<BatchQueue::Amounts> BatchQueue::needs_of(const model::Evaluation& e
                 size_t fewest = device_count(device);
                 for (const auto& other : device.otherwise()) fewest = std::min(fewest, device_count(other));
                 need.devices =
-                    std::max(need.devices, static_cast<int64_t>(fewest));  // requests may share them
+                    std::max(need.devices, static_cast<int64_t>(fewest));  // requests may share devices
             }
     }
     return out;
@@ -152,7 +152,7 @@ bool BatchQueue::holds_back(const EvalPtr& arrival) {
 
 std::vector<EvalPtr> BatchQueue::next(const State& state) {
     const std::lock_guard lock(mutex_);
-    // Another thread has told of newer room than this state has, and asks next.
+    // If this state predates the newest freed capacity, the thread that reported it calls next() afterwards.
     if (in_turn_ || state.index < newest_) return {};
     if (look_) {
         const auto free = queue_.empty() ? std::vector<Room>() : rooms(state);

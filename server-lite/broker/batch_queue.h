@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// BatchQueue: batch jobs that wait for room, by priority and then in the order in which they were submitted.
-// When room comes, one of them at a time has its turn with the scheduler: the first that might fit. So a
-// later job gets room only when no earlier one can use it, and thousands that wait cost one comparison each.
-// Thread-safe; holds nothing that the state does not.
+// Queues batch jobs that wait for capacity, by priority and then by submission order. When capacity is freed,
+// the first job that might fit gets a turn with the scheduler, one job at a time. A later job therefore gets
+// capacity only if no earlier one can use it, and each waiting job costs just one comparison. Thread-safe,
+// and can be rebuilt from the state.
 #pragma once
 #include <map>
 #include <mutex>
@@ -16,31 +16,33 @@ namespace drover::server {
 
 class BatchQueue {
  public:
-    // Whether this blocked evaluation waits here, and not among BlockedEvals.
+    // Whether this blocked evaluation belongs in this queue rather than in BlockedEvals.
     static bool takes(const model::Evaluation& eval);
 
     void clear();
-    // Ends its turn. Answers with another evaluation of the job, or this one, which is not needed any more.
+    // Enqueues the evaluation and ends its turn. If the job already has one queued, returns whichever of the
+    // two is redundant.
     EvalPtr wait(EvalPtr eval, const State& state);
     void remove(const JobId& job);
-    void finished(const std::string& eval_id);  // ends its turn, if it has it
+    void finished(const std::string& eval_id);  // ends the evaluation's turn, if it has one
 
     void capacity_freed_on(const std::set<std::string>& nodes, uint64_t index);
     void quota_freed(const std::string& quota, uint64_t index);
     void capacity_freed_anywhere(uint64_t index);
 
-    // A job that was just submitted would take the room that is being shared out. True: it is kept until
-    // then.
+    // Holds a newly submitted job while freed capacity is offered to the queue, so that it cannot jump ahead.
+    // Returns true if it is held; next() releases it.
     bool holds_back(const EvalPtr& arrival);
-    // What goes to the scheduler now.
+    // Returns the evaluations to schedule now.
     std::vector<EvalPtr> next(const State& state);
-    uint64_t turn() const;  // its number; 0: nobody has one
-    // Lets go all that was held back, and ends that turn if it still lasts: its evaluation may be stuck.
+    uint64_t turn() const;  // number of the current turn, or 0 if there is none
+    // Releases all held jobs, and ends the given turn if it is still running, since its evaluation may be
+    // stuck.
     std::vector<EvalPtr> expire_turn(uint64_t turn);
 
     size_t size() const;
     size_t count(const std::function<bool(const model::Evaluation&)>& which) const;
-    // Among the jobs of the namespaces that count.
+    // Sets the evaluation's queue position and length, counting only namespaces that `counts` accepts.
     void set_queue_position(model::Evaluation& eval,
                             const std::function<bool(const std::string&)>& counts) const;
 
@@ -52,8 +54,8 @@ class BatchQueue {
     };
     struct Waiting {
         EvalPtr eval;
-        uint64_t looked_at = 0;      // room that came until this index does not help it
-        std::vector<Amounts> needs;  // of each group that has no place; none: room on any node may help
+        uint64_t looked_at = 0;      // capacity freed up to this index was not enough
+        std::vector<Amounts> needs;  // per unplaced group; if empty, any freed capacity may help
     };
     struct Room {
         NodePtr node;
@@ -69,10 +71,10 @@ class BatchQueue {
     mutable std::mutex mutex_;
     std::map<Rank, Waiting> queue_;
     std::map<JobId, Rank> ranks_;
-    std::map<std::string, uint64_t> nodes_, quotas_;  // with room, and since which index
-    uint64_t newest_ = 0;                             // of any room
-    uint64_t vague_until_ = 0;  // where room came until this index is not known any more
-    bool look_ = false;         // some have not seen the newest room
+    std::map<std::string, uint64_t> nodes_, quotas_;  // the index at which each last gained capacity
+    uint64_t newest_ = 0;                             // index at which capacity was last freed
+    uint64_t vague_until_ = 0;  // up to this index, the freed nodes are no longer tracked
+    bool look_ = false;         // some jobs have not been checked against the newest capacity
     EvalPtr in_turn_;
     uint64_t turns_ = 0;
     std::vector<EvalPtr> arrivals_;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// PlanQueue: the plans that wait for the applier. Higher priority first, then first come first served.
+// The plans that wait for the plan applier: highest priority first, then in arrival order.
 #pragma once
 #include <cstdint>
 #include <functional>
@@ -14,7 +14,7 @@ class PlanQueue {
     void add(int64_t priority, Plan plan) { waiting_.emplace(priority, std::move(plan)); }
     size_t size() const { return waiting_.size(); }
 
-    // The next ones, in order.
+    // Removes and returns up to `most` plans, in order.
     std::vector<Plan> take(size_t most) {
         std::vector<Plan> next;
         while (!waiting_.empty() && next.size() < most)

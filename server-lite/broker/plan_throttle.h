@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Turns: keeps workers from planning large jobs at the same time while their plans collide. With bin packing
-// all of them want the same few nodes, so the second plan is mostly refused and its work is lost. Small jobs
-// take no turns: they lose little, and gain from sharing a write of the log. Thread-safe.
+// Serializes the scheduling of large jobs while their plans conflict. With bin packing, concurrent workers
+// pick the same few nodes, so most of the second plan is rejected. Small jobs are not throttled: they lose
+// little work, and benefit from sharing a log write. Thread-safe.
 #pragma once
 #include <condition_variable>
 #include <memory>
@@ -15,8 +15,8 @@ namespace drover::server {
 
 class PlanThrottle {
  public:
-    static constexpr int kLarge = 100;               // allocations
-    static constexpr int64_t kLasts = 10 * kSecond;  // after a collision; then workers try together again
+    static constexpr int kLarge = 100;               // allocation count from which a job is throttled
+    static constexpr int64_t kLasts = 10 * kSecond;  // how long throttling lasts after a conflict
 
     struct End {
         void operator()(PlanThrottle* turns) const;
@@ -25,9 +25,9 @@ class PlanThrottle {
 
     explicit PlanThrottle(Runtime& runtime) : runtime_(runtime) {}
 
-    void refused(int placements);  // of one plan
+    void refused(int placements);  // reports how many placements of one plan were rejected
     bool needed_for(const model::Job& job) const;
-    Turn take();  // waits for those who asked before
+    Turn take();  // blocks until all earlier turns have ended
 
  private:
     Runtime& runtime_;

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: large jobs take turns only after a large collision, and then one at a time, in order.
-// Method: workers on simulated time.
+// Tests on simulated time that large jobs are serialized, in order, only after a large plan conflict.
 #include "server-lite/broker/plan_throttle.h"
 
 #include <gtest/gtest.h>

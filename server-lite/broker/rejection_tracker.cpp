@@ -7,7 +7,7 @@
 namespace drover::server {
 namespace {
 
-// A fault of the scheduler would hit every node, and must not empty the cluster.
+// A scheduler bug would affect every node, and must not make the whole cluster ineligible.
 constexpr size_t kMarkedMax = 10;
 constexpr int64_t kMarkedWithinNs = kHour;
 

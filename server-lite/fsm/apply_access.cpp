@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Policies, tokens and roles of access control.
+// Applies changes to ACL policies, tokens and roles.
 #include "server-lite/fsm/apply_access.h"
 
 #include "server-lite/fsm/apply_parts.h"

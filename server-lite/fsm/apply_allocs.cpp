@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Plans of the scheduler, and what clients say of their allocations.
+// Applies scheduler plans, and allocation updates from clients.
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
 
 namespace drover::server {
 namespace {
 
-// For what the servers decide about a client that they do not hear, and for when it is heard again.
+// Sets the client status on a disconnect, loss or reconnect, and records it in the allocation's history.
 void change_client_status(StateWriter& w, model::Allocation& alloc, std::string_view status) {
     constexpr int kStatesKept = 10;
     alloc.set_client_status(std::string(status));
@@ -16,7 +16,7 @@ void change_client_status(StateWriter& w, model::Allocation& alloc, std::string_
     if (states.size() > kStatesKept) states.erase(states.begin());
 }
 
-// It was to go on elsewhere, and ended by itself before the scheduler's plan came.
+// Whether an allocation that was marked for migration completed before the plan was applied.
 bool finished_before_moving(const model::Allocation& alloc) {
     return alloc.desired_transition().migrate() && !model::server_terminal(alloc) &&
            alloc.client_status() == model::kAllocClientComplete;
@@ -26,9 +26,9 @@ void stop_alloc(StateWriter& w, const cmd::AllocStop& stop) {
     const auto found = w.state().alloc(stop.alloc_id());
     if (!found) return;
     if (finished_before_moving(*found->alloc))
-        return;  // told to stop, it would count as work that is missing
+        return;  // if stopped, its finished work would be rescheduled
     const bool evicts = stop.desired_status() == model::kAllocDesiredEvict;
-    if (evicts && model::terminal(*found->alloc)) return;  // it goes anyway, or has done its work
+    if (evicts && model::terminal(*found->alloc)) return;  // already stopping or finished
     change_alloc(w, found, [&](model::Allocation& alloc) {
         alloc.set_desired_status(stop.desired_status());
         alloc.set_desired_description(stop.description());
@@ -64,12 +64,12 @@ void place_alloc(StateWriter& w, model::Allocation& alloc, const JobPtr& job) {
     w.put_alloc(alloc, job);
 }
 
-// What the client and later placements wrote stays: an update only says what is desired now.
+// Applies an in-place update. Keeps the fields that the client or later plans have set.
 void update_alloc(StateWriter& w, const model::Allocation& update, const JobPtr& job) {
     const auto found = w.state().alloc(update.id());
     if (!found) return;
     const auto old = found->alloc.without(kAllocMetrics | kAllocResources);
-    if (old.desired_status() == model::kAllocDesiredEvict) return;  // by another job, meanwhile
+    if (old.desired_status() == model::kAllocDesiredEvict) return;  // preempted since the plan was made
     model::Allocation alloc = update;
     *alloc.mutable_task_states() = old.task_states();
     alloc.set_next_allocation(old.next_allocation());
@@ -94,7 +94,7 @@ void follow_up(StateWriter& w, const cmd::AllocFollowup& followup) {
     change_alloc(w, found, [&](model::Allocation& alloc) { alloc.set_followup_eval_id(followup.eval_id()); });
 }
 
-// Its node may be back since the plan was made.
+// Marks the allocation unknown, unless its node has reconnected since the plan was made.
 void disconnect_alloc(StateWriter& w, const AllocPtr& found) {
     const auto node = found ? w.state().node(found->alloc->node_id()) : nullptr;
     if (!node || found->alloc->client_status() != model::kAllocClientRunning) return;
@@ -103,12 +103,12 @@ void disconnect_alloc(StateWriter& w, const AllocPtr& found) {
         change_client_status(w, alloc, model::kAllocClientUnknown);
         alloc.set_client_description("alloc is unknown since its node is disconnected");
         alloc.set_alloc_modify_index(
-            w.index());  // when its client is back it reads this, and tells what runs
+            w.index());  // makes a reconnecting client report the real status
     });
 }
 
-// Most writes are these, so the allocation is not parsed: the fields in `news` take the place of its own.
-// The caller lends that object, because it is dear to make.
+// Client updates are the most frequent write, so this splices the changed fields into the serialized
+// allocation without parsing it. The caller reuses `patch`, which is expensive to construct.
 void take_report(StateWriter& w, const AllocRecord& found, model::Allocation& update,
                  model::Allocation& news) {
     using model::Allocation;
@@ -126,7 +126,7 @@ void take_report(StateWriter& w, const AllocRecord& found, model::Allocation& up
         replaced |= alloc_fields({Allocation::kNetworkStatusFieldNumber});
         *news.mutable_network_status() = update.network_status();
     }
-    // It may have been on its way while the job was changed in place: then it is of a former deployment.
+    // After an in-place update, a report that was in flight may refer to the previous deployment.
     if (update.deployment_id() == found.brief.deployment_id && update.deployment_status().has_healthy()) {
         replaced |= alloc_fields({Allocation::kDeploymentStatusFieldNumber});
         const auto old = found.alloc.deployment_status();
@@ -143,7 +143,7 @@ Status apply_plan(StateWriter& w, cmd::Plan& plan) {
     const auto current = w.state().job(plan.namespace_(), plan.job_id());
     if (current && plan.job_create_index() != 0 && current->create_index() != plan.job_create_index()) {
         put_evals(w,
-                  plan.final_evals());  // the job was purged, and registered anew with evaluations of its own
+                  plan.final_evals());  // the plan is stale: the job was purged and registered again
         return {};
     }
     if (plan.has_deployment()) {

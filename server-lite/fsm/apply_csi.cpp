@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Volumes of storage plugins. A claim comes with its node's attachment, and the last claim of a node leaves
-// that to be undone: leader/csi_attacher does both.
+// Applies changes to CSI volumes. A node's first claim requests an attachment, and releasing its last claim
+// requests a detachment. leader/csi_attacher.h carries out both.
 #include "base/uuid.h"
 #include "model/csi.h"
 #include "model/status.h"
@@ -79,7 +79,7 @@ void end_csi_claims(const cmd::CSIChange::Release& release, CSIVolume& volume) {
     });
 }
 
-// What was asked in another state than the present one says nothing about this.
+// Records the result of an attach or detach call, unless the attachment's state has changed since.
 void note_csi_try(const CSIAttachment& tried, CSIVolume& volume) {
     auto& all = *volume.mutable_attachments();
     const auto found = std::ranges::find(all, tried.node_id(), &CSIAttachment::node_id);

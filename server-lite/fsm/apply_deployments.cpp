@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What becomes of deployments. StateWriter counts their allocations.
+// Applies deployment status changes and promotions. StateWriter maintains their allocation counts.
 #include "base/strings.h"
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
@@ -9,7 +9,7 @@
 namespace drover::server {
 namespace {
 
-// Whoever waited for a decision has all the time that a step has from then on.
+// Restarts the progress deadline, so that time spent waiting for an operator does not count.
 void restart_clock(const StateWriter& w, model::DeploymentState& group) {
     if (group.require_progress_by() > 0) group.set_require_progress_by(w.time() + group.progress_deadline());
 }
@@ -44,7 +44,7 @@ Status deployment_update(StateWriter& w, const cmd::DeploymentUpdate& command) {
                 alloc.mutable_deployment_status()->set_modify_index(w.index());
             });
     if (command.has_update()) deployment_status(w, command.update());
-    // Refused when the job was registered anew meanwhile; the rest holds all the same.
+    // The revert fails if the job has changed meanwhile. The rest of the command still applies.
     if (command.has_revert()) static_cast<void>(job_upsert(w, command.revert()).has_value());
     model::DesiredTransition reschedule;
     reschedule.set_reschedule(true);
@@ -90,8 +90,8 @@ Status deployment_promotion(StateWriter& w, const cmd::DeploymentPromotion& comm
     if (deployment.status() == model::kDeploymentRunning)
         deployment.set_status_description(running_description(deployment));
     w.put_deployment(std::move(deployment));
-    // Their services get the tags of all others. What was stopped before stays a canary: nothing takes its
-    // place.
+    // Clearing the canary flag gives their services the regular tags. Stopped canaries keep it, so that they
+    // are not replaced.
     for (const auto& record : w.state().job_allocs(found->namespace_(), found->job_id())) {
         const auto& alloc = *record->alloc;
         if (alloc.deployment_id() != found->id() || !alloc.deployment_status().canary() ||

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Commands about jobs that others are the pattern of. When one is due is the leader's business
-// (leader/launcher.h): here it is only seen to that none is launched twice.
+// Creates the children of periodic and parameterized jobs. The leader decides when a launch is due
+// (leader/periodic_dispatcher.h); this file ensures that none happens twice.
 #include "base/clock.h"
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
@@ -16,14 +16,13 @@ void put_launch(StateWriter& w, const model::Job& job, int64_t at) {
     w.put<PeriodicLaunches>(std::move(launch));
 }
 
-// One that is not over.
 bool has_run(const State& state, const model::Job& parent) {
     const auto children = state.job_children(parent.namespace_(), parent.id());
     return std::any_of(children.begin(), children.end(),
                        [](const JobPtr& child) { return child->status() != model::kJobStatusDead; });
 }
 
-// The second of its launch, or the next that no other has: one may have been forced just then.
+// Names a child after its launch second, or the next free one, since a forced launch may have taken it.
 std::string periodic_id(const State& state, const model::Job& parent, int64_t at) {
     for (int64_t second = at / kSecond;; ++second) {
         auto id = fmt::format("{}/periodic-{}", parent.id(), second);
@@ -73,7 +72,7 @@ Status job_launch(StateWriter& w, cmd::JobLaunch& launch) {
     cmd::JobUpsert upsert;
     *upsert.mutable_job() = std::move(child);
     *upsert.mutable_eval() = std::move(*launch.mutable_eval());
-    upsert.set_enforce_index(true);  // it is new
+    upsert.set_enforce_index(true);  // the child must not exist yet
     return job_upsert(w, upsert);
 }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Auth methods, binding rules and one-time tokens.
+// Applies changes to auth methods, binding rules and one-time tokens.
 #include "server-lite/fsm/apply_parts.h"
 
 namespace drover::server {
@@ -26,7 +26,7 @@ void make_one_time(StateWriter& w, const model::OneTimeToken& token) {
     put_row<OneTimeTokens>(w, token);
 }
 
-// It stays until it would have expired: who has lost the answer asks again.
+// Marks the token as used. It stays until it expires, so that a retried request can be answered.
 Status use_one_time(StateWriter& w, const std::string& secret) {
     for (const auto& found : w.state().one_time_tokens.in(OneTimeTokens::BySecret, secret)) {
         if (found->used() || found->expires_at() <= w.time()) break;

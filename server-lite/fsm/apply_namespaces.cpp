@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Namespaces and quotas.
+// Applies changes to namespaces and quotas.
 #include "base/strings.h"
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Commands about nodes.
+// Applies node registration, status, drain, eligibility and removal.
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
 
@@ -15,7 +15,7 @@ void add_event(model::Node& node, const model::NodeEvent& event, uint64_t index)
     while (node.events_size() > kNodeEventsMax) node.mutable_events()->erase(node.events().begin());
 }
 
-// What was told to stop on a node that is gone will never say that it has.
+// Marks a dead node's stopping allocations as lost, since it will never confirm that they stopped.
 void lose_stopped(StateWriter& w, const std::string& node_id) {
     for (const auto& found : w.state().node_allocs(node_id)) {
         if (!model::server_terminal(*found->alloc) || model::client_terminal(*found->alloc)) continue;
@@ -95,7 +95,7 @@ Status node_drain(StateWriter& w, const cmd::NodeDrain& command) {
         *node.mutable_drain_strategy() = command.strategy();
         node.set_drain(true);
         node.set_scheduling_eligibility(std::string(model::kNodeIneligible));
-        if (!existing->has_drain_strategy()) {  // also when that ended just before
+        if (!existing->has_drain_strategy()) {  // a new drain, even if the previous one has only just ended
             last.set_started_at(w.time());
             node.mutable_drain_strategy()->set_started_at(w.time());
         }

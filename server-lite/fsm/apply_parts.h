@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the files of apply_command share: apply.cpp has jobs and the list of all commands.
+// The command handlers and their shared helpers. apply.cpp dispatches to them, and handles job commands
+// itself.
 #pragma once
 #include "base/result.h"
 #include "proto/raft/command.pb.h"
@@ -17,7 +18,8 @@ Status client_update(StateWriter& w, cmd::AllocClientUpdate& command);
 
 // apply_volumes.cpp
 Status volume_change(StateWriter& w, const cmd::VolumeChange& change);
-void claim_volumes(StateWriter& w, const model::Allocation& alloc);  // that are sticky, of one that is placed
+// claims a new allocation's sticky volumes
+void claim_volumes(StateWriter& w, const model::Allocation& alloc);
 
 // apply_csi.cpp
 Status csi_change(StateWriter& w, const cmd::CSIChange& change);
@@ -25,15 +27,15 @@ Status csi_change(StateWriter& w, const cmd::CSIChange& change);
 // apply_launches.cpp
 Status job_launch(StateWriter& w, cmd::JobLaunch& launch);
 Status periodic_begins(StateWriter& w, const cmd::PeriodicLaunch& launch);
-// Before a job becomes the next version of `existing` (null: it is new): a periodic one is due from now on,
-// unless it is launched at these times already.
+// Call before `job` replaces `existing` (null for a new job). Restarts a periodic job's schedule from now,
+// unless the same schedule is already active.
 void keep_schedule(StateWriter& w, const model::Job* existing, const model::Job& job);
 
 // apply_scaling.cpp
 Status job_scaling(StateWriter& w, const cmd::JobScaling& scaling);
 
 // apply_deployments.cpp
-// Of one that has ended it changes nothing.
+// Does nothing if the deployment is terminal.
 void deployment_status(StateWriter& w, const cmd::DeploymentStatusUpdate& update);
 Status deployment_update(StateWriter& w, const cmd::DeploymentUpdate& command);
 Status deployment_promotion(StateWriter& w, const cmd::DeploymentPromotion& command);
@@ -64,7 +66,7 @@ Status login_change(StateWriter& w, const cmd::LoginChange& change);
 // apply_namespaces.cpp
 Status namespace_change(StateWriter& w, const cmd::NamespaceChange& change);
 
-// Writes a row with the indexes of its life.
+// Stores a row, and sets its create and modify indexes.
 template <class T>
 void put_row(StateWriter& w, typename T::Row row) {
     const auto found = w.state().of<T>().get(T::key(row));

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A new count for a group of a job, and what is remembered of it.
+// Applies a group's new count, and records the scaling event.
 #include "server-lite/fsm/apply_parts.h"
 
 namespace drover::server {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What nodes say of the services that their allocations offer. StateWriter removes those of whatever ends.
+// Applies service registrations from nodes. StateWriter removes them when their allocation or node ends.
 #include <google/protobuf/util/message_differencer.h>
 
 #include "model/status.h"
@@ -44,7 +44,7 @@ Status service_update(StateWriter& w, const cmd::ServiceUpdate& command) {
         service.set_create_index(before ? before->create_index() : w.index());
         service.set_modify_index(before ? before->modify_index() : w.index());
         if (before && google::protobuf::util::MessageDifferencer::Equals(*before, service))
-            continue;  // sent again, to be sure
+            continue;  // unchanged
         service.set_modify_index(w.index());
         w.put<ServiceRegistrations>(std::make_shared<const model::ServiceRegistration>(std::move(service)));
     }

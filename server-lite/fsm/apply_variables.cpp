@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Commands about variables, their locks, the root keys, and the keys that sign identities. What is secret is
-// not seen here: it comes sealed.
+// Applies changes to variables, locks, root keys and signing keys. Secrets arrive already encrypted.
 #include "server-lite/fsm/apply_parts.h"
 
 namespace drover::server {
@@ -15,7 +14,7 @@ Error not_active(std::string_view key_id) {
     return make_error(Code::FailedPrecondition, "root key {} is not the active one any more", key_id);
 }
 
-// Who is refused gets the variable as it is, so the texts are for nobody but a developer.
+// Checks the CAS index and the lock. On a conflict, API users get the current variable, not these messages.
 Status may_change(const VariableChange& change, const cmd::StoredVariable* found) {
     const uint64_t index = found ? found->meta().modify_index() : 0;
     if (change.check() && index != change.check_index())
@@ -50,7 +49,7 @@ void put_key(StateWriter& w, const model::RootKeyMeta& key, std::string_view sta
     w.put<RootKeys>(std::move(changed));
 }
 
-// The signing key of a root key does what that does.
+// A signing key is active exactly while its root key is active or prepublished.
 void set_signing(StateWriter& w, const std::string& key_id, bool signs) {
     const auto found = w.state().signing_keys.get(key_id);
     if (!found || (found->ended_index() == 0) == signs) return;
@@ -156,7 +155,7 @@ Status root_key_remove(StateWriter& w, const cmd::RootKeyRemove& command) {
             "them up with -force",
             command.key_id(), used);
     w.remove<RootKeys>(command.key_id());
-    // What it has signed stays good while somebody has it, unless the key is to be believed no more.
+    // The signing key remains to verify identities that are still in use, unless the removal is forced.
     if (command.force()) w.remove<SigningKeys>(command.key_id());
     return {};
 }

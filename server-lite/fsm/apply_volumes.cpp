@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Host volumes that are made while the cluster runs, and the claims on them.
+// Applies changes to dynamic host volumes and their claims.
 #include "base/uuid.h"
 #include "model/volumes.h"
 #include "server-lite/fsm/apply_parts.h"
@@ -94,7 +94,8 @@ void claim_volumes(StateWriter& w, const model::Allocation& alloc) {
             continue;
         auto volume = *found;
         auto& claim = *volume.add_claims();
-        // Every server must come to the same id: half of the allocation's, half of the volume's.
+        // The ID must be the same on all servers, so it joins half of the allocation's ID and half of the
+        // volume's.
         constexpr size_t kHalf = 18;
         claim.set_id(alloc.id().substr(0, kHalf) + volume.id().substr(std::min(kHalf, volume.id().size())));
         claim.set_namespace_(alloc.namespace_());

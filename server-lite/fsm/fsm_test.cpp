@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: a state that comes through the log takes the place of another at one entry, whole or not at all, and
-// indexes never go back. Method: two state machines; the one's records as commands for the other, which is
-// replaced by its own snapshot after each step.
+// Tests that a restore through the log replaces the state atomically, and that indexes never decrease. One
+// FSM's records become commands for another, which restarts from its own snapshot after each step.
 #include "server-lite/fsm/fsm.h"
 
 #include <gtest/gtest.h>
@@ -20,7 +19,7 @@ class Replica {
         const raft::Entry entry{++entry_, 1, bytes};
         return fsm_->apply({&entry, 1})[0];
     }
-    // As after a kill: another process goes on with the last snapshot.
+    // Simulates a crash and a restart from a snapshot.
     void start_anew() {
         std::deque<std::string> records;
         ASSERT_TRUE(fsm_->capture()([&](std::string_view record) -> Status {
@@ -76,7 +75,7 @@ cmd::Command allocation(const std::string& id, const std::string& job) {
 
 class FsmTest : public ::testing::Test {
  protected:
-    // The first has had a long life, and the second begins.
+    // old_ gets a long history; new_ is almost empty.
     void SetUp() override {
         for (int i = 0; i < 50; ++i) ASSERT_TRUE(old_.apply(job(fmt::format("job{}", i % 5))));
         ASSERT_TRUE(old_.apply(allocation("a", "job1")));
@@ -104,7 +103,7 @@ class FsmTest : public ::testing::Test {
     std::vector<std::string> records_;
 };
 
-// Whichever earlier list a client has, the changes since then make today's of it, or are said to be unknown.
+// For any earlier allocation list, the delta either produces the current list or is reported as unavailable.
 TEST_F(FsmTest, ChangesOfANodeLeadFromAnyListToTheNewest) {
     using List = std::map<std::string, uint64_t>;
     std::mt19937 random(1);
@@ -169,11 +168,12 @@ TEST_F(FsmTest, AStateComesInPiecesAndCountsFromTheLastOn) {
     EXPECT_EQ(restored->jobs.size(), 5);
     EXPECT_EQ(restored->versions.size(), old_.state()->versions.size());
     EXPECT_EQ(restored->alloc("b")->job->id(), "job2");
-    EXPECT_EQ(restored->alloc("b")->alloc->alloc_modify_index(), restored->index);  // its client looks at it
+    // so that its client refetches it
+    EXPECT_EQ(restored->alloc("b")->alloc->alloc_modify_index(), restored->index);
     EXPECT_EQ(restored->usage_of("node").allocs, 2);
     EXPECT_GT(restored->index, old_.state()->index);
     EXPECT_EQ(restored->table(TableId::Nodes), restored->index);
-    // Who has lost the answer asks again, and nothing is done twice.
+    // A retried request is not applied twice.
     EXPECT_EQ(new_.apply(last).error().code(), Code::AlreadyExists);
 
     new_.start_anew();
@@ -208,7 +208,7 @@ TEST_F(FsmTest, WhatALeaderDecidedOnTheFormerStateDoesNotHappenToTheNew) {
     EXPECT_TRUE(new_.apply(job("of a user")));
 }
 
-// Of a newer release, or damaged: what follows it may build on it.
+// The entry is damaged or from a newer release, and later entries may depend on it.
 TEST(Fsm, StopsAtAnEntryThatItCannotRead) {
     StateStore store;
     Fsm fsm(store);
@@ -230,7 +230,7 @@ TEST(Fsm, StopsAtAnEntryThatItCannotRead) {
     }
 }
 
-// The kept command is made to differ from its bytes, to see which of the two was applied.
+// Each cached command differs from its bytes, to show which of the two was applied.
 TEST(Fsm, TakesWhatThisServerHasProposedOnceAndParsesAllElse) {
     Replica replica;
     auto& proposals = replica.fsm().proposals();

@@ -15,7 +15,7 @@ ProposalCache::Command ProposalCache::forget(uint64_t ticket) {
     return kept ? kept.mapped().command : nullptr;
 }
 
-// Entries come in the order of their tickets, unless one proposing thread has overtaken another.
+// Entries arrive in ticket order unless proposing threads race, so searching the oldest few is enough.
 ProposalCache::Command ProposalCache::take(std::string_view bytes) {
     constexpr int kOvertakenMax = 32;
     const std::lock_guard lock(mutex_);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Proposals: the commands that this server has put into the log, as the objects that they were. Fsm takes
-// them from here, so the thread of the log, for which all writes wait, need not parse them. Thread-safe.
+// Caches the commands that this server has proposed. The FSM takes them from here, which saves parsing them
+// on the log thread, the bottleneck of all writes. Thread-safe.
 #pragma once
 #include <cstdint>
 #include <map>
@@ -19,11 +19,11 @@ class ProposalCache {
  public:
     using Command = std::shared_ptr<cmd::Command>;
 
-    // `bytes` parse to `command` (model::exact_bytes). Answers a ticket, never 0.
+    // Caches `command`, to which `bytes` must parse (model::exact_bytes). Returns a nonzero ticket.
     uint64_t keep(std::string bytes, Command command);
-    // Whether it was taken or not. Answers what is left of it, so that the caller chooses who frees it.
+    // Removes the entry, taken or not. Returns the command, so that the caller chooses which thread frees it.
     Command forget(uint64_t ticket);
-    // Each command is given once. Null: these bytes have to be parsed.
+    // Returns the cached command for these bytes, at most once, or null if they must be parsed.
     Command take(std::string_view bytes);
 
  private:

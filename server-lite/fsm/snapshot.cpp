@@ -14,7 +14,7 @@ google::protobuf::Message& message_of(SnapshotRecord& record, int number) {
     return *record.GetReflection()->MutableMessage(&record, field);
 }
 
-// Most tables write their rows as they are. Jobs are written once, in the pool, whoever refers to them.
+// Writes most rows as they are. Each job is written once, to a pool, and rows refer to it by position.
 class Writer {
  public:
     explicit Writer(const raft::RecordSink& sink) : sink_(sink) {}
@@ -124,7 +124,7 @@ State StateReader::take(uint64_t changed_at) {
         state_.allocs.each([&](std::string_view, const AllocPtr& record) {
             if (!record->brief.client_terminal) live.push_back(record);
         });
-        for (const auto& record : live) {  // so that clients look at them, and tell what they know
+        for (const auto& record : live) {  // makes clients refetch them and report their status
             auto alloc = record->alloc.whole();
             alloc.set_modify_index(changed_at);
             alloc.set_alloc_modify_index(changed_at);
@@ -134,7 +134,7 @@ State StateReader::take(uint64_t changed_at) {
     }
     for (auto& [node_id, usage] : usages_) {
         usage.placed_index =
-            state_.table(TableId::Allocs);  // what was removed there since cannot be seen any more
+            state_.table(TableId::Allocs);  // removals leave no record, so assume the latest index
         state_.usage.set(node_id, std::make_shared<const NodeUsage>(std::move(usage)));
     }
     for (auto& [ns, use] : quota_uses_)
@@ -172,7 +172,7 @@ Status StateReader::put(ParsedRecord& record) {
     } else if constexpr (std::is_same_v<T, Submissions>) {
         auto& of = static_cast<cmd::SubmissionOf&>(message);
         auto submission = std::move(*of.mutable_submission());
-        submission.set_namespace_(of.namespace_());  // which releases did not write there
+        submission.set_namespace_(of.namespace_());  // earlier releases left these fields unset
         submission.set_job_id(of.job_id());
         submission.set_version(of.version());
         rows_.of<T>().push_back(std::make_shared<const model::JobSubmission>(std::move(submission)));

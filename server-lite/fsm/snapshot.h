@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A state as the records of a snapshot, and back. Secondary indexes and node usage follow from the rows.
+// Converts the state to snapshot records and back. Secondary indexes and node usage are rebuilt from the
+// rows.
 #pragma once
 #include <map>
 #include <vector>
@@ -14,7 +15,7 @@ class SnapshotRecord;
 
 namespace drover::server {
 
-// Rows of each table.
+// One list of rows per table.
 template <class Tables>
 struct RowLists;
 template <class... T>
@@ -28,25 +29,26 @@ struct RowLists<std::tuple<T...>> {
 
 using SnapshotWriter = std::function<Status(const raft::RecordSink&)>;
 
-// A record that has been parsed: most of the work with it, for which no other record is needed.
+// A parsed snapshot record. Parsing is most of the work and needs no other record, so it can run in parallel.
 struct ParsedRecord {
     explicit ParsedRecord(std::string_view bytes);
-    Status status;  // DataLoss: it cannot be read
+    Status status;  // DataLoss if the record is malformed
     std::shared_ptr<cmd::SnapshotRecord> record;
-    std::shared_ptr<AllocRecord> alloc;        // of an allocation, but for its job
-    std::unique_ptr<model::Allocation> given;  // with its resources, if it has not ended
+    std::shared_ptr<AllocRecord> alloc;        // set for an allocation record; its job is linked later
+    std::unique_ptr<model::Allocation> given;  // that allocation with its resources, unless it has ended
 };
 
-// A state of which not all records have come yet.
+// Builds a state from snapshot records, one at a time.
 class StateReader {
  public:
     explicit StateReader(Parallel parallel = run_serially) : parallel_(std::move(parallel)) {}
-    // DataLoss: not what can stand here; Unimplemented: of a newer version.
+    // Fails with DataLoss for an invalid record, and with Unimplemented for one from a newer version.
     Status add(ParsedRecord record);
     uint64_t index() const { return state_.index; }
-    // All have come. With `changed_at` all that it has counts as changed then.
+    // Returns the finished state. A nonzero `changed_at` marks all tables and live allocations as modified at
+    // that index.
     State take(uint64_t changed_at = 0);
-    // What has come so far: who is given these records can go on with those that follow.
+    // Captures the records read so far. A reader that is given them can continue with the remaining ones.
     SnapshotWriter capture();
 
  private:
@@ -58,13 +60,13 @@ class StateReader {
 
     Parallel parallel_;
     State state_;
-    RowLists<Tables> rows_;  // on their way into the state: all at once is quicker
+    RowLists<Tables> rows_;  // buffered, because bulk insertion is faster
     std::vector<JobPtr> pool_;
     std::unordered_map<std::string, NodeUsage> usages_;  // by node
     std::map<std::string, QuotaUse> quota_uses_;         // by namespace
 };
 
-// `pool` are jobs whose places are given already; they come first.
+// Writes the state as records. `pool` holds jobs that already have pool positions; they are written first.
 Status write_state(const State& state, const raft::RecordSink& sink, const std::vector<JobPtr>& pool = {});
 
 }  // namespace drover::server

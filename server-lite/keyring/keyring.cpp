@@ -21,7 +21,7 @@ namespace {
 constexpr uint64_t kFileBytesMax = 64u << 10;
 constexpr uint32_t kKeyFileFormat = 1;
 constexpr uint32_t kEncryptedKeyFileFormat = 2;
-constexpr size_t kKeysHeldMax = 2000;  // twice as many as an operator may make
+constexpr size_t kKeysHeldMax = 2000;  // twice the number that an operator can create
 constexpr std::string_view kFile = ".json";
 constexpr std::string_view kPending = ".json.pending";
 
@@ -89,7 +89,7 @@ Result<std::unique_ptr<Keyring>> Keyring::open(std::string dir, std::shared_ptr<
         const bool pending = ends_with(name, kPending);
         const auto id = name.substr(0, name.find('.'));
         if (!is_uuid(id) || (!pending && name != id + std::string(kFile))) {
-            // Half a file, of a process that was killed while it wrote: nobody has used the key.
+            // A crash during a write left this partial file. Its key was never used.
             if (name.find(".tmp.") != std::string::npos) ::unlink(join_path(ring->dir_, name).c_str());
             continue;
         }
@@ -204,14 +204,14 @@ Status Keyring::move(const std::string& id, bool pending) {
 Status Keyring::retire(const std::string& id) {
     std::lock_guard lock(mutex_);
     DROVER_CHECK(move(id, true));
-    // The log must not be ahead of it, or the file would stay.
+    // The rename must be durable before the log entry, or a crash would leave the file for good.
     return dir_.empty() || !keys_.contains(id) ? Status() : sync_dir(dir_);
 }
 
 void Keyring::settle(const std::string& id, Resolution fate) {
     std::lock_guard lock(mutex_);
     if (fate == Resolution::Keep) {
-        // Still pending after a failure, it is settled by the next start.
+        // If the rename fails, the next start settles the key.
         if (auto moved = move(id, false); !moved)
             log::warn("server.keyring", "a root key's file keeps its name",
                       {{"error", moved.error().message()}});

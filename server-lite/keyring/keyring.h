@@ -1,15 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Keyring: the root keys that this server has, by id. The log and the snapshots only name them; the keys
-// themselves are in files of their own, so neither is any good without the other. Which key is the active
-// one, and which there should be, says the state (table RootKeys). docs/decisions/0015 tells why;
-// key_exchange.h has the servers share them.
+// This server's root keys, by ID. The log and its snapshots hold only key IDs; the keys are in separate
+// files, so neither reveals secrets without the other (docs/decisions/0015). The RootKeys table says which
+// keys should exist and which is active. key_exchange.h replicates keys between servers.
 //
-// A key is made, and taken out, with an entry of the log in the middle. Its file is called `ID.json.pending`
-// around that entry and `ID.json` otherwise; after a crash the log says what becomes of a pending one:
+// Adding or removing a key takes a log entry. While that entry is in flight, the key's file is named
+// `ID.json.pending`, and after a crash the log decides whether the file stays:
 //
-//     make()   -> pending -> entry: there is the key -> settle(stays) -> ID.json
-//     take()   -> the same, of a key that another server has made
-//     retire() -> pending -> entry: there is none    -> settle(goes)  -> no file
+//     make(), import_key() -> pending -> entry adds the key    -> settle(Keep)    -> ID.json
+//     retire()             -> pending -> entry removes the key -> settle(Discard) -> no file
 #pragma once
 #include <functional>
 #include <map>
@@ -31,17 +29,17 @@ class KeystoreCipher;
 
 inline constexpr std::string_view kKeyAlgorithm = "aes256-gcm";
 
-// Thread-safe. What makes, retires and settles writes files: never on the apply thread.
+// Thread-safe. Methods that add, retire or settle keys write files, so do not call them on the apply thread.
 class Keyring {
  public:
-    // `dir` is made with the first key; empty: nothing is stored (agent -dev). A file that cannot be read is
-    // logged: the rest of the server does not depend on it.
+    // `dir` is created with the first key; if it is empty, nothing is stored (agent -dev). An unreadable key
+    // file is only logged, since the rest of the server can run without it.
     static Result<std::unique_ptr<Keyring>> open(std::string dir);
     // Also rewrites the key files in the form that `cipher` writes. Fails if Vault does not decrypt one.
     static Result<std::unique_ptr<Keyring>> open(std::string dir, std::shared_ptr<KeystoreCipher> cipher);
 
-    Result<std::string> make(std::string id);  // the id
-    // From another server, and for one. What is here is never replaced.
+    Result<std::string> make(std::string id);  // generates a key, and returns its ID
+    // Transfer keys between servers. An import never replaces an existing key.
     Status import_key(const cluster::RootKeyBytes& given);
     Status export_key(const std::string& id, cluster::RootKeyBytes& to) const;
     Status copy_from(const Keyring& other, const std::string& id);  // does nothing if `other` lacks the key
@@ -52,11 +50,11 @@ class Keyring {
     Status retire(const std::string& id);
     enum class Resolution { Keep, Discard };
     void settle(const std::string& id, Resolution fate);
-    // After a start, when the state is complete.
+    // Settles all pending keys. Call it after startup, once the state is up to date.
     void settle_all(const std::function<bool(const std::string& id)>& known);
 
     bool has(const std::string& id) const;
-    // DataLoss when the key is not here; not NotFound, which is what a variable is that was never written.
+    // A missing key is DataLoss, because callers take NotFound to mean that the variable does not exist.
     Result<std::string> encrypt(const std::string& id, std::string_view plain, std::string_view about) const;
     Result<std::string> decrypt(const std::string& id, std::string_view sealed, std::string_view about) const;
 

@@ -57,7 +57,7 @@ TEST(Keyring, AKeyOfAnotherServerReplacesNone) {
     EXPECT_EQ(ours->import_key(other).error().code(), Code::InvalidArgument);
 }
 
-// The process is killed before, or after, the log has the entry that makes or removes a key.
+// Simulates crashes before and after the log entry that adds or removes a key.
 TEST(Keyring, AfterACrashTheLogDecidesAboutAKey) {
     TempDir dir;
     const auto store = dir.path + "/keystore";
@@ -80,7 +80,7 @@ TEST(Keyring, AfterACrashTheLogDecidesAboutAKey) {
         EXPECT_EQ(*keys->decrypt(kept, sealed, ""), "x");
     }
     const auto keys = ring(store);
-    // Settled: what the state knows now does not matter any more.
+    // Keys that are already settled no longer depend on the state.
     keys->settle_all([](const std::string&) { return false; });
     EXPECT_TRUE(keys->has(made) && keys->has(kept));
     EXPECT_FALSE(keys->has(lost) || keys->has(removed));

@@ -43,7 +43,7 @@ void LogThread::run(const std::function<int64_t()>& turn) {
         busy_since_ = runtime_.mono_now();
         for (auto& event : events) event();
         const int64_t rest = gave_up_ ? kNoHurry : turn();
-        events.clear();  // what they hold may be waited for: who has asked
+        events.clear();  // frees captured objects, whose release a caller may be waiting for
         busy_since_ = 0;
         lock.lock();
         runtime_.wait(
@@ -74,7 +74,7 @@ void LogThread::ask(Done done, std::function<void(Done done)> event) {
     events_.emplace_back([this, done = std::move(done), event = std::move(event)] {
         gave_up_ ? done(*gave_up_) : event(done);
     });
-    lock.unlock();  // or the thread would wake only to wait for it
+    lock.unlock();  // so that the woken thread does not block on the mutex
     wake_.notify_one();
 }
 

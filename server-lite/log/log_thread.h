@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// LogThread: the one thread on which a log lives, RaftLog as EtcdLog, and what others ask of it. What belongs
-// to that thread needs no lock.
+// The event loop of RaftLog and EtcdLog. State that only this thread touches needs no lock.
 #pragma once
 #include <atomic>
 #include <condition_variable>
@@ -24,23 +23,24 @@ class LogThread {
     explicit LogThread(Runtime& runtime) : runtime_(runtime), thread_(runtime.waiting_pool(1)) {}
     ~LogThread() { stop(); }
 
-    // From now on the thread runs the events that have come, then `turn`, and waits for more; but no longer
-    // than `turn` has said (ns). After stop() it runs `end`, and that is all.
+    // Starts the loop: run the queued events, call `turn`, and wait for more events for at most the
+    // nanoseconds that it returned. Calls `end` once after stop().
     void start(std::function<int64_t()> turn, std::function<void()> end);
-    bool stop();  // false: it was already
+    bool stop();  // false if already stopped
 
-    // Any thread. `event` answers; when too many wait, or the log has given up, somebody else does.
+    // Queues `event`, which must call `done`. If the queue is full or the log has failed or stopped, `done`
+    // gets an error instead. Thread-safe.
     void ask(Done done, std::function<void(Done done)> event);
-    // False: `most` events wait already, or the thread has ended.
+    // Returns false if `most` events are already queued, or the thread has stopped.
     bool post(std::function<void()> event, size_t most = SIZE_MAX);
-    // Waits until fewer are there.
+    // Like post(), but blocks until fewer than `most` events are queued.
     bool post_slowly(std::function<void()> event, size_t most);
     // Sets `standing.failure` if the thread is stuck, for example on a disk that does not respond.
     void report_stall(raft::Standing& standing) const;
 
-    // --- the thread's own, or before it begins
+    // Call the following only on the log thread, or before it starts.
 
-    // From now on each question gets this answer, and `turn` is not called any more.
+    // Fails all further requests with this error, and stops calling `turn`.
     void give_up(Error why) { gave_up_ = std::move(why); }
     const std::optional<Error>& gave_up() const { return gave_up_; }
 

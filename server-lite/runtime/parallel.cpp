@@ -17,7 +17,8 @@ void run_in_parallel(WorkPool& pool, size_t count, const std::function<void(size
         size_t next = 0, done = 0;
     };
     const auto progress = std::make_shared<Progress>();
-    // The pool may come to it when nothing is left; then `part` is gone, too.
+    // A pool thread may run this after the function has returned. It then finds no work, and never touches
+    // `part`.
     const auto work = [progress, count, &part] {
         std::unique_lock lock(progress->mutex);
         while (progress->next < count) {

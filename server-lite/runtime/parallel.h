@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Long computations in parts, also for those that have no threads of their own (fsm/).
+// A parallel for loop that can be passed to code without threads of its own, such as the FSM.
 #pragma once
 #include <functional>
 
@@ -7,11 +7,11 @@
 
 namespace drover::server {
 
-// Calls part(0) ... part(count - 1), each once and perhaps some at a time, and returns when all are done.
+// Calls part(0) to part(count - 1) once each, possibly concurrently, and returns when all are done.
 using Parallel = std::function<void(size_t count, const std::function<void(size_t)>& part)>;
 
 void run_serially(size_t count, const std::function<void(size_t)>& part);
-// By the caller, and by the threads of the pool as far as they have time.
+// Runs the parts on the calling thread and on any idle threads of the pool.
 void run_in_parallel(WorkPool& pool, size_t count, const std::function<void(size_t)>& part);
 
 }  // namespace drover::server

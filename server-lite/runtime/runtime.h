@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Runtime: time, chance and threads, as a server is given them from outside: those of this machine, or what a
-// test or a simulation makes of them. Nothing else in server-lite asks a clock, rolls a die or starts a
-// thread (tools/tidy.py sees to it).
+// Supplies a server's clocks, randomness and threads, so that tests and simulations can replace them.
+// tools/tidy.py checks that other server code does not access them directly.
 #pragma once
 #include <condition_variable>
 #include <cstdint>
@@ -12,43 +11,43 @@
 
 namespace drover::server {
 
-// Functions that run at monotonic times: heartbeats, delayed evaluations, the ends of blocking queries. They
-// must be short; they may schedule and cancel.
+// Runs callbacks at monotonic times, for heartbeats, delayed evaluations and query timeouts. Callbacks must
+// be short, and may schedule or cancel timers.
 class TimerQueue {
  public:
     virtual ~TimerQueue() = default;
-    // Runs `fire` once, at or after `at` (of Runtime::mono_now). The id is never 0.
+    // Runs `fire` once, at or after `at` (Runtime::mono_now). Returns a nonzero ID.
     virtual uint64_t schedule(int64_t at, std::function<void()> fire) = 0;
-    // One that is firing right now is not waited for.
+    // Does not wait for a callback that is already running.
     virtual void cancel(uint64_t id) = 0;
     virtual void stop() = 0;  // pending timers are dropped
 };
 
-// A few threads for what must not run on the log's apply thread, the timers' or a caller's.
+// A thread pool for work that must not block the apply thread, the timer thread or the caller.
 class WorkPool {
  public:
     virtual ~WorkPool() = default;
-    // False when stopping: then `work` was not taken.
+    // Returns false, and drops `work`, if the pool is stopping.
     virtual bool post(std::function<void()> work) = 0;
-    virtual void stop() = 0;  // what waits is run, then the threads end
+    virtual void stop() = 0;  // runs the queued work, then joins the threads
 };
 
 class Runtime {
  public:
     virtual ~Runtime() = default;
-    virtual int64_t unix_now() = 0;     // ns since the epoch; may be set, and jump
-    virtual int64_t mono_now() = 0;     // ns of a clock that is never set
-    virtual int64_t running_now() = 0;  // the same, but it also counts while the host is suspended
+    virtual int64_t unix_now() = 0;     // wall clock, in ns since the epoch; may jump
+    virtual int64_t mono_now() = 0;     // monotonic clock, in ns
+    virtual int64_t running_now() = 0;  // like mono_now(), but also advances while the host is suspended
     virtual uint64_t random() = 0;
-    virtual std::string new_uuid() = 0;  // nobody can guess it
+    virtual std::string new_uuid() = 0;  // cryptographically random
     virtual std::unique_ptr<TimerQueue> timers() = 0;
     virtual std::unique_ptr<WorkPool> pool(unsigned threads) = 0;
     virtual unsigned cores() = 0;
 
-    // For work that lasts, and calls wait() in between.
+    // Returns a pool for long-running work that calls wait().
     virtual std::unique_ptr<WorkPool> waiting_pool(unsigned threads) { return pool(threads); }
-    // Blocks until `ready`, which is asked under the lock whenever `changed` is notified, or until `limit` ns
-    // have passed.
+    // wait() blocks until `ready` holds or `limit` ns have passed. It checks `ready` under the lock whenever
+    // `changed` is notified.
     static constexpr int64_t kNoLimit = INT64_MAX;
     virtual void wait(std::condition_variable& changed, std::unique_lock<std::mutex>& lock,
                       const std::function<bool()>& ready, int64_t limit) {
@@ -57,7 +56,7 @@ class Runtime {
     }
 };
 
-// This machine's.
+// The real clocks, randomness and threads.
 Runtime& system_runtime();
 
 }  // namespace drover::server

@@ -18,7 +18,7 @@ namespace {
 
 constexpr int64_t kSimulatedEpoch = 1'767'225'600 * kSecond;  // 2026-01-01T00:00:00Z
 
-// The right to run, which one thread hands to another.
+// A semaphore by which one thread hands control to another.
 class Baton {
  public:
     Baton() { ::sem_init(&semaphore_, 0, 0); }
@@ -27,7 +27,7 @@ class Baton {
     ~Baton() { ::sem_destroy(&semaphore_); }
     void give() { ::sem_post(&semaphore_); }
     void take() {
-        while (::sem_wait(&semaphore_) != 0) continue;  // a signal came
+        while (::sem_wait(&semaphore_) != 0) continue;  // interrupted by a signal
     }
 
  private:
@@ -40,7 +40,7 @@ struct SimulatedRuntime::Waiter {
     const WorkPool* pool = nullptr;
     std::thread thread;
     Baton there, back;
-    std::function<bool()> ready;  // null: it runs, or has ended
+    std::function<bool()> ready;  // null while it is running or after it has ended
     bool ended = false;
 };
 
@@ -120,7 +120,7 @@ class SimulatedRuntime::WaitingPool final : public WorkPool {
         });
         return true;
     }
-    // Whoever stops a pool has told its work to end.
+    // The caller must already have signalled the pool's work to finish.
     void stop() override {
         stopped_ = true;
         world_.resume_waiters();
@@ -166,7 +166,7 @@ void SimulatedRuntime::after(int64_t delay, std::function<void()> event) {
     at(now_ + delay, std::move(event));
 }
 
-// Waiters go on when all else of this moment is done: they then find several things to do, as on a real
+// Resumes waiters after all events of the same instant, so that they see batches of work as on a real
 // machine.
 void SimulatedRuntime::run_for(int64_t time) {
     const int64_t end = now_ + time;
@@ -238,7 +238,7 @@ void SimulatedRuntime::wait(std::condition_variable& /*changed*/, std::unique_lo
     const int64_t end = limit == kNoLimit ? kNoLimit : now_ + limit;
     if (limit != kNoLimit) at(end, [] {});
     lock.unlock();
-    yield_until([&] { return now_ >= end || ready(); });  // needs no lock: all others stand still
+    yield_until([&] { return now_ >= end || ready(); });  // needs no lock: all other threads are suspended
     lock.lock();
 }
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// SimulatedRuntime: time that jumps from event to event, and chance from a seed. One thing runs at a time, so
-// whatever uses it needs no locks. Work that waits (Runtime::wait) has a thread to keep its stack on, which
-// runs only while all others stand still.
+// A deterministic Runtime: time jumps from event to event, and randomness comes from a seed. Only one task
+// runs at a time. Work that calls Runtime::wait() gets a thread to hold its stack, and runs only while all
+// others are suspended.
 #pragma once
 #include <list>
 #include <map>
@@ -14,7 +14,7 @@ namespace drover::server {
 class SimulatedRuntime final : public Runtime {
  public:
     explicit SimulatedRuntime(uint64_t seed);
-    ~SimulatedRuntime() override;  // after its pools and timers
+    ~SimulatedRuntime() override;  // destroy its pools and timers first
 
     void after(int64_t delay, std::function<void()> event);
     void run_for(int64_t time);
@@ -34,7 +34,7 @@ class SimulatedRuntime final : public Runtime {
     std::string new_uuid() override;
     std::unique_ptr<TimerQueue> timers() override;
     std::unique_ptr<WorkPool> pool(unsigned threads) override;
-    unsigned cores() override { return 2; }  // two workers, so that plans cross
+    unsigned cores() override { return 2; }  // two workers, so that plans can conflict
     std::unique_ptr<WorkPool> waiting_pool(unsigned threads) override;
     void wait(std::condition_variable& changed, std::unique_lock<std::mutex>& lock,
               const std::function<bool()>& ready, int64_t limit) override;
@@ -44,7 +44,7 @@ class SimulatedRuntime final : public Runtime {
     class Pool;
     class WaitingPool;
     struct Waiter;
-    using When = std::pair<int64_t, uint64_t>;  // the time, then who came first
+    using When = std::pair<int64_t, uint64_t>;  // time, then insertion order
 
     When at(int64_t time, std::function<void()> event);
     bool run_due_event();

@@ -7,7 +7,7 @@
 
 namespace drover::server {
 namespace {
-// Less is what the grace of heartbeats is for, and what a busy machine does now and then.
+// Shorter gaps are normal on a busy machine, and the heartbeat grace period covers them.
 constexpr int64_t kSleepMin = 5 * kSecond;
 }  // namespace
 

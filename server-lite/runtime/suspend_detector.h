@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Awake: since when this server has listened without a break. While its process was stopped, or its host
-// suspended, it heard nobody and told nobody anything: what had a deadline then counts from when it woke, as
-// after a start. Whoever asks looks at the clock; a timer asks every second, so that a longer silence was a
-// sleep.
+// Tracks since when this server has run without interruption. While its process is stopped or its host
+// suspended, it receives no heartbeats or updates, so deadlines restart when it resumes. A timer calls
+// since() every second; a much longer gap between calls indicates a suspension.
 #pragma once
 #include <cstdint>
 #include <mutex>
@@ -14,8 +13,8 @@ class Runtime;
 class SuspendDetector {
  public:
     explicit SuspendDetector(Runtime& runtime) : runtime_(runtime) {}
-    int64_t since();  // unix ns
-    // `running`: ns of a clock that counts suspended time too and is never set.
+    int64_t since();  // time of the start or last resume, in Unix ns
+    // `running` is a reading of Runtime::running_now().
     int64_t since(int64_t running, int64_t unix_time);
 
  private:

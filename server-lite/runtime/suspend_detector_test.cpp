@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A server that was stopped for a while gives everybody their time anew.
+// Tests that deadlines restart after the server was suspended.
 #include "server-lite/runtime/suspend_detector.h"
 
 #include "server-lite/testing/core_fixture.h"
@@ -22,14 +22,14 @@ TEST_F(CoreTest, GivesNodesTimeAfterItSlept) {
     testing::advance(kMillisecond);  // the wake-up time must differ from the start time
     core_->term()->heartbeats.start(node_.id(), 0);
     core_->awake.since(runtime_.mono_now() + kHour,
-                       runtime_.unix_now());  // as if nobody had looked for an hour
+                       runtime_.unix_now());  // simulates an hour's suspension
     run_due_timers();
-    core_->pool.stop();  // runs what waits
+    core_->pool.stop();  // runs the queued work
     EXPECT_EQ(core_->term()->heartbeats.active(), 1u);
 }
 
 TEST_F(CoreTest, GivesADrainTimeAfterItSlept) {
-    job_.set_type("batch");  // moves at the deadline only
+    job_.set_type("batch");  // batch allocations migrate only at the deadline
     start();
     put(register_job_command());
     put(register_node_command());
@@ -40,7 +40,7 @@ TEST_F(CoreTest, GivesADrainTimeAfterItSlept) {
     strategy.set_force_deadline(runtime_.unix_now() - kSecond);
     put(std::move(drain));
     core_->term()->drainer.look(node_.id());
-    put(register_job_command());  // behind whatever that proposed
+    put(register_job_command());  // waits for any earlier proposal
     EXPECT_TRUE(core_->store.snapshot()->node(node_.id())->has_drain_strategy());
     EXPECT_FALSE(alloc()->alloc->desired_transition().migrate());
 }
@@ -51,7 +51,7 @@ TEST_F(CoreTest, GivesADeploymentTimeAfterItSlept) {
     put(register_node_command());
     const int64_t step = runtime_.unix_now();
     core_->awake.since(runtime_.mono_now() + kHour,
-                       runtime_.unix_now());  // as if nobody had looked for an hour
+                       runtime_.unix_now());  // simulates an hour's suspension
     auto command = rollout();
     auto& group = command.mutable_plan()->mutable_deployment()->mutable_task_groups()->at("g");
     group.set_progress_deadline(1);
@@ -59,8 +59,8 @@ TEST_F(CoreTest, GivesADeploymentTimeAfterItSlept) {
     put(std::move(command));
     core_->term()->deployments.look("d");
     run_due_timers();
-    core_->pool.stop();  // runs what waits
-    put(register_job_command());  // behind whatever that proposed
+    core_->pool.stop();  // runs the queued work
+    put(register_job_command());  // waits for any earlier proposal
     EXPECT_EQ(deployment_status(), "running");
 }
 

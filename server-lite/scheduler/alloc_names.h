@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The names of a group's allocations: `<job>.<group>[<index>]`, the lowest free index first. Used by the
-// reconciler. Pure.
+// Assigns allocation names, `<job>.<group>[<index>]`, lowest free index first. Used by the reconciler. Pure.
 #pragma once
 #include <map>
 #include <set>
@@ -17,10 +16,9 @@ class AllocNames {
     void take(const std::string& name);
     bool take_if_free(const std::string& name);
     void free(const std::string& name);
-    std::string next();  // when all are taken it starts again from zero
-    // For canaries, which are no concern of the others until they are promoted: first the names of those that
-    // they are tried beside, so that each is there once after the promotion; then free ones; then those
-    // behind all.
+    std::string next();  // wraps around to index 0 when all are taken
+    // Names canaries without reserving the names. It first reuses the names of the allocations that they will
+    // replace, so that each name is unique after promotion, then free indexes, then indexes beyond the count.
     std::vector<std::string> for_canaries(size_t wanted, const AllocSet& there,
                                           const std::vector<AllocPtr>& beside) const;
 
@@ -30,7 +28,7 @@ class AllocNames {
 
     std::string prefix_;
     int64_t count_;
-    int64_t free_from_ = 0;  // all before it are used
+    int64_t free_from_ = 0;  // all lower indexes are in use
     int64_t wrapped_ = 0;
     std::map<int64_t, int> used_;
 };

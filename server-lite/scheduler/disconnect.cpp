@@ -23,7 +23,7 @@ std::optional<double> chosen_score(const model::Allocation& alloc) {
     return std::nullopt;
 }
 
-// Of its leader, else of the main task that has run longest; 0: none has started.
+// Returns the start time of the leader task, or else of the earliest main task. 0 if none has started.
 int64_t running_since(const AllocRecord& record) {
     int64_t first = 0;
     for (const auto& task : own_group(record).tasks()) {

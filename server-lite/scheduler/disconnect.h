@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a group's `disconnect` block means for an allocation whose node is not heard of, and comes back. For
-// the schedulers, and for the leader when heartbeats are missed. Pure.
+// Applies a group's `disconnect` block to allocations whose node misses heartbeats or reconnects. Used by the
+// schedulers and by the leader's heartbeat timers. Pure.
 #pragma once
 #include <optional>
 
@@ -9,20 +9,21 @@
 namespace drover::server {
 
 bool is_unknown(const model::Allocation& alloc);
-// When its client status became what it is; `now` for one that is only about to become unknown or lost.
+// Returns when the allocation became unknown or lost, or `now` if it has not yet.
 int64_t disconnected_since(const model::Allocation& alloc, int64_t now);
 
-// When it is given up; empty: never, for it must not be replaced.
+// Returns when the allocation counts as lost. Empty if it must never be replaced.
 std::optional<int64_t> disconnect_deadline(const AllocRecord& record, int64_t now);
-// Whether it is taken to run on there, where nobody knows, and is not lost.
+// Whether the allocation is presumed to be still running on its unreachable node, rather than lost.
 bool survives_disconnect(const AllocRecord& record, const model::Node* node, int64_t now);
-// Whether the node is only "disconnected" when it misses its heartbeats, and not "down".
+// Whether missed heartbeats make the node "disconnected" rather than "down".
 bool awaits_reconnect(const State& state, const model::Node& node, int64_t now);
 
-// When the client of a lost allocation has surely stopped it (stop_on_client_after); 0: it does not stop it.
+// Returns the time by which the client has stopped a lost allocation, or 0 without stop_on_client_after.
 int64_t stopped_by_client_at(const AllocRecord& record, int64_t now);
 
-// Which of two that run under one name stays, by `reconcile` of the original's group.
+// Chooses between a reconnected allocation and its replacement, by the `reconcile` setting of the original's
+// group.
 bool original_wins(const AllocRecord& original, const AllocRecord& replacement);
 
 }  // namespace drover::server

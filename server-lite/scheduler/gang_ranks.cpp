@@ -8,14 +8,14 @@
 namespace drover::server::detail {
 namespace {
 
-// Each member carries the list, so it grows with the square. A larger gang meets at its first member.
+// Every member stores the list, so its total size is quadratic. A larger gang lists only its first member.
 constexpr int64_t kListedMembersMax = 128;
 
 }  // namespace
 
 void assign_gang_ranks(Work& work, const std::string& gang) {
     model::AllocGang all;
-    std::map<std::string, std::pair<int64_t, int64_t>> ranks;  // by group: the first, and how many
+    std::map<std::string, std::pair<int64_t, int64_t>> ranks;  // by group: first rank and count
     for (const auto& group : work.job->task_groups()) {
         if (group.gang() != gang) continue;
         ranks[group.name()] = {all.size(), group.count()};
@@ -62,8 +62,8 @@ void assign_gang_ranks(Work& work, const std::string& gang) {
         const auto& alloc = *record->alloc;
         const auto node = work.state.node(alloc.node_id());
         all.set_rank(rank_of(alloc));
-        // An update would give one of an older version the new job, and none is taken for a node that is not
-        // ready.
+        // Skip members of an older job version, which an update would upgrade, and nodes that are not ready,
+        // which reject updates.
         if (dealt_with.contains(alloc.id()) || record->job->version() != work.job->version() || !node ||
             !node_ready(*node) || google::protobuf::util::MessageDifferencer::Equals(all, alloc.gang()))
             continue;

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Tells the members of a gang their ranks and where the others are. Pure.
+// Gives each member of a gang its rank and the addresses of its peers. Pure.
 #pragma once
 #include "server-lite/scheduler/scheduler.h"
 
 namespace drover::server::detail {
 
-// After the plan has placed some of the gang. Ranks follow the order of the groups in the job and the numbers
-// in the allocations' names, so a replacement has the rank of the one that it replaces. Members that go on
-// running are updated in place, and their tasks have the new addresses from their next start on.
+// Call after the plan has placed gang members. Ranks follow the group order and the allocation index, so a
+// replacement keeps its predecessor's rank. Running members are updated in place, and their tasks see the new
+// addresses at their next start.
 void assign_gang_ranks(Work& work, const std::string& gang);
 
 }  // namespace drover::server::detail

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Hardware: a node's cores and devices with their places in its topology, as small arrays. The roster makes
-// it once for each version of a node. Pure.
+// A node's cores and devices with their topology, as small arrays. NodeCache builds it once per version of a
+// node. Pure.
 #pragma once
 #include <string>
 #include <vector>
@@ -17,32 +17,32 @@ struct Hardware {
         bool fast;
     };
     struct Device {
-        std::string key;  // in NodeUsage::devices
+        std::string key;  // key in NodeUsage::devices
         const model::NodeDevice* about;
-        int link, numa, pci_switch;  // the same number for those that hang together so
+        int link, numa, pci_switch;  // equal for devices that share that link group, NUMA node or switch
     };
     struct Group {
         const model::NodeDeviceResource* about;
-        size_t first, end;  // in `devices`
-        int64_t memory_mb;  // of each; 0: unknown
-        bool whole_cards;   // no MIG instances
+        size_t first, end;  // index range in `devices`
+        int64_t memory_mb;  // per device; 0 if unknown
+        bool whole_cards;   // false for MIG instances
     };
     struct NumaNode {
         int id;
-        int64_t memory_mb;  // kUnknown where the machine has only this one
+        int64_t memory_mb;  // kUnknown if the machine has one NUMA node
     };
-    std::vector<Core> cores;  // those that tasks may reserve, by id
+    std::vector<Core> cores;  // the reservable cores, sorted by ID
     std::vector<Device> devices;
     std::vector<Group> groups;
     std::vector<NumaNode> numa_nodes;  // never empty
 
-    // What is left of each device, in parts: nothing of one that is unhealthy, or whose card is held under an
-    // id that the node has no more (it was divided anew under a task).
+    // Returns each device's free share, out of kDeviceParts. It is 0 if the device is unhealthy, or if a task
+    // holds its card under an ID that the node no longer reports because the card was repartitioned.
     std::vector<int64_t> free_parts(const NodeUsage& usage) const;
     bool has_memory(int numa, int64_t memory_mb, const NodeUsage& usage) const;
 };
 
-// It points into the node.
+// The result points into `node`.
 Hardware hardware_of(const model::Node& node);
 int64_t device_memory_mb(const model::NodeDeviceResource& group);  // 0: unknown
 

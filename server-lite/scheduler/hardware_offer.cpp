@@ -8,14 +8,13 @@
 namespace drover::server {
 namespace {
 
-// Several MIG instances are not what one program can use as several GPUs.
+// A program cannot use several MIG instances as it would use several GPUs.
 bool is_last_resort(const HardwareRequest::Option& option, const Hardware::Group& group) {
     return !group.whole_cards && device_count(*option.request) > 1;
 }
 
-// Tries a NUMA node for each task that wants one, and for each such choice the devices: each request takes
-// the first group that has enough left, the hardest to please first; where a later one then finds nothing, an
-// earlier one tries its next group.
+// A backtracking search. It tries each NUMA node for each task that wants one, and then assigns devices: the
+// most constrained request goes first, and each takes the first group with enough free devices.
 class HardwareSearch {
  public:
     HardwareSearch(const HardwareRequest& ask, const Hardware& hardware, const NodeUsage& usage)
@@ -57,7 +56,7 @@ class HardwareSearch {
     };
     struct Turn {
         size_t wish;
-        std::vector<Choice> choices;  // the best first
+        std::vector<Choice> choices;  // best first
     };
 
     Turn turn_of(size_t wish) const {
@@ -79,7 +78,7 @@ class HardwareSearch {
         return turn;
     }
 
-    // What is left on a NUMA node beside the tasks that this search has put there.
+    // Whether the task fits on the NUMA node, together with the tasks already assigned to it.
     bool has_room(int numa, size_t task) const {
         size_t cores = 0;
         int64_t memory_mb = 0;
@@ -97,7 +96,7 @@ class HardwareSearch {
         if (task == ask_.tasks.size()) return try_devices();
         const auto wish = ask_.tasks[task].numa;
         if (wish == HardwareRequest::Numa::None) return house(task + 1);
-        auto nodes = hardware_.numa_nodes;  // the fullest first
+        auto nodes = hardware_.numa_nodes;  // tried fullest first
         std::ranges::stable_sort(nodes, {}, [this](const auto& node) {
             return std::ranges::count(cores_, node.id, &Hardware::Core::numa);
         });
@@ -165,10 +164,10 @@ class HardwareSearch {
         double out = 0.5 * (1 - static_cast<double>(left) / static_cast<double>(std::max<int64_t>(1, all)));
         if (group.whole_cards && free == all && left >= kDeviceParts) out -= 1;
         if (given.share > 0 && before_[given.places[0]] == kDeviceParts)
-            out -= 0.5;  // nobody can have all of it now
+            out -= 0.5;  // sharing starts on an unused device
         if (is_last_resort(option, group)) out -= 5;
-        // This weighs more than the first two. A job with affinities has said by itself which devices it
-        // likes.
+        // Wasting a large device outweighs the packing terms above. It does not apply if the job's affinities
+        // state a preference.
         if (given.share == 0 && option.smallest_mb > 0 && group.memory_mb > option.smallest_mb &&
             option.request->affinities().empty())
             out -= 3 * (1 - static_cast<double>(option.smallest_mb) / static_cast<double>(group.memory_mb));
@@ -191,7 +190,7 @@ class HardwareSearch {
     const NodeUsage& usage_;
     const std::vector<int64_t> before_;
     std::vector<int64_t> parts_;
-    std::vector<Hardware::Core> cores_;  // free
+    std::vector<Hardware::Core> cores_;  // the free cores
     size_t cores_asked_ = 0;
     std::vector<Turn> turns_;
     HardwareOffer offer_;
@@ -240,7 +239,7 @@ std::optional<double> share_of(const HardwareRequest::Option& option, const mode
     if (option.memory_mb > 0 && sharing.memory_mb() > 0)
         std::tie(part, whole) = std::pair(option.memory_mb, has);
     else if (option.memory_mb > 0)
-        part = (option.memory_mb * replicas + has - 1) / has;  // as many replicas as that memory is
+        part = (option.memory_mb * replicas + has - 1) / has;  // enough replicas to cover the memory
     return part == whole ? 0 : static_cast<double>(part) / static_cast<double>(whole);
 }
 
@@ -253,7 +252,7 @@ void HardwareOffer::put(const HardwareRequest& ask, const Hardware& hardware, co
                         model::AllocatedResources& out) const {
     auto free = hardware.cores;
     std::erase_if(free, [&usage](const auto& core) { return usage.cores.contains(core.id); });
-    // Those that are bound to a NUMA node first: the others can have whatever is left.
+    // Serve NUMA-bound tasks first, since the others can use any remaining cores.
     for (const bool bound : {true, false})
         for (size_t task = 0; task < ask.tasks.size(); ++task) {
             const auto& home = homes[task];

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which cores and devices of a node the tasks of a group get. Asked by feasible.cpp (could they ever fit?),
-// place.cpp (do they now, and how well?) and assign.cpp. Pure.
+// Selects the cores and devices of a node for a task group. Used for feasibility (feasible.cpp), scoring
+// (place.cpp) and assignment (assign.cpp). Pure.
 #pragma once
 #include <optional>
 
@@ -15,14 +15,14 @@ struct HardwareRequest {
         size_t cores;
         Numa numa;
     };
-    struct Option {  // a device block, or one of its otherwise blocks
+    struct Option {  // a `device` block, or one of its `otherwise` fallbacks
         const model::RequestedDevice* request;
-        int64_t memory_mb;        // 0: it does not say
-        int64_t smallest_mb = 0;  // of all devices of the cluster that would do; 0: not known
+        int64_t memory_mb;        // 0 if unspecified
+        int64_t smallest_mb = 0;  // memory of the cluster's smallest matching device; 0 if unknown
     };
     struct Wish {
         size_t task;
-        bool near_cores;  // the task's numa block names it
+        bool near_cores;  // the task's `numa` block lists this device
         std::vector<Option> options;
     };
     std::vector<Task> tasks;
@@ -34,25 +34,26 @@ struct HardwareRequest {
 
 struct HardwareOffer {
     struct Home {
-        int numa = Hardware::kUnknown;  // that the task is bound to
-        int near = Hardware::kUnknown;  // that of its devices
+        int numa = Hardware::kUnknown;  // the NUMA node that the task is bound to
+        int near = Hardware::kUnknown;  // the NUMA node of its devices
     };
     struct Devices {
         size_t option = 0, group = 0;
-        std::vector<size_t> places;  // in Hardware::devices
+        std::vector<size_t> places;  // indexes into Hardware::devices
         double share = 0;
     };
-    std::vector<Home> homes;       // for each task
-    std::vector<Devices> devices;  // for each wish
-    size_t otherwise = 0;          // how far down the lists of wishes it had to go, together
-    size_t scattered = 0;          // tasks that prefer one NUMA node and do not get it
-    double matched = 0;            // weights of the requests' affinities that hold
-    double locality = 0;           // from 0 to 1, the mean over the wishes
-    // The mean too. Up to 0.5 by how full it makes the node's devices; below 0 when it begins an unused
-    // machine without filling it, or takes a larger device than it needs.
+    std::vector<Home> homes;       // one per task
+    std::vector<Devices> devices;  // one per device request
+    size_t otherwise = 0;          // fallback steps taken, summed over all device requests
+    size_t scattered = 0;          // number of tasks that prefer one NUMA node but do not get it
+    double matched = 0;            // total weight of the matching device affinities
+    double locality = 0;           // 0 to 1, averaged over the device requests
+    // Averaged over the device requests. Up to 0.5 for filling the node's devices; negative for partly
+    // filling an unused machine, or for taking a larger device than needed.
     double packing = 0;
 
-    // Chooses the very cores only now: the ranking of nodes does not need them.
+    // Writes the offer to `out`. Specific cores are chosen only here, because ranking nodes does not need
+    // them.
     void put(const HardwareRequest& ask, const Hardware& hardware, const NodeUsage& usage,
              model::AllocatedResources& out) const;
 };
@@ -60,13 +61,14 @@ struct HardwareOffer {
 inline constexpr char kNoDevices[] = "devices: no devices match request";
 inline constexpr char kNoNumaNode[] = "numa-cores";
 
-// Every device of a request comes from one group: that whose affinities weigh most, then the one with least
-// memory, unless another request can have no other. Empty: they do not fit in whatever order, and `lacks`
-// says "cores" or one of the two above.
+// Takes all devices of a request from one group: the one with the highest affinity and then the least memory,
+// unless another request needs it. If nothing fits, returns empty and sets `lacks` to "cores", kNoDevices or
+// kNoNumaNode.
 std::optional<HardwareOffer> offer_hardware(const HardwareRequest& ask, const Hardware& hardware,
                                             const NodeUsage& usage, std::string* lacks = nullptr);
 
-// The share of each device of the group that the option takes, 0 for all of it. Empty: the group will not do.
+// Returns the fraction of each device that the option takes, or 0 for whole devices. Empty if the group does
+// not match.
 std::optional<double> share_of(const HardwareRequest::Option& option, const model::NodeDeviceResource& group,
                                int64_t memory_mb);
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Cores and devices of one machine: two NUMA nodes, each with two L3 caches of two cores of two threads
-// (thread N and N+16 share a core), and with four GPUs of 24 GiB below two switches.
+// The test machine has two NUMA nodes. Each has two L3 caches with two 2-thread cores each (threads N and
+// N+16 share a core), and four 24 GiB GPUs on two PCI switches.
 #include "server-lite/scheduler/hardware_offer.h"
 
 #include <gtest/gtest.h>
@@ -45,7 +45,7 @@ class HardwareOffers : public ::testing::Test {
 
     model::NodeDeviceResource& gpus() { return *node_.mutable_node_resources()->mutable_devices(0); }
 
-    // What it gets, and holds from then on; or what is lacking.
+    // Allocates the resources, and returns their description or the reason for failure.
     std::string take(int cores, uint64_t count, const char* numa = "none", const char* memory = "",
                      int memory_mb = 10) {
         model::TaskGroup group;
@@ -130,7 +130,7 @@ TEST_F(HardwareOffers, SharesFillOneCardFirst) {
     EXPECT_EQ(held_.back().allocated_resources().tasks().at("").devices(0).memory_mb(), 8192);
 }
 
-// Tasks come and go while cards fail, are divided anew, and their sharing is configured otherwise.
+// Tasks start and stop while cards fail, are repartitioned, and change their sharing settings.
 TEST_F(HardwareOffers, NothingIsEverGivenTwice) {
     std::mt19937 random(25);
     size_t given = 0;

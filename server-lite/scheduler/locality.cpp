@@ -4,8 +4,8 @@
 namespace drover::server {
 namespace {
 
-// Leaves of `items` those that share one value of `place`: of the values that `count` or more have, the one
-// whose first item has the least `cost(item, how many)`. False, and nothing changes, when there is none.
+// Groups `items` by `place`, and keeps the group of at least `count` items with the lowest cost(first item,
+// size). Returns false, without changes, if no group is large enough.
 template <class T, class Place, class Cost>
 bool narrow(std::vector<T>& items, size_t count, const Place& place, const Cost& cost) {
     std::optional<std::pair<decltype(cost(items[0], count)), int64_t>> best;
@@ -58,7 +58,7 @@ double choose_devices(const Hardware& hardware, const std::vector<int64_t>& free
                       std::vector<size_t>& candidates, size_t count) {
     using Device = Hardware::Device;
     using Tie = int Device::*;
-    // How many candidates hang together with each by link, NUMA node and switch.
+    // For each candidate: how many candidates share its link group, NUMA node and PCI switch.
     std::vector<std::array<int, 3>> peers(hardware.devices.size());
     constexpr std::array<Tie, 3> kTies{&Device::link, &Device::numa, &Device::pci_switch};
     for (const size_t one : candidates)
@@ -88,7 +88,7 @@ double choose_devices(const Hardware& hardware, const std::vector<int64_t>& free
         quality = 0.6;
     else if (on_one(&Device::numa, &Device::numa))
         quality = 0.4;
-    // Within what is left, from as few places as can be.
+    // Among the remaining candidates, span as few topology domains as possible.
     std::ranges::stable_sort(candidates, {}, [&](size_t at) {
         const auto& device = hardware.devices[at];
         return std::tuple(free_parts[at], -peers[at][0], device.link, -peers[at][1], device.numa,

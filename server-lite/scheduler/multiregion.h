@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Jobs that run in several regions. Each region keeps its own copy and has its own deployment; no region
-// leads. Each asks the others how far they are with the same job, and decides its own next step. Pure.
+// Multiregion jobs. Each region has its own copy of the job and its own deployment. There is no coordinator:
+// each region polls the others' progress and decides its own next step. Pure.
 #pragma once
 #include <string>
 #include <vector>
@@ -9,17 +9,18 @@
 
 namespace drover::server {
 
-// Fills in what the job's `multiregion` block says for this region. InvalidArgument: it does not name it.
+// Applies the `multiregion` block's overrides for this region. Fails with InvalidArgument if the block does
+// not list it.
 Status fit_to_region(model::Job& job, const std::string& region);
 
-// The same for the copies of one job in all regions, whatever they number their versions.
+// Returns a digest that is equal for all regional copies of a job, whatever their version numbers.
 std::string multiregion_digest(model::Job job);
-// The status of this region's deployment of that job; empty: it has no version with this digest.
+// Returns the status of this region's deployment of the job, or "" if no version has this digest.
 std::string multiregion_progress(const State& state, const std::string& ns, const std::string& job_id,
                                  const std::string& digest);
 
-// The status that the deployment of region `own` is to get; empty: it stays. `statuses`: of all regions, in
-// the block's order; empty where nobody knows.
+// Returns the next deployment status for region `own`, or "" for no change. `statuses` has all regions in the
+// block's order, with "" for unknown.
 std::string_view multiregion_step(const model::MultiregionStrategy& strategy,
                                   const std::vector<std::string>& statuses, size_t own);
 

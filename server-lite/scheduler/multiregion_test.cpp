@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: what a region does next in a deployment of several. Method: a table.
+// Tests each region's next step in a multiregion deployment.
 #include "server-lite/scheduler/multiregion.h"
 
 #include <gtest/gtest.h>
@@ -9,7 +9,7 @@
 namespace drover::server {
 namespace {
 
-// The next status of each region; "-": it stays.
+// Returns the next status of each region, or "-" for no change.
 std::string next_in_regions(int64_t max_parallel, const std::string& on_failure, std::string_view now) {
     model::MultiregionStrategy strategy;
     strategy.set_max_parallel(max_parallel);

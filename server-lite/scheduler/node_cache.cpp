@@ -28,7 +28,7 @@ std::string kind_key(const model::Node& node) {
     return key;
 }
 
-// A stored node never changes, and the roster keeps it alive: the same address means the same node.
+// Stored nodes are immutable and the cache keeps them alive, so an equal pointer means an unchanged node.
 NodeCache next_roster(const NodeCache& last, const State& state) {
     NodeCache out;
     out.of = state.nodes;

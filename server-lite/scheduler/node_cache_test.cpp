@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: a roster that is made from the last one is that of the state. Method: random changes of nodes;
-// another thread, which remembers none, makes its own.
+// Tests that an incrementally updated cache equals one that a fresh thread builds, under random node changes.
 #include "server-lite/scheduler/node_cache.h"
 
 #include <gtest/gtest.h>

@@ -22,7 +22,7 @@ void NodeRanking::remove(size_t node) {
     place.shelf = kNowhere;
 }
 
-// Fills the hole at `at`: the item goes up or down from there until it stands right.
+// Sifts `item` up or down from the hole at `at`.
 void NodeRanking::settle(std::vector<Item>& heap, size_t at, Item item) {
     const auto move_in = [&](size_t from) {
         heap[at] = heap[from];

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Standings: the nodes that a group fits on, best first, kept in order while their scores change one by one.
-// Nodes stand on shelves. Whatever is added to a score later (by a spread block) is the same for a whole
-// shelf, so it never changes the order there. Each shelf is a binary heap. Used by Placer. Pure.
+// Keeps a group's feasible nodes ordered by score while individual scores change. Nodes are split into
+// buckets, each a binary heap. The spread boost is added later and is equal within a bucket, so it never
+// changes a bucket's order. Used by Placer. Pure.
 #pragma once
 #include <cstddef>
 #include <cstdint>
@@ -13,13 +13,13 @@ class NodeRanking {
  public:
     explicit NodeRanking(size_t nodes) : places_(nodes) {}
 
-    void put(size_t node, size_t shelf, double score);  // also one that stands somewhere already
+    void put(size_t node, size_t shelf, double score);  // inserts or moves the node
     void remove(size_t node);
     size_t shelves() const { return shelves_.size(); }
     bool empty(size_t shelf) const { return shelves_[shelf].empty(); }
 
-    // Calls visit(node, score), each node before all that it beats; of equal scores the lower node wins. When
-    // visit answers false, the nodes below that one are left out.
+    // Calls visit(node, score) from the top of the heap down; on equal scores, the lower index ranks higher.
+    // If `visit` returns false, that node's subtree is skipped.
     template <class Visit>
     void walk(size_t shelf, Visit&& visit, size_t at = 0) const {
         const auto& heap = shelves_[shelf];

@@ -12,7 +12,7 @@ TEST(NodeRanking, HaveTheBestFirstWhateverChanges) {
     constexpr size_t kNodes = 40, kShelves = 3;
     Seeded seeded(7);
     NodeRanking standings(kNodes);
-    std::map<size_t, std::pair<size_t, double>> plain;  // node -> shelf, score
+    std::map<size_t, std::pair<size_t, double>> plain;  // node -> (bucket, score)
     for (int step = 0; step < 3000; ++step) {
         const size_t changed = seeded.below(kNodes);
         if (seeded.below(4) == 0) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Why a group found no place: what the nodes lack, in numbers. Asked once a group that fails, so that
-// placements which succeed pay nothing. Part of Placer.
+// Placer: explains a failed placement by what the nodes lack. It runs once per failed group, so successful
+// placements cost nothing extra.
 #include "base/strings.h"
 #include "model/status.h"
 #include "server-lite/scheduler/device_match.h"
@@ -11,16 +11,16 @@
 namespace drover::server {
 namespace {
 
-constexpr int kLookedAt = 64;       // nodes with the same reason: more of them tell nothing new
-constexpr int kPortsLookedAt = 16;  // for that all allocations of a node are read
+constexpr int kLookedAt = 64;       // nodes examined per failure reason; more add no information
+constexpr int kPortsLookedAt = 16;  // lower, since this check reads all of a node's allocations
 
-// What one node has for one option, of the group of devices that has most.
+// A node's supply for one device option, taken from its best matching device group.
 struct DeviceCount {
     bool has_some = false;
     int64_t free = 0;
-    int64_t usable = 0;  // fewer where they must be on one NUMA node
+    int64_t usable = 0;  // less than `free` if the devices must share a NUMA node
     int64_t unhealthy = 0;
-    int64_t memory_left_mb = 0;  // the most on one device that is shared by memory
+    int64_t memory_left_mb = 0;  // the largest free memory on one shared device
 
     std::string text(const HardwareRequest::Option& option, const model::Node& node) const {
         auto out = fmt::format("node {} has {} free", node.name(), free);
@@ -63,7 +63,7 @@ std::string device_what(const HardwareRequest::Option& option) {
     return "device " + option.request->name();
 }
 
-// Of a wish that one of its options could fulfil nothing is said.
+// Reports a device request only if none of its options fits.
 void explain_devices(const HardwareRequest& ask, const model::Node& node, const Hardware& hardware,
                      const NodeUsage& usage, Shortages& lacking) {
     const auto asked = [](const HardwareRequest::Option& option) {
@@ -84,7 +84,7 @@ void explain_devices(const HardwareRequest& ask, const model::Node& node, const 
     }
 }
 
-// There is enough of each thing on the node, but not on one NUMA node.
+// Explains a node that has enough of each resource in total, but not within one NUMA node.
 void explain_numa(const model::Node& node, const Hardware& hardware, const NodeUsage& usage,
                   Shortages& lacking) {
     const auto parts = hardware.free_parts(usage);
@@ -107,7 +107,7 @@ void explain_numa(const model::Node& node, const Hardware& hardware, const NodeU
                     node);
 }
 
-// Who has the port. Other namespaces' jobs are nobody's business.
+// Describes what holds the port, without revealing job names from other namespaces.
 std::string holder(const State& state, const model::Job& job, const model::Node& node,
                    const std::pair<std::string, int64_t>& port) {
     for (const auto& record : state.node_allocs(node.id())) {
@@ -119,7 +119,7 @@ std::string holder(const State& state, const model::Job& job, const model::Node&
                    ? fmt::format("taken by job {}", record->alloc->job_id())
                    : "taken by a job of another namespace";
     }
-    return "taken by this job";  // by what the plan has placed so far
+    return "taken by this job";  // an earlier placement in this plan
 }
 
 }  // namespace
@@ -165,7 +165,7 @@ void Placer::explain_room(const GroupView& v, const Column& column, Shortages& l
     explain_devices(v.hardware, node, *column.hardware, *column.usage, lacking);
 }
 
-// No node was even looked at: those of the pool are not there, or not for this job.
+// Explains why no node was evaluated: the pool's nodes are not ready, ineligible, or in other datacenters.
 void Placer::explain_absence(Shortages& lacking) const {
     state_.nodes.each([&](std::string_view, const NodePtr& node) {
         if (!in_pool(job_, *node)) return;
@@ -202,7 +202,7 @@ void Placer::explain_preemption(const GroupView& v, model::Shortage& shortage) {
 }
 
 void Placer::explain(const PlaceRequest& request, model::AllocationMetric& metric) {
-    if (metric.quota_exhausted_size() > 0) return;  // which has its numbers; the nodes have room
+    if (metric.quota_exhausted_size() > 0) return;  // the quota message explains it; the nodes have capacity
     GroupView& v = view(*request.group);
     Shortages lacking;
     std::unordered_map<std::string_view, int> looked_at;

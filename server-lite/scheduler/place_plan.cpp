@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the plan does while it is made: who leaves, who comes, and who may stay where it is under the new
-// version of the job. Part of Placer.
+// Placer: tracks usage as the plan stops and places allocations, and decides which can be updated in place.
 #include "model/job_compare.h"
 #include "model/status.h"
 #include "server-lite/scheduler/place_inside.h"
@@ -24,7 +23,7 @@ void Placer::count_use(GroupView& v, const model::Node& node, const std::string&
     }
 }
 
-// The allocation comes to its node (1) or leaves it (-1).
+// Adds the allocation to its node's usage (by = 1), or removes it (by = -1).
 void Placer::change(const model::Allocation& alloc, int by) {
     auto* column = column_of(alloc.node_id());
     if (column) {
@@ -41,7 +40,7 @@ void Placer::change(const model::Allocation& alloc, int by) {
     }
     if (column && (column->job_groups[alloc.task_group()] += by) <= 0)
         column->job_groups.erase(alloc.task_group());
-    // A node that takes nothing new, as it drains or is down, has its share of the properties all the same.
+    // Allocations on a draining or down node still count for spread and distinct_property.
     if (auto node = column ? column->node : state_.node(alloc.node_id()))
         changes_.push_back({std::move(node), alloc.task_group(), by});
 }
@@ -119,7 +118,7 @@ AllocSet Placer::staying(const model::TaskGroup& group, const std::vector<AllocP
         restored(*record);
         out.emplace(record->alloc->id(), record);
     }
-    for (const auto& record : records)  // they stay until there is another place for them
+    for (const auto& record : records)  // these keep running until their replacements are placed
         if (!out.contains(record->alloc->id())) restored(*record);
     return out;
 }

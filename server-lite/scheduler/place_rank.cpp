@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// All nodes in the order of their scores for one group, kept up to date while the plan grows. Part of Placer.
+// Placer: ranks all nodes for one group, and updates the ranking as the plan grows.
 #include "server-lite/scheduler/place_inside.h"
 
 namespace drover::server {
 namespace {
 
 constexpr size_t kScoresKept = 5;
-// With a reason for each value of a property a plan would grow with the square of the job's count.
+// One filter reason per property value would make the plan's size quadratic in the job's count.
 constexpr size_t kReasonsMax = 16;
 
 }  // namespace
@@ -48,7 +48,7 @@ void Placer::rank_all(GroupView& v) {
     std::vector<int> values(v.spreads.size());
     const bool by_kind = v.feasibility.same_for_a_kind();
     std::vector<std::optional<std::string>>
-        reasons;  // why nodes are not feasible, by their kind in the roster
+        reasons;  // infeasibility reason by NodeCache kind
     for (size_t at = 0; at < nodes_.size(); ++at) {
         const auto& node = *nodes_[at];
         const size_t judged = by_kind ? columns_[at].kind : 0;
@@ -96,7 +96,7 @@ double Placer::spread_boost(GroupView& v, const model::Node& node) const {
     return spread_boost(v, values);
 }
 
-// The few that score highest, the best first.
+// Returns the few highest-scoring nodes, best first.
 std::vector<Placer::Candidate> Placer::best(const PlaceRequest& request) {
     auto& r = *ranking_;
     const auto beats = [](const Candidate& a, const Candidate& b) {
@@ -115,7 +115,7 @@ std::vector<Placer::Candidate> Placer::best(const PlaceRequest& request) {
         const double spread = spread_boost(*r.view, r.values[shelf / 2]);
         r.standings.walk(shelf, [&](size_t at, double sum) {
             const bool penalty = request.penalty_nodes.contains(nodes_[at]->id());
-            // A node with a penalty says nothing about those below it.
+            // The penalty is not part of the heap order, so keep descending below a penalized node.
             return offer({final_score(sum, r.scored[at].parts, penalty, spread), at}) || penalty;
         });
     }

@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// The choice of a node: the best that has room, else the one where preemption does the least harm. Part of
-// Placer.
+// Placer: selects the best node with capacity, or else the one where preemption costs the least.
 #include "server-lite/scheduler/place_inside.h"
 #include "server-lite/scheduler/preempt.h"
 #include "server-lite/state/scores.h"
 
 namespace drover::server {
 namespace {
-constexpr double kAlike = 0.05;  // scores of nodes that are about as good differ by less
+constexpr double kAlike = 0.05;  // scores that differ by less count as a tie
 }
 
 std::optional<PlaceOption> Placer::select(const PlaceRequest& request, model::AllocationMetric& metric) {
@@ -23,7 +22,7 @@ std::optional<PlaceOption> Placer::select(const PlaceRequest& request, model::Al
         if (lacks.empty()) return option;
         metric.mutable_quota_exhausted()->Assign(lacks.begin(), lacks.end());
     }
-    unpack_scores(metric);  // evaluations have them so
+    unpack_scores(metric);  // evaluations store scores unpacked
     if (metric.nodes_exhausted() > 0)
         for (const auto& task : request.group->tasks()) {
             auto& asked = (*metric.mutable_resources_exhausted())[task.name()];
@@ -62,7 +61,8 @@ std::optional<PlaceOption> Placer::select_among_all(const PlaceRequest& request,
             top.insert(top.begin(), {0, at});
         }
         const auto& column = columns_[top[0].second];
-        // Only assign() sees some things, such as free dynamic ports: then the node is out until it changes.
+        // Only assign() detects some shortages, such as dynamic ports. The node is then excluded until its
+        // usage changes.
         if (auto lacks = take(v, column, *column.usage, option); !lacks.empty())
             rank(top[0].second, {true, std::move(lacks)});
     }
@@ -149,7 +149,7 @@ std::optional<PlaceOption> Placer::evict(const PlaceRequest& request, const Colu
     return option;
 }
 
-// Where the most important victim is least important, then where they are fewest, then by score.
+// Picks the node with the lowest maximum victim priority, then the fewest victims, then the best score.
 std::optional<PlaceOption> Placer::evict_somewhere(const PlaceRequest& request,
                                                    model::AllocationMetric& metric) {
     auto& r = *ranking_;

@@ -8,7 +8,7 @@
 namespace drover::server {
 namespace {
 
-constexpr double kParallelPenalty = 50;  // more than any difference in size
+constexpr double kParallelPenalty = 50;  // outweighs any size difference
 
 double size_distance(const model::Comparable& missing, const model::Comparable& held) {
     double sum = 0;
@@ -19,7 +19,7 @@ double size_distance(const model::Comparable& missing, const model::Comparable& 
     return std::sqrt(sum);
 }
 
-// A group that allows only so many to move at a time loses more than that only if there is no other way.
+// Penalizes preempting more of a group's allocations than its migrate.max_parallel.
 double parallel_penalty(const AllocRecord& record, int64_t preempted) {
     const auto* group = model::find_group(*record.job, record.alloc->task_group());
     const int64_t allowed = group ? group->migrate().max_parallel() : 0;
@@ -78,7 +78,8 @@ std::vector<AllocPtr> choose_victims(PreemptionInput crowd) {
             other.preempted += other.record->alloc->job_id() == gone.job_id() &&
                                other.record->alloc->task_group() == gone.task_group();
     }
-    // Some did not have the port or device that was missing, or a later one frees enough by itself.
+    // Spare victims that turned out unnecessary: they lacked the needed port or device, or a later one frees
+    // enough.
     for (size_t i = victims.size(); i-- > 0;) {
         add_usage(crowd.usage, *victims[i]->alloc);
         if (crowd.fits(crowd.usage))

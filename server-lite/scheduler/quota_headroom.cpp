@@ -34,7 +34,7 @@ void QuotaHeadroom::comes(const model::AllocatedResources& resources, int times)
     if (limit_) now_.add(QuotaUse(resources), times);
 }
 
-// A plan may preempt what another namespace runs.
+// Allocations that the plan preempts in other namespaces do not count.
 bool QuotaHeadroom::counts(const AllocRecord& record) const {
     return limit_ && takes_quota(record) && record.alloc->namespace_() == namespace_;
 }
@@ -64,7 +64,7 @@ std::vector<std::string> QuotaHeadroom::lacks(const model::AllocatedResources* o
           [](const QuotaUse& use) { return use.sum.memory_max_mb; });
     check("allocations", "", limit_->allocations(), [](const QuotaUse& use) { return use.allocs; });
     for (const auto& device : limit_->devices())
-        // A count of 0 is a limit, unlike other amounts: whoever wants none does not name the device.
+        // Unlike the other limits, a device count of 0 allows none. A device that is not listed is unlimited.
         check(device.name(), "", device_count(device) == 0 ? -1 : static_cast<int64_t>(device_count(device)),
               [&](const QuotaUse& use) { return devices_of(use, device); });
     return out;
@@ -82,7 +82,7 @@ bool still_lacks_quota(const State& state, const model::Evaluation& eval, const 
         eval.job_modify_index() != job.job_modify_index())
         return false;
     const QuotaHeadroom room(state, job);
-    // What is there may have to make room for what waits.
+    // A job with live allocations may free quota by replacing them, so it needs a full evaluation.
     if (room.name() != eval.quota_limit_reached() || state.job_of_live_alloc(job.namespace_(), job.id()))
         return false;
     const bool oversubscribed = state.config().memory_oversubscription_enabled();

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// QuotaRoom: what the quota of a job's namespace leaves for it, while a plan is made and when it is checked.
-// Pure.
+// Tracks how much of its namespace's quota a job can still use, while a plan is built or checked. Pure.
 #pragma once
 #include <string>
 #include <vector>
@@ -9,35 +8,35 @@
 
 namespace drover::server {
 
-// How many of the devices in use the name of a limit means.
+// Counts the devices in use that match the limit's device name.
 int64_t devices_of(const QuotaUse& use, const model::RequestedDevice& limit);
 
 class QuotaHeadroom {
  public:
     QuotaHeadroom(const State& state, const model::Job& job);
 
-    const std::string& name() const { return name_; }  // of the quota; empty: nothing is limited
+    const std::string& name() const { return name_; }  // the quota's name; empty if no limit applies
     void comes(const model::AllocatedResources& resources, int times = 1);
     void leaves(const AllocRecord& record);
-    void stays(const AllocRecord& record);  // after all
-    // Which limits one more allocation would pass, or what has come until now, with the figures; none: it
-    // fits. What is used stands last, after a comma: it changes by itself. Where a limit was lowered below
-    // that, allocations may be replaced by such as take no more.
+    void stays(const AllocRecord& record);  // undoes release()
+    // Describes each limit that the changes so far, plus `one_more`, would exceed. The current usage comes
+    // last, after a comma, because it fluctuates. If a limit was lowered below the usage, allocations can
+    // still be replaced by ones that are no larger.
     std::vector<std::string> lacks(const model::AllocatedResources* one_more = nullptr) const;
 
  private:
     bool counts(const AllocRecord& record) const;
 
     std::string name_, namespace_;
-    const model::QuotaResources* limit_ = nullptr;  // the state has it
+    const model::QuotaResources* limit_ = nullptr;  // points into the state
     QuotaUse before_, now_;
 };
 
-// Whether there are nodes for all that the evaluation could not place.
+// Whether quota is the only reason for the evaluation's failed placements.
 bool waits_for_quota_alone(const model::Evaluation& eval);
 
-// Whether such a one still has no room there. Thousands may wait for what one of them can have: the others
-// need no look at the nodes.
+// Whether such an evaluation still exceeds its quota. Thousands may wait for quota that only one can get, and
+// this check spares the rest a scan of the nodes.
 bool still_lacks_quota(const State& state, const model::Evaluation& eval, const model::Job& job);
 
 }  // namespace drover::server

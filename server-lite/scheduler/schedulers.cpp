@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The table of schedulers. A job names one by `scheduler = "NAME"`, or gets that of its type.
+// The table of schedulers. A job selects one with `scheduler = "NAME"`, or gets the default for its type.
 #include "base/strings.h"
 #include "model/status.h"
 #include "server-lite/scheduler/scheduler.h"

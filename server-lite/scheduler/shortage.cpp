@@ -42,7 +42,7 @@ void Shortages::instead(const std::string& what, const std::string& found, const
                         std::string_view closer) {
     auto& known = entry(what);
     known.shortage.set_nodes(known.shortage.nodes() + 1);
-    if (closer.empty() && !known.closer.empty()) return;  // nothing is further away than any value
+    if (closer.empty() && !known.closer.empty()) return;  // a missing value is never the closest
     if (!closer.empty()) {
         if (!known.closer.empty() && !check_constraint(closer, found, known.found.begin()->first)) return;
         known.found.clear();

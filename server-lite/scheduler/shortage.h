@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Gathers what nodes lack that a task group asks for, one Shortage for each thing: how many nodes lack it,
-// and what the nearest of them has. Used by Placer::explain(). Pure.
+// Collects why nodes cannot run a task group. Each Shortage names one requirement, how many nodes miss it,
+// and what the closest node has. Used by Placer::explain(). Pure.
 #pragma once
 #include <map>
 #include <set>
@@ -14,32 +14,32 @@ namespace drover::server {
 
 class Shortages {
  public:
-    // Of what is counted; nothing when there is enough.
+    // Records a shortage of a countable resource. Does nothing if there is enough.
     void amount(const std::string& what, std::string_view unit, int64_t asked, int64_t free,
                 const model::Node& node);
-    // After amount(): one node in words. Those of the nodes that have most are kept.
+    // Adds a description of one node after amount(). Only the nodes that have the most are kept.
     void example(const std::string& what, int64_t has, std::string text);
-    // What the node has in place of what is asked for. Where more would do `closer` is ">", and "<" where
-    // less would: then only the nearest is told.
+    // Records the value that a node has instead of the required one. `closer` is ">" if larger values are
+    // closer to the requirement and "<" if smaller ones are; then only the closest is reported.
     void instead(const std::string& what, const std::string& found, const model::Node& node,
                  std::string_view closer = "");
 
-    // What most nodes lack comes first.
+    // Writes the shortages, most common first.
     void put(model::AllocationMetric& metric) const;
 
  private:
     struct Entry {
         model::Shortage shortage;
-        std::map<std::string, int> found;  // and on how many nodes
+        std::map<std::string, int> found;  // node count by value
         std::string_view closer;
-        std::set<std::pair<int64_t, std::string>> examples;  // what the node has, negated
+        std::set<std::pair<int64_t, std::string>> examples;  // (negated amount, description)
     };
     Entry& entry(const std::string& what);
 
     std::vector<Entry> entries_;  // in the order in which they were seen
 };
 
-// Counts what other nodes lack on top: of system jobs, each node says for itself.
+// Merges shortages. A system job produces separate metrics for each node.
 void add_shortages(model::AllocationMetric& to, const model::AllocationMetric& from);
 
 }  // namespace drover::server

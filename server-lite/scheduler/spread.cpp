@@ -50,7 +50,7 @@ double SpreadUse::boost(int value, double weights, double& lowest) {
     sum_up();
     const Value& of = values_[static_cast<size_t>(value)];
     auto use = static_cast<double>(of.use);
-    if (desired_.empty()) {  // evenly
+    if (desired_.empty()) {  // without targets, spread evenly
         if (most_ == 0) return 0;
         if (use == 0) return 1;
         if (use != least_) return (least_ - use) / least_;

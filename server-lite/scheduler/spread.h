@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// SpreadUse: how a group's allocations are shared out over the values of one `spread` block's attribute, and
-// what one more would score at each value. Used by Placer. Pure.
+// Counts a group's allocations per value of a `spread` block's attribute, and scores a further placement at
+// each value. Used by Placer. Pure.
 #pragma once
 #include <map>
 #include <string>
@@ -17,26 +17,27 @@ class SpreadUse {
 
     SpreadUse(const model::Spread& spread, int64_t count);
     double weight() const { return weight_; }
-    int value_of(const model::Node& node);  // a number for each value, or kNoValue
+    int value_of(const model::Node& node);  // the ID of the node's attribute value, or kNoValue
     void count(const model::Node& node, int by);
-    // `weights`: of all spread blocks. `lowest`: the worst boost of the blocks before this one; a value whose
-    // target is 0 % gets that.
+    // `weights` is the total weight of all spread blocks. `lowest` is the lowest boost of the earlier blocks,
+    // which a value with a 0% target receives.
     double boost(int value, double weights, double& lowest);
 
  private:
     struct Value {
         int64_t use = 0;
-        double desired = -1;  // below 0: no target names it
+        double desired = -1;  // negative if no target names this value
     };
     void sum_up();
 
     const model::Spread* spread_;
     double weight_;
-    std::map<std::string, double> desired_;  // by the targets' values; "*" for the rest
+    std::map<std::string, double> desired_;  // desired count by target value; "*" covers the rest
     std::unordered_map<std::string, int> numbers_;
     std::vector<Value> values_;
     bool summed_ = false;
-    double least_ = 0, most_ = 0, unnamed_ = 0;  // of the values in use; use of those without a target
+    // The minimum and maximum count among the values in use, and the total for values without a target.
+    double least_ = 0, most_ = 0, unnamed_ = 0;
 };
 
 }  // namespace drover::server

@@ -25,8 +25,8 @@ std::string there_are(const Names& known) {
     return fmt::format("there are {} and {} more", join(shown, ", "), known.size() - kShown);
 }
 
-// Takes out of `wanted` what some node has of a map, and puts what it has seen into `known`. Mostly the first
-// node has them all.
+// Scans one map of each node, removing its keys from `wanted` and adding them to `known`. Stops once nothing
+// is wanted, usually at the first node.
 template <class Map>
 void look_for(const State& state, const Map& (model::Node::*map)() const, Names& wanted, Names& known) {
     if (wanted.empty()) return;
@@ -56,7 +56,7 @@ void note_drivers(const State& state, const Job& job, std::vector<std::string>& 
     for (const auto& group : job.task_groups())
         for (const auto& task : group.tasks()) missing.insert(task.driver());
     look_for(state, &model::Node::drivers, missing, known);
-    if (known.empty()) return;  // the nodes have yet to tell
+    if (known.empty()) return;  // no node has reported its drivers yet
     for (const auto& group : job.task_groups())
         for (const auto& task : group.tasks())
             if (missing.contains(task.driver()))
@@ -91,7 +91,7 @@ std::string full_name(const model::NodeDeviceResource& device) {
     return fmt::format("{}/{}/{}", device.vendor(), device.type(), device.name());
 }
 
-// Why no node could ever give the devices; empty when one could.
+// Returns why no node could ever satisfy the device request, or "" if one could.
 std::string device_trouble(const State& state, const model::RequestedDevice& request) {
     const HardwareRequest::Option option{&request, model::size_in_mib(request.memory()).value_or(0)};
     Names known;
@@ -136,7 +136,7 @@ void note_devices(const State& state, const Job& job, std::vector<std::string>& 
                         fmt::format("group \"{}\": task \"{}\": {}", group.name(), task.name(), trouble));
 }
 
-// Fields that the scheduler's configuration switches off.
+// Warns about fields that the scheduler configuration disables.
 void note_resources(const State& state, const Job& job, std::vector<std::string>& notes) {
     for (const auto& group : job.task_groups())
         for (const auto& task : group.tasks()) {
@@ -159,7 +159,7 @@ void note_unmet_requirements(const State& state, const Job& job, bool reads_node
         notes.push_back(
             "nothing is placed for now: the scheduler's configuration has the evaluation broker paused");
     note_resources(state, job, notes);
-    if (state.nodes.size() == 0) return;  // none has come yet
+    if (state.nodes.size() == 0) return;  // no node has registered yet
     note_csi_volumes(state, job, notes);
     if (!reads_nodes) return;
     note_datacenters(state, job, notes);

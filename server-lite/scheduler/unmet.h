@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a job asks for that no node of the cluster has, or that the cluster's configuration switches off, in
-// words for whoever submits it. Such a job is kept all the same: the nodes may be about to come. Pure.
+// Warns the submitter about job requirements that no node meets or that the scheduler configuration disables.
+// The job is still accepted, since suitable nodes may join later. Pure.
 #pragma once
 #include <string>
 #include <vector>

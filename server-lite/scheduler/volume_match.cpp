@@ -83,7 +83,7 @@ void VolumeMatch::set_name(const std::string& alloc_name) {
     }
 }
 
-// What is wrong; empty when the volume is in `out`, or is one of the node's configuration.
+// Returns why the host volume cannot be used, or "" on success. Only dynamic volumes are added to `out`.
 std::string VolumeMatch::give(const Request& request, const model::Node& node, const NodeUsage& usage,
                               Given& out) const {
     const auto& asked = *request.asked;
@@ -113,8 +113,7 @@ std::string VolumeMatch::give(const Request& request, const model::Node& node, c
     return "";
 }
 
-// Claims of the job's own allocations are not in the way: the node waits until those that are replaced have
-// ended.
+// Ignores the job's own claims, because the node waits until the replaced allocations have ended.
 std::string VolumeMatch::give_csi(const Request& request, const model::Node& node, const NodeUsage& usage,
                                   Given& out) const {
     const auto key = pair_key(job_->namespace_(), request.source);

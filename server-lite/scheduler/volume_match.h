@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which volumes an allocation gets on a node, where the node's configuration alone does not tell: those of
-// storage plugins, those made by `volume create`, and those whose name ends in the allocation's index. Used
-// by Placer. Pure.
+// Matches the volume requests that a node's configuration alone cannot decide: CSI volumes, dynamic host
+// volumes, and sticky or per_alloc requests. Used by Placer. Pure.
 #pragma once
 #include <map>
 #include <optional>
@@ -15,7 +14,7 @@ namespace drover::server {
 inline constexpr char kNoVolumes[] = "missing compatible host volumes";
 inline constexpr char kNoCsiVolumes[] = "missing compatible CSI volumes";
 
-// Whether VolumeMatch answers for the request; GroupFeasibility does for all others.
+// Whether VolumeMatch checks this request. GroupFeasibility checks all others.
 bool is_matched_late(const State& state, const model::Job& job, const model::VolumeRequest& request);
 
 // A host volume from a client's configuration stores no claims. For a sticky request, the last allocation of
@@ -26,17 +25,17 @@ StaticClaims static_claims(const State& state, const model::Job& job, const mode
 
 class VolumeMatch {
  public:
-    using Given = std::map<std::string, model::AllocVolume>;  // by the names of the group's blocks
+    using Given = std::map<std::string, model::AllocVolume>;  // by volume block name
 
     VolumeMatch(const State& state, const model::Job& job, const model::TaskGroup& group);
     bool empty() const { return requests_.empty(); }
-    bool by_name() const;  // allocations of the group differ in what they may have
+    bool by_name() const;  // whether the match depends on the allocation's name
     void set_name(const std::string& alloc_name);
     struct Trouble {
-        const char* reason = kNoVolumes;  // as metrics count it
-        std::string what, wrong;          // "host volume data", "not there"
+        const char* reason = kNoVolumes;  // the filter reason in placement metrics
+        std::string what, wrong;          // for example "host volume data" and "not there"
     };
-    // Empty: the node lacks one, which `trouble` is told of.
+    // Returns the volumes to use on the node. If one is unavailable, returns empty and fills in `mismatch`.
     std::optional<Given> on(const model::Node& node, const NodeUsage& usage,
                             Trouble* trouble = nullptr) const;
 
@@ -45,9 +44,9 @@ class VolumeMatch {
         std::string block;
         const model::VolumeRequest* asked;
         std::string source;
-        RowPtr<Volumes> claimed;  // by this allocation's name: then no other will do
+        RowPtr<Volumes> claimed;  // the volume that this allocation name has claimed, and must reuse
         StaticClaims static_claims;
-        std::string claimed_node = {};  // by either kind of claim
+        std::string claimed_node = {};  // the node that a dynamic or static claim pins it to
     };
     std::string give(const Request& request, const model::Node& node, const NodeUsage& usage,
                      Given& out) const;

@@ -77,7 +77,7 @@ std::string PackedAlloc::bytes_without(AllocFields fields, std::string* rest) co
     std::string wanted;
     wanted.reserve(bytes_.size());
     if (rest) rest->reserve(bytes_.size());
-    size_t taken = 0;  // up to here the bytes have gone where they belong
+    size_t taken = 0;  // bytes before this offset have been copied
     each_wire_field(bytes_, [&](const WireField& field) {
         if (!is_among(fields, field.number)) return;
         const auto at = static_cast<size_t>(field.whole.data() - bytes_.data());
@@ -100,7 +100,7 @@ model::AllocDeploymentStatus PackedAlloc::deployment_status() const {
     return status;
 }
 
-// One message after another of its type is a message too: with the fields of both.
+// Concatenated protobuf messages parse as one message with the fields of both.
 std::string packed_alloc(const model::Allocation& alloc, std::string_view rest) {
     const size_t size = alloc.ByteSizeLong();
     std::string bytes(size + rest.size(), '\0');

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// AllocRecord: an allocation as the state keeps it. A large state has millions, and nobody looks into most of
-// them, so each stays serialized until somebody does (docs/decisions/0020). Pure.
+// The stored form of an allocation. A large state has millions, most of which are never read, so each stays
+// serialized until it is needed (docs/decisions/0020). Pure.
 #pragma once
 #include <atomic>
 #include <memory>
@@ -12,8 +12,8 @@
 
 namespace drover::server {
 
-// What is known of an allocation without parsing it. Code that goes through all allocations, or runs for each
-// change of one, reads only this. The texts lie in the record's bytes.
+// The allocation fields that are available without parsing. Code that scans all allocations or runs on every
+// update should read only these. The string views point into the record's bytes.
 struct AllocBrief {
     explicit AllocBrief(std::string_view bytes);
     bool terminal() const { return client_terminal || server_terminal; }
@@ -24,19 +24,20 @@ struct AllocBrief {
     std::optional<bool> healthy;
     bool client_terminal = false, server_terminal = false;  // as in model/status.h
     bool has_task_states = false;
-    // Nothing comes of it any more. One that has failed may still be replaced, by what its tasks tell.
+    // The allocation is complete, or has ended and been replaced. Until then, rescheduling may need its task
+    // states.
     bool over = false;
-    bool readable = false;  // its bytes are fields to their end
+    bool readable = false;  // the bytes are a well-formed sequence of protobuf fields
 };
 
-// Some fields of an allocation, a bit for the number of each. They can be combined with |.
+// A set of allocation fields, as a bit mask of their field numbers.
 using AllocFields = uint64_t;
 constexpr AllocFields alloc_fields(std::initializer_list<int> numbers) {
     AllocFields fields = 0;
     for (const int number : numbers) fields |= AllocFields{1} << number;
     return fields;
 }
-// Its large parts: why it runs where it does, what it was given there, and what its tasks did.
+// The large parts of an allocation: placement metrics, resources and task state.
 inline constexpr AllocFields kAllocMetrics = alloc_fields({model::Allocation::kMetricsFieldNumber});
 inline constexpr AllocFields kAllocResources = alloc_fields(
     {model::Allocation::kResourcesFieldNumber, model::Allocation::kTaskResourcesFieldNumber,
@@ -52,16 +53,16 @@ class PackedAlloc {
     PackedAlloc& operator=(const PackedAlloc&) = delete;
     ~PackedAlloc() { delete parsed_.load(); }
 
-    // What the scheduler and the duties work with: all but the metrics, and of one that is over none of the
-    // large parts. Parsed at the first call, from any thread, and kept as long as the record.
+    // Returns the allocation without its metrics and, if AllocBrief::over, without any of the large parts.
+    // Parsed on first use and then cached. Thread-safe.
     const model::Allocation& operator*() const;
     const model::Allocation* operator->() const { return &**this; }
 
-    // These two parse at each call, and keep nothing. `rest` gets the fields that were left out, serialized.
+    // These two parse on every call. `rest` receives the omitted fields, serialized.
     model::Allocation whole() const;
     model::Allocation without(AllocFields fields, std::string* rest = nullptr) const;
 
-    // These parse nothing else, for code that runs at each change of an allocation.
+    // These avoid a full parse, for code that runs on every allocation update.
     std::string bytes_without(AllocFields fields, std::string* rest = nullptr) const;
     std::string_view task_group() const;
     model::AllocDeploymentStatus deployment_status() const;
@@ -73,7 +74,7 @@ class PackedAlloc {
     mutable std::atomic<const model::Allocation*> parsed_ = nullptr;
 };
 
-// An allocation without its job, and the version of the job that it belongs to. The wire's view embeds it.
+// An allocation and a shared pointer to its job version. Only API responses embed the job in the allocation.
 struct AllocRecord {
     AllocRecord(std::string bytes, std::shared_ptr<const model::Job> of, bool is_handed_over)
         : alloc(std::move(bytes)), brief(alloc.bytes()), job(std::move(of)), handed_over(is_handed_over) {}
@@ -81,12 +82,12 @@ struct AllocRecord {
     const PackedAlloc alloc;
     const AllocBrief brief;
     std::shared_ptr<const model::Job> job;
-    // Told to stop, and its successor was placed on the same node, where the client starts it only after this
-    // one has ended: the resources are the successor's.
+    // The allocation is stopping, and its resources already belong to its replacement on the same node. The
+    // client starts the replacement only after this one has ended.
     bool handed_over;
 };
 
-// The bytes of an allocation with the `rest` of its fields, which are serialized already.
+// Serializes `alloc`, and appends the already serialized fields in `rest`.
 std::string packed_alloc(const model::Allocation& alloc, std::string_view rest = {});
 
 }  // namespace drover::server

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What reads an allocation's bytes without parsing them, beside Protobuf's parser.
+// Compares the code that scans a serialized allocation with protobuf's parser.
 #include <google/protobuf/stubs/logging.h>
 
 #include <cstdlib>
@@ -22,7 +22,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
         (record.brief.id != parsed.id() || record.brief.modify_index != parsed.modify_index() ||
          group != parsed.task_group()))
         std::abort();
-    // After a failure it has what came before, and a text that is no UTF-8 too.
+    // A failed parse leaves a partial message, possibly with invalid UTF-8.
     if (const auto exact = model::exact_bytes(parsed); exact && !parsed.ParseFromString(*exact)) std::abort();
     return 0;
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: what a record says without parsing is what Protobuf's parser finds, and no part gets lost.
+// Tests that a record's scanned fields agree with protobuf's parser, and that no field is lost.
 #include "server-lite/state/alloc_record.h"
 
 #include <google/protobuf/util/message_differencer.h>
@@ -86,7 +86,7 @@ TEST(AllocRecord, ThreadsThatLookAtOnceSeeOneObject) {
 TEST(AllocRecord, DamagedBytesAreReadAsTheParserReadsThem) {
     const auto good = packed_alloc(with_every_part());
     EXPECT_FALSE(AllocBrief(std::string_view(good).substr(0, good.size() - 1)).readable);
-    const google::protobuf::LogSilencer quiet;  // about texts that are not UTF-8
+    const google::protobuf::LogSilencer quiet;  // suppresses invalid UTF-8 warnings
     std::mt19937 random(5);
     for (int i = 0; i < 5000; ++i) {
         auto bytes = good;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a deployment says of its canaries. Scheduler, leader and log decide by the same. Pure.
+// Canary rules that the scheduler, the leader and the FSM share. Pure.
 #pragma once
 #include <string>
 #include <string_view>
@@ -8,13 +8,13 @@
 
 namespace drover::server {
 
-// Has canaries that nobody has promoted: the old allocations stay as they are.
+// Whether the group has unpromoted canaries. Its old allocations keep running until the promotion.
 bool awaits_promotion(const model::DeploymentState& group);
-// How many have to be healthy for the present step.
+// Returns how many allocations must be healthy in the deployment's current phase.
 int64_t wanted_healthy(const model::DeploymentState& group);
-// Those of its canaries that run. Not by the deployment's count, which has those too that were lost since.
+// Counts the live, healthy canaries. The deployment's own counter also includes those lost since.
 int64_t healthy_canaries(const State& state, const model::Deployment& deployment, std::string_view group);
-// Of one that runs: what it waits for, in Nomad's words.
+// Returns the Nomad-compatible status description of a running deployment.
 std::string running_description(const model::Deployment& deployment);
 
 }  // namespace drover::server

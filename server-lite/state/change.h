@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// Change: what a log entry did to one row. StateWriter makes them; blocking queries (state_store.h), the
-// leader's queues (broker/effects.h) and the event stream (rpc/event_endpoint.cpp) read them.
+// The effect of a log entry on one row. StateWriter produces changes for blocking queries, the leader's
+// queues and the event stream.
 #pragma once
 #include "server-lite/state/rows.h"
 
 namespace drover::server {
 
 struct Change {
-    uint64_t index = 0;  // of the log entry
+    uint64_t index = 0;  // log index
     TableId table{};
-    std::shared_ptr<const void> before, after;  // rows of that table; null: there was none, or it is gone
-    std::string_view cause;                     // the entry's name in the event stream; empty: nobody is told
+    std::shared_ptr<const void> before, after;  // the rows; null before an insert and after a delete
+    std::string_view cause;                     // the event type in the event stream; empty: no event
 
-    // The row before and after; null also when the change is of another table.
+    // Return the old and the new row, or null if the change belongs to another table.
     template <class T>
     RowPtr<T> was() const {
         return table == T::kId ? std::static_pointer_cast<const typename T::Row>(before) : nullptr;
@@ -24,7 +24,7 @@ struct Change {
 };
 using Changes = std::vector<Change>;
 
-// Calls fn(T(), before, after) with the description of the change's table and pointers to its rows.
+// Calls fn(T(), before, after), where T describes the changed table, with typed pointers to the rows.
 template <class Fn>
 void visit(const Change& change, Fn&& fn) {
     each_table([&]<class T>(T table) {

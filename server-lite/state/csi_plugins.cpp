@@ -56,7 +56,7 @@ Result<model::CSIControllerInfo> csi_controller(const State& state, const std::s
 
 model::CSIVolume redacted_csi_volume(model::CSIVolume volume) {
     volume.clear_secrets();
-    if (!volume.mount_options().mount_flags().empty()) {  // they may have a password
+    if (!volume.mount_options().mount_flags().empty()) {  // they may contain a password
         volume.mutable_mount_options()->clear_mount_flags();
         volume.mutable_mount_options()->add_mount_flags("[REDACTED]");
     }

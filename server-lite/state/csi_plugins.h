@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Storage plugins as the nodes report them. A node that is down or disconnected has none that is healthy.
+// Aggregates the CSI plugins that nodes report. Plugins on a down or disconnected node count as unhealthy.
 #pragma once
 #include <map>
 #include <string>
@@ -8,13 +8,13 @@
 
 namespace drover::server {
 
-// By their ids. Looks at every node.
+// Returns the plugins by ID. Scans all nodes.
 std::map<std::string, model::CSIPlugin> csi_plugins(const State& state);
 
-// What a healthy controller of the plugin can do. The error says why there is none.
+// Returns the capabilities of a healthy controller of the plugin, or why there is none.
 Result<model::CSIControllerInfo> csi_controller(const State& state, const std::string& plugin_id);
 
-// As callers of the API see it: without secrets and mount flags, with what follows from its claims.
+// Returns the API's view of a volume: secrets and mount flags are redacted, and claims are summarized.
 model::CSIVolume redacted_csi_volume(model::CSIVolume volume);
 
 }  // namespace drover::server

@@ -22,7 +22,8 @@ void History::add(const Changes& changes) {
         if (fresh.empty() || fresh.back()->front().index != change.index)
             fresh.push_back(std::make_shared<Changes>());
         fresh.back()->push_back(change);
-        if (change.after) fresh.back()->back().before.reset();  // nobody asks, and it may be large
+        // events do not need the old row, which may be large
+        if (change.after) fresh.back()->back().before.reset();
     }
     std::vector<Entry> old;  // freed outside the lock
     std::lock_guard lock(mutex_);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// History: the newest changes of what the event stream tells of, by log entry. In memory only: after a start
-// it has what the log still had. Written by the apply thread, read from any; who is too slow finds out that
-// something is missing and keeps nobody waiting.
+// The event stream's buffer of recent changes, grouped by log entry. It is in memory only, and log replay
+// refills it after a restart. The apply thread writes it, and any thread may read. A slow reader sees a gap
+// and never blocks the writer.
 #pragma once
 #include <deque>
 #include <mutex>
@@ -12,21 +12,21 @@ namespace drover::server {
 
 class History {
  public:
-    // Each holds the rows of one object: some kilobytes that the state may not have any more.
+    // Each change keeps a row alive: a few kilobytes that the state may have dropped.
     static constexpr size_t kChangesMax = 16'384;
 
-    using Entry = std::shared_ptr<const Changes>;  // of one log entry; never empty
+    using Entry = std::shared_ptr<const Changes>;  // the changes of one log entry; never empty
 
     void add(const Changes& changes);
-    void restart(uint64_t index);  // what was before is not known
+    void restart(uint64_t index);  // clears the buffer; changes up to `index` count as lost
 
     struct Part {
         std::vector<Entry> entries;
-        uint64_t lost = 0;  // the newest log entry that may have had something and is not kept
+        uint64_t lost = 0;  // the highest index whose events may have been dropped
     };
-    // The first entries after `index`, at most `max`.
+    // Returns up to `max` entries after `index`.
     Part after(uint64_t index, size_t max) const;
-    uint64_t before_newest(size_t count) const;  // an index after which there are `count` entries, or all
+    uint64_t before_newest(size_t count) const;  // the index just before the newest `count` entries
 
  private:
     mutable std::mutex mutex_;

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What there is in a namespace: what its allocations take of a quota, which the state keeps for each, and
-// what stands in the way of deleting it. Pure.
+// A namespace's quota usage, and the objects that prevent its deletion. Pure.
 #pragma once
 #include <cstdint>
 #include <map>
@@ -15,7 +14,7 @@ namespace drover::server {
 
 struct State;
 
-// Sums over allocations.
+// Resource totals of a set of allocations.
 struct QuotaUse {
     int64_t allocs = 0;
     int64_t cores = 0;
@@ -27,17 +26,17 @@ struct QuotaUse {
     void add(const QuotaUse& other, int by = 1);  // -1: subtract
 };
 
-// Whether an allocation counts: until it is told to stop, or has ended. So its successor has its share at
-// once, on whatever node, and a job can be updated that uses up its quota.
+// An allocation counts against its quota until it is marked to stop or ends. Its replacement can use that
+// share immediately, on any node, so a job at its quota limit can still be updated.
 bool takes_quota(const AllocRecord& record);
 
-// The namespace that there always is. Its create index is 0 until the first leader has written it.
+// Returns a table with the default namespace. Its create index is 0 until the first leader stores it.
 Rows<Namespaces> initial_namespaces();
 
-// Of all the namespaces that have the quota.
+// Sums the usage of all namespaces that share the quota.
 QuotaUse use_of_quota(const State& state, std::string_view quota);
 
-// In words: "non-terminal jobs"; none: it may be deleted.
+// Lists what prevents the namespace's deletion, such as "non-terminal jobs".
 std::vector<std::string> namespace_contents(const State& state, std::string_view ns);
 
 }  // namespace drover::server

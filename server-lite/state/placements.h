@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The last changes of what is desired on one node. A client that is nearly up to date gets only these, so
-// that the thousandth allocation of a node costs what its first did. Not in snapshots. Pure.
+// The recent changes to one node's desired allocations. A client that is nearly up to date receives only
+// these, so an update's cost does not grow with the node's allocation count. Not stored in snapshots. Pure.
 #pragma once
 #include <cstdint>
 #include <memory>
@@ -15,9 +15,9 @@ struct Placements {
     using Ptr = std::shared_ptr<const Placements>;
     static constexpr int kKept = 32;
 
-    uint64_t since = 0;            // the index of the node's change before this one
-    std::vector<std::string> ids;  // of the allocations that were placed, changed or removed
-    Ptr before;                    // null: forgotten
+    uint64_t since = 0;            // index of the node's previous change
+    std::vector<std::string> ids;  // allocations that were placed, changed or removed
+    Ptr before;                    // the previous change, or null if it was dropped
     int length = 1;
 
     static Ptr after(Ptr last, uint64_t since, std::vector<std::string> ids) {
@@ -26,12 +26,12 @@ struct Placements {
         return std::make_shared<const Placements>(Placements{since, std::move(ids), std::move(last), length});
     }
 
-    // A copy of so many changes, without those before them.
+    // Copies the newest `count` changes.
     static Ptr newest(const Ptr& last, int count) {
         return count == 0 ? nullptr : after(newest(last->before, count - 1), last->since, last->ids);
     }
 
-    // What this change and those before it have touched after that index; nullopt: not all of it is known.
+    // Returns the allocations changed after `index`, or nullopt if the history does not reach back that far.
     std::optional<std::set<std::string>> ids_after(uint64_t index) const {
         std::set<std::string> out;
         for (const auto* change = this; change; change = change->before.get()) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Rows<T>: one table of the state, with the secondary indexes that its description names (tables.h). A copy
-// is O(1) and never sees later changes.
+// One table of the state, with the secondary indexes that T declares (tables.h). A copy is O(1) and never
+// sees later changes.
 #pragma once
 #include <boost/unordered/unordered_flat_map.hpp>
 
@@ -23,7 +23,8 @@ class Rows : public Table<RowPtr<T>> {
         return found ? *found : nullptr;
     }
 
-    // Calls fn(row) for each row of a group in the order of their keys; fn may answer void, or false to end.
+    // Calls fn(row), in key order, for each row with value `of` in a secondary index. `fn` may return false
+    // to stop.
     template <class Fn>
     void each_in(typename T::Group group, std::string_view of, Fn&& fn) const {
         if (const auto* keys = groups_[group].find(of))
@@ -35,13 +36,13 @@ class Rows : public Table<RowPtr<T>> {
         return out;
     }
 
-    // As put() for each of them; quickly, if there were none.
+    // Inserts all rows. Uses a fast bulk load if the table is empty.
     void put_all(std::vector<RowPtr<T>> rows, const Parallel& parallel) {
         if (!this->empty() || !fill(rows, parallel))
             for (auto& row : rows) put(std::move(row));
     }
 
-    // Both answer what was there before.
+    // put() and remove() return the previous row.
     RowPtr<T> put(RowPtr<T> row) {
         const auto key = T::key(*row);
         const auto now = T::groups(*row);
@@ -73,10 +74,10 @@ class Rows : public Table<RowPtr<T>> {
     using Keys = Table<Nothing>;
 
     using Members =
-        boost::unordered_flat_map<std::string, std::vector<uint32_t>>;  // by group: places of rows
+        boost::unordered_flat_map<std::string, std::vector<uint32_t>>;  // row positions by index value
 
-    // Makes the empty table of these rows. False, and nothing is done: they are not in the order of their
-    // keys. Takes some thousands at a time, because fresh memory for all would cost more than the work.
+    // Bulk-loads an empty table. Returns false, without changes, unless the rows are sorted by key. Works in
+    // batches, because allocating buffers for all rows would cost more than the work itself.
     bool fill(const std::vector<RowPtr<T>>& rows, const Parallel& parallel) {
         constexpr size_t kAtOnce = 16'384, kParts = 8;
         std::vector<std::string> keys;
@@ -112,7 +113,8 @@ class Rows : public Table<RowPtr<T>> {
         });
         return true;
     }
-    // One group at a time: filling thousands side by side would wait for memory at each key.
+    // Builds one key set at a time. Filling thousands in an interleaved order would miss the cache on every
+    // key.
     static Keys keys_at(const std::vector<uint32_t>& places, const std::vector<std::string_view>& keys) {
         constexpr size_t kAhead = 8;
         typename Keys::Builder builder;
@@ -129,7 +131,7 @@ class Rows : public Table<RowPtr<T>> {
         if (keys.empty()) groups_[group].erase(of);
     }
 
-    std::array<Table<Keys>, kGroups> groups_;  // the keys of the rows in each
+    std::array<Table<Keys>, kGroups> groups_;  // per secondary index: the row keys for each value
 };
 
 }  // namespace drover::server

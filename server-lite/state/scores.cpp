@@ -35,7 +35,7 @@ void unpack_scores(model::AllocationMetric& metric) {
             if ((parts & 1) == 0) continue;
             const double score = next();
             if (part < kNames.size())
-                (*meta.mutable_scores())[kNames[part]] = score;  // else of a newer server
+                (*meta.mutable_scores())[kNames[part]] = score;  // skips parts from newer servers
         }
     }
     metric.clear_packed_scores();

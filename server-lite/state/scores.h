@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// The scores of the best nodes for an allocation, packed as servers keep them (model::PackedScores) and
-// spelled out as people and the API get them. Pure.
+// Converts an allocation's node scores from their compact stored form (model::PackedScores) to the API's
+// form. Pure.
 #pragma once
 #include "proto/model/allocation.pb.h"
 
 namespace drover::server {
 
-// These are bits in stored data: new ones go to the end.
+// These are bit positions in stored data, so only append new ones.
 enum class ScorePart {
     Binpack,
     Devices,
@@ -21,10 +21,10 @@ enum class ScorePart {
     Preemption
 };
 
-// One more node. Its parts follow, in the order of ScorePart.
+// Adds a node's final score. Add its parts next, in ScorePart order.
 void add_score(model::AllocationMetric& metric, const std::string& node_id, double score);
 void add_score_part(model::AllocationMetric& metric, ScorePart part, double value);
-// Moves them to score_meta_data, where allocations of earlier versions have them already.
+// Expands the packed scores into score_meta_data, where earlier versions stored them directly.
 void unpack_scores(model::AllocationMetric& metric);
 
 }  // namespace drover::server

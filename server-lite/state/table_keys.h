@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// TableKeys: the keys of one node of a Table, in order. Their texts lie in one piece of memory, which
-// copies share until one of them gets or loses a key.
+// The sorted keys of one B+ tree node. Their bytes are in a single buffer, which copies share until one of
+// them inserts or erases a key.
 #pragma once
 #include <algorithm>
 #include <array>
@@ -21,25 +21,26 @@ class TableKeys {
         return {text_.get() + starts_[at], starts_[at + 1] - starts_[at]};
     }
 
-    // How many keys are less than this one.
+    // Returns the number of keys less than `key`.
     size_t below(std::string_view key) const {
         return count(key, 0, [](int order) { return order < 0; });
     }
-    // The last one that is not greater; the first key counts as less than any.
+    // Returns the position of the last key not greater than `key`. The first key counts as minus infinity.
     size_t last_up_to(std::string_view key) const {
         return count(key, 1, [](int order) { return order <= 0; }) - 1;
     }
-    // Where the key probably is, told without reading any text. There is at least one.
+    // Estimates the key's position from the prefixes alone. The node must not be empty.
     size_t near(std::string_view key) const {
         return static_cast<size_t>(
             std::lower_bound(heads_.begin(), heads_.begin() + size_ - 1, head_of(key)) - heads_.begin());
     }
     bool has_at(size_t at, std::string_view key) const { return at < size_ && (*this)[at] == key; }
 
-    // Afterwards the text is this object's alone, and has room for so many bytes.
+    // Makes the buffer unshared, with a capacity of at least `bytes`.
     void reserve(size_t bytes) {
         if (text_.use_count() == 1 && bytes <= capacity_) {
-            std::atomic_thread_fence(std::memory_order_acquire);  // after what its last other owner has read
+            // orders our writes after other owners' reads
+            std::atomic_thread_fence(std::memory_order_acquire);
             return;
         }
         auto own = std::make_shared_for_overwrite<char[]>(bytes);
@@ -49,7 +50,7 @@ class TableKeys {
     }
     void insert(size_t at, std::string_view key) {
         const size_t bytes = starts_[size_] + key.size();
-        // A node that outgrows its own text is being filled: it gets room for some more keys.
+        // A node that outgrows its unshared buffer is being filled, so reserve space for more keys.
         reserve(text_.use_count() == 1 && bytes > capacity_ ? bytes + bytes / 2 : bytes);
         char* const place = text_.get() + starts_[at];
         std::copy_backward(place, text_.get() + starts_[size_], text_.get() + bytes);
@@ -67,7 +68,7 @@ class TableKeys {
             starts_[at + 1] = starts_[at + 2] - bytes;
         }
     }
-    // Moves the keys from `first` on to `upper`, which has none.
+    // Moves the keys from position `first` on to the empty `upper`.
     void move_to(TableKeys& upper, size_t first) {
         upper.reserve(starts_[size_] - starts_[first]);
         for (size_t at = first; at < size_; ++at) upper.insert(upper.size(), (*this)[at]);
@@ -75,14 +76,15 @@ class TableKeys {
     }
 
  private:
-    // The first eight bytes as a number. It tells most keys apart without waiting for their text.
+    // Returns the first eight bytes as an integer. It decides most comparisons without loading the key
+    // buffer.
     static uint64_t head_of(std::string_view key) {
         std::array<char, 8> bytes{};
         key.copy(bytes.data(), bytes.size());
         return boost::endian::load_big_u64(reinterpret_cast<const unsigned char*>(bytes.data()));
     }
 
-    // Where the keys end, from `first` on, for which counts(its.compare(key)) holds.
+    // Returns the first position, from `first` on, whose key k fails counts(k.compare(key)).
     template <class Counts>
     size_t count(std::string_view key, size_t first, const Counts& counts) const {
         const uint64_t head = head_of(key);
@@ -101,7 +103,7 @@ class TableKeys {
 
     size_t size_ = 0;
     std::array<uint64_t, kMax> heads_{};
-    std::array<uint32_t, kMax + 1> starts_{};  // in text_; the one after the last is its end
+    std::array<uint32_t, kMax + 1> starts_{};  // key offsets in text_, followed by the end offset
     uint32_t capacity_ = 0;
     std::shared_ptr<char[]> text_;
 };

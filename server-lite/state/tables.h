@@ -36,7 +36,7 @@
 
 namespace drover::server {
 
-std::string pair_key(std::string_view a, std::string_view b);  // a, NUL, b
+std::string pair_key(std::string_view a, std::string_view b);  // joins a and b with a NUL byte
 std::string job_key(std::string_view ns, std::string_view id);
 std::string version_key(std::string_view ns, std::string_view id, uint64_t version);
 
@@ -72,7 +72,7 @@ enum class TableId {
     NodePools
 };
 
-// What a table has that says no more: no secondary index, no events.
+// Defaults for a table: no secondary indexes and no events.
 template <class R, TableId Id, int Record = static_cast<int>(Id) + 3>
 struct TableOf {
     using Row = R;
@@ -91,14 +91,14 @@ struct Jobs : TableOf<model::Job, TableId::Jobs> {
     static EventKeys event_keys(const Row& job) { return {job.id()}; }
 };
 
-// The versions of jobs that are kept, the current one too. By job they are in order, the newest last.
+// The retained job versions, including the current one. Each job's versions sort oldest first.
 struct Versions : TableOf<model::Job, TableId::Versions> {
     static std::string key(const Row& job) { return version_key(job.namespace_(), job.id(), job.version()); }
     enum Group : size_t { ByJob };
     static std::array<std::string, 1> groups(const Row& job) { return {Jobs::key(job)}; }
 };
 
-// The job files that versions came from.
+// The source file of each job version.
 struct Submissions : TableOf<model::JobSubmission, TableId::Submissions> {
     static std::string key(const Row& of) { return version_key(of.namespace_(), of.job_id(), of.version()); }
 };
@@ -154,7 +154,7 @@ struct Config : TableOf<model::SchedulerConfiguration, TableId::Config> {
     static std::string key(const Row&) { return {}; }
 };
 
-// Instances of services, by id.
+// Service instances, by ID.
 struct ServiceRegistrations : TableOf<model::ServiceRegistration, TableId::ServiceRegistrations> {
     static std::string key(const Row& service) { return service.id(); }
     enum Group : size_t { ByName, ByJob, ByAlloc, ByNode };
@@ -169,7 +169,7 @@ struct ServiceRegistrations : TableOf<model::ServiceRegistration, TableId::Servi
     }
 };
 
-// What is in them is sealed (keyring/).
+// The items of a variable are encrypted (keyring/).
 struct Variables : TableOf<cmd::StoredVariable, TableId::Variables> {
     static std::string key(const Row& of) { return pair_key(of.meta().namespace_(), of.meta().path()); }
     enum Group : size_t { ByRootKey };
@@ -182,7 +182,7 @@ struct RootKeys : TableOf<model::RootKeyMeta, TableId::RootKeys> {
     static std::string key(const Row& key) { return key.key_id(); }
 };
 
-// Writes that were asked for under an id, the oldest first.
+// IDs of applied requests, oldest first, to deduplicate retries.
 struct Requests : TableOf<cmd::DoneRequest, TableId::Requests> {
     static std::string key(const Row& done) { return fmt::format("{:016x}", done.index()); }
     enum Group : size_t { ById };
@@ -210,7 +210,7 @@ struct AccessRoles : TableOf<model::ACLRole, TableId::AccessRoles> {
     static std::array<std::string, 1> groups(const Row& role) { return {role.name()}; }
 };
 
-// One row, from the first management token on.
+// One row, once ACLs have been bootstrapped.
 struct AccessBootstrap : TableOf<cmd::AccessBootstrap, TableId::AccessBootstrap> {
     static std::string key(const Row&) { return {}; }
 };
@@ -239,24 +239,24 @@ struct BindingRules : TableOf<model::ACLBindingRule, TableId::BindingRules, 25> 
     static std::array<std::string, 1> groups(const Row& rule) { return {rule.auth_method()}; }
 };
 
-// At most one for each token.
+// At most one per ACL token.
 struct OneTimeTokens : TableOf<model::OneTimeToken, TableId::OneTimeTokens, 26> {
     static std::string key(const Row& token) { return token.accessor_id(); }
     enum Group : size_t { BySecret };
     static std::array<std::string, 1> groups(const Row& token) { return {token.one_time_secret_id()}; }
 };
 
-// One for each periodic job that is launched.
+// The last launch time of each periodic job.
 struct PeriodicLaunches : TableOf<cmd::PeriodicLaunch, TableId::PeriodicLaunches, 27> {
     static std::string key(const Row& launch) { return job_key(launch.namespace_(), launch.job_id()); }
 };
 
-// One for each job whose counts somebody has changed by themselves.
+// The recent scaling events of each job.
 struct Scaling : TableOf<model::ScalingHistory, TableId::Scaling, 28> {
     static std::string key(const Row& history) { return job_key(history.namespace_(), history.job_id()); }
 };
 
-// Host volumes that were made or registered through the API.
+// Host volumes that were created or registered through the API.
 struct Volumes : TableOf<model::HostVolume, TableId::Volumes, 29> {
     static std::string key(const Row& volume) { return volume.id(); }
     enum Group : size_t { ByNode, ByName };
@@ -265,7 +265,7 @@ struct Volumes : TableOf<model::HostVolume, TableId::Volumes, 29> {
     }
 };
 
-// Volumes of storage plugins, with their claims and attachments.
+// CSI volumes, with their claims and attachments.
 struct CsiVolumes : TableOf<model::CSIVolume, TableId::CsiVolumes, 30> {
     static std::string key(const Row& volume) { return pair_key(volume.namespace_(), volume.id()); }
     static constexpr std::string_view kTopic = "CSIVolume";
@@ -280,7 +280,7 @@ struct NodePools : TableOf<model::NodePool, TableId::NodePools, 31> {
     static std::string key(const Row& pool) { return pool.name(); }
 };
 
-// In the order of their ids.
+// In TableId order.
 using Tables =
     std::tuple<Jobs, Versions, Submissions, Summaries, Evals, Nodes, Allocs, Deployments, Config,
                ServiceRegistrations, Variables, RootKeys, Requests, Autopilot, AccessPolicies, AccessTokens,
@@ -288,7 +288,7 @@ using Tables =
                OneTimeTokens, PeriodicLaunches, Scaling, Volumes, CsiVolumes, NodePools>;
 inline constexpr size_t kTables = std::tuple_size_v<Tables>;
 
-// Calls fn(T()) for the description T of each table.
+// Calls fn(T()) for each table declaration T.
 template <class Fn>
 void each_table(Fn&& fn) {
     std::apply([&](auto... table) { (fn(table), ...); }, Tables());

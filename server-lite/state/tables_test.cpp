@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: whatever is done to the state, its secondary indexes, the changes that are told and a restored
-// snapshot agree with the tables. Method: random commands; copies of the tables that are kept by the changes
-// alone.
+// Applies random commands, and checks that secondary indexes, reported changes and a restored snapshot agree
+// with the tables. Shadow copies of the tables are maintained from the changes alone.
 #include <google/protobuf/util/message_differencer.h>
 #include <gtest/gtest.h>
 
@@ -25,7 +24,7 @@ bool same(const AllocRecord& a, const AllocRecord& b) {
     return same(a.alloc.whole(), b.alloc.whole()) && same(*a.job, *b.job) && a.handed_over == b.handed_over;
 }
 
-// Every index has exactly the rows that the table has, also for groups that had some once.
+// Checks that each secondary index matches the table, including values that no longer have rows.
 template <class T>
 void check_groups(const Rows<T>& rows, std::set<std::pair<size_t, std::string>>& seen) {
     std::map<std::pair<size_t, std::string>, std::vector<std::string>> expected;
@@ -45,7 +44,7 @@ void check_groups(const Rows<T>& rows, std::set<std::pair<size_t, std::string>>&
 
 class TablesTest : public ::testing::Test {
  protected:
-    TablesTest() {  // what there is from the beginning
+    TablesTest() {  // copies the rows of a new state
         each_table([&]<class T>(T) {
             state_.of<T>().each([&](std::string_view key, const RowPtr<T>& row) {
                 copies_[static_cast<size_t>(T::kId)][std::string(key)] = row;
@@ -342,7 +341,7 @@ class TablesTest : public ::testing::Test {
         change.add_removed_tokens(name("accessor", 5));
         change.add_removed_policies(name("policy", 5));
         change.add_removed_roles(name("role", 5));
-        change.set_bootstrap(pick(10) == 0);  // once
+        change.set_bootstrap(pick(10) == 0);  // succeeds only once
         apply(std::move(command));
     }
 
@@ -363,7 +362,7 @@ class TablesTest : public ::testing::Test {
         apply(std::move(command));
     }
 
-    // What is kept for each namespace is the sum of what would be found by looking at all allocations.
+    // Checks each namespace's stored quota usage against a scan of all allocations.
     static void check_quota_use(const State& state) {
         std::map<std::string, QuotaUse> found;
         state.allocs.each([&](std::string_view, const AllocPtr& record) {
@@ -378,7 +377,7 @@ class TablesTest : public ::testing::Test {
         }
     }
 
-    // The same of the runs of each job.
+    // Checks each job summary's child counts against a scan of its children.
     static void check_children(const State& state) {
         state.summaries.each([&](std::string_view key, const SummaryPtr& summary) {
             std::map<std::string, int64_t> found;
@@ -433,7 +432,7 @@ class TablesTest : public ::testing::Test {
     State state_;
     std::array<std::map<std::string, std::shared_ptr<const void>>, kTables> copies_;
     std::array<std::set<std::pair<size_t, std::string>>, kTables> seen_;
-    std::array<size_t, kTables> most_{};  // rows at any one time
+    std::array<size_t, kTables> most_{};  // peak row count per table
 };
 
 TEST_F(TablesTest, IndexesChangesAndSnapshotsAgree) {
@@ -466,7 +465,7 @@ TEST_F(TablesTest, IndexesChangesAndSnapshotsAgree) {
             EXPECT_EQ(restored->usage_of(node).allocs, usage->allocs) << node;
         });
     }
-    each_table([&]<class T>(T) {  // it was about something
+    each_table([&]<class T>(T) {  // the commands must have exercised every table
         if (T::kId != TableId::Config && T::kId != TableId::Autopilot && T::kId != TableId::AccessBootstrap)
             EXPECT_GT(most_[static_cast<size_t>(T::kId)], 1u) << static_cast<int>(T::kId);
     });

@@ -19,8 +19,8 @@ struct TraceSpan {
     bool failed = false;
 };
 
-// The first is the whole, the others are its parts. What a client's clock said is kept between what the
-// servers' clocks said before and after, so that no span ends before it begins.
+// Returns the root span, then its children. Client timestamps are clamped between server timestamps, so that
+// clock skew cannot produce a negative duration.
 std::vector<TraceSpan> spans_of(const AllocTrace& journey, const model::Allocation& alloc) {
     const int64_t placed = alloc.create_time();
     const int64_t known = std::max(alloc.modify_time(), placed);
@@ -52,7 +52,7 @@ std::vector<TraceSpan> spans_of(const AllocTrace& journey, const model::Allocati
             task.events().empty() ? known : std::clamp(task.events(0).time(), placed, known);
         delivered = std::min(delivered, received);
         const bool ran = task.started_at() != 0;
-        if (!ran && !task.failed()) continue;  // its turn comes later
+        if (!ran && !task.failed()) continue;  // the task starts in a later lifecycle phase
         const int64_t end = std::clamp(ran ? task.started_at() : task.finished_at(), received, known);
         started = std::max(started, end);
         spans.push_back({"task setup", received, end, {{"drover.task", name}}, !ran});

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Journey: an allocation's way from the request for it to its start, and the same as a trace in the JSON of
-// OpenTelemetry's protocol. All times are read from the state afterwards, so nothing is carried along the
-// way. Pure.
+// Builds an OTLP/JSON trace of an allocation, from the request to its start. All timestamps are read from the
+// state afterwards, so no trace context is propagated. Pure.
 #pragma once
 #include <span>
 #include <string>
@@ -10,19 +9,20 @@
 
 namespace drover::server {
 
-// Unix ns.
+// What led to an allocation. Times are Unix ns.
 struct Origin {
-    int64_t requested = 0;  // the first evaluation was made, or was due
-    int64_t blocked = 0;  // it found no room; 0: it did
+    int64_t requested = 0;  // when the first evaluation was created or became due
+    int64_t blocked = 0;  // when it blocked for lack of capacity, or 0
     std::string trigger;
 };
 
 struct AllocTrace {
-    AllocPtr alloc;  // as it was when it ceased to be pending
+    AllocPtr alloc;  // the allocation when it left the pending state
     Origin origin;
 };
 
-// The body of a request to /v1/traces. Names and times only: no text of a job or of an error is in it.
+// Returns the body of a /v1/traces request. It has only names and times, never job contents or error
+// messages.
 std::string otlp_json(std::span<const AllocTrace> journeys, const std::string& region,
                       const std::string& server);
 

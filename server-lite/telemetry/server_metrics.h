@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Measures: how long a server's work took and how often things happened, since its process began. Whoever
-// does the work tells; Cluster.Metrics reads. Thread-safe, and of a fixed size.
+// The server's timers, histograms and counters since the process started, as Cluster.Metrics reports them.
+// Thread-safe, with bounded memory.
 #pragma once
 #include <array>
 #include <atomic>
@@ -19,7 +19,7 @@ class Runtime;
 
 class ServerMetrics {
  public:
-    // Shown as summaries in milliseconds, with the quantiles of the last minute.
+    // Exported as summaries in milliseconds, with quantiles over the last minute.
     enum class Timer {
         BrokerWait,
         BrokerProcess,
@@ -35,7 +35,7 @@ class ServerMetrics {
         LastContact,
         End
     };
-    // Shown as histograms in seconds, which can be added up over servers and over time.
+    // Exported as histograms in seconds, which can be aggregated across servers and time.
     enum class Latency { Placement, Start, End };
     enum class Count { Terms, NodesRejected, TracesSent, TracesDropped, End };
 
@@ -59,10 +59,10 @@ class ServerMetrics {
     struct Summary {
         uint64_t count = 0;
         double sum_ms = 0;
-        std::vector<Sample> newest;  // a ring
+        std::vector<Sample> newest;  // ring buffer
     };
     struct Histogram {
-        std::array<uint64_t, kBoundsSeconds.size() + 1> within{};  // each above the bound before it
+        std::array<uint64_t, kBoundsSeconds.size() + 1> within{};  // per bucket, not cumulative
         double sum_seconds = 0;
     };
     void write_summary(size_t index, cluster::MetricsResponse& out) const;

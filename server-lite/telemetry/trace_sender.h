@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// TraceSender: brings journeys to an OpenTelemetry collector, on a thread of its own. What comes while a
-// request is under way goes together into the next. Nobody ever waits for it: what the collector does not
-// take, and what does not fit into the queue, is dropped and counted. Thread-safe.
+// Sends traces to an OpenTelemetry collector on a dedicated thread. Traces that arrive during a request are
+// batched into the next. Callers never block: traces that overflow the queue or that the collector rejects
+// are dropped and counted. Thread-safe.
 #pragma once
 #include <deque>
 #include <mutex>
@@ -22,7 +22,7 @@ class TraceSender {
  public:
     TraceSender(Runtime& runtime, ServerMetrics& measures, const agentconfig::AgentConfig& config);
     ~TraceSender() { stop(); }
-    void stop();  // without waiting for the collector
+    void stop();  // does not wait for the collector
 
     void send(std::vector<AllocTrace> journeys);
 
@@ -35,7 +35,7 @@ class TraceSender {
     const http::Client client_;
     http::Canceller canceller_;
     const std::unique_ptr<WorkPool> pool_;
-    bool failing_ = false;  // of drain() alone
+    bool failing_ = false;  // used only by drain()
     std::mutex mutex_;
     std::deque<AllocTrace> queue_;
     bool draining_ = false;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// For tests: an etcd of their own on free ports of this machine, and EtcdLog as one of the engines of
+// Test fixtures: a private etcd on free local ports, and EtcdLog as an engine for
 // raft_io/conformance_test.cpp.
 #pragma once
 #include <signal.h>
@@ -49,14 +49,14 @@ class EtcdProcess {
         ASSERT_TRUE(launched) << launched.error().message() << " (tools/setup tests installs etcd)";
         pid_ = launched->pid;
     }
-    // kill -9; what it has acknowledged is on its disk.
+    // Sends SIGKILL. Acknowledged writes survive on disk.
     void kill() {
         if (pid_ <= 0) return;
         ::kill(pid_, SIGKILL);
         ::waitpid(pid_, nullptr, 0);
         pid_ = 0;
     }
-    // The backup takes the place of what there is.
+    // Replaces etcd's data with the backup, and restarts it.
     void restore(const std::string& backup) {
         kill();
         EXPECT_TRUE(remove_tree(data()));
@@ -70,7 +70,7 @@ class EtcdProcess {
         // kill() returns before all threads have stopped.
         if (number == SIGSTOP) EXPECT_EQ(::waitpid(pid_, nullptr, WUNTRACED), pid_);
     }
-    // etcdctl, as operators use it; its output.
+    // Runs etcdctl and returns its output.
     std::string control(std::vector<std::string> arguments) const {
         static const std::vector<std::string> environment = {"ETCDCTL_API=3"};
         arguments.insert(arguments.begin(), {"/usr/bin/etcdctl", "--endpoints=" + endpoint()});
@@ -92,7 +92,7 @@ class EtcdProcess {
     pid_t pid_ = 0;
 };
 
-// One for all tests of a process. Each has its own directory, and with it its own prefix.
+// All tests of a process share one etcd. Each test uses its own directory as its key prefix.
 struct EtcdEngine {
     static constexpr bool kStored = true;
     static EtcdProcess& etcd() {
@@ -109,11 +109,11 @@ struct EtcdEngine {
                                                          raft::StateMachine& machine) {
         auto wanted = options(prefix = dir);
         wanted.snapshot_threshold =
-            threshold < 8192 ? threshold : 1'000'000;  // those of long diaries take long
+            threshold < 8192 ? threshold : 1'000'000;  // large snapshots are slow
         DROVER_TRY(auto log, EtcdLog::open(std::move(wanted), system_runtime(), machine));
         return std::unique_ptr<raft::Consensus>(std::move(log));
     }
-    // Somebody else has the leadership for a while.
+    // Takes leadership away by overwriting the leader key.
     static void lose(raft::Consensus& log) {
         rpc::TxnRequest txn;
         put(txn, prefix + "/leader", "");
@@ -125,7 +125,7 @@ struct EtcdEngine {
         remove(txn, prefix + "/leader", "");
         change(txn);
         ASSERT_TRUE(eventually([&] { return log.standing().role == raft::Role::Leader; }));
-        std::promise<void> begun;  // on the thread that has told the leader
+        std::promise<void> begun;  // set on the log thread, after Leadership::begin()
         log.barrier([&](const Result<uint64_t>&) { begun.set_value(); });
         begun.get_future().wait();
     }
@@ -133,10 +133,10 @@ struct EtcdEngine {
         auto client = Client::open(options("").client);
         ASSERT_TRUE(client && (*client)->call(txn));
     }
-    static inline std::string prefix;  // of the log that was opened last
+    static inline std::string prefix;  // key prefix of the last opened log
 };
 
-// A server that keeps a diary. Its leadership and its machine outlive its log.
+// A server that records the commands it applies. `terms` and `machine` outlive `log`.
 struct Writer {
     explicit Writer(const std::string& prefix, EtcdLogOptions options = EtcdEngine::options(""),
                     std::vector<std::string> before = {}) {
@@ -151,7 +151,7 @@ struct Writer {
             error = opened.error().message();
     }
     Writer& start() {
-        if (!log) throw std::runtime_error(error);  // gtest shows it
+        if (!log) throw std::runtime_error(error);  // gtest reports the exception
         log->start("127.0.0.1:" + std::to_string(++port), terms);
         return *this;
     }
@@ -166,7 +166,7 @@ struct Writer {
     raft::RecordingFsm machine;
     raft::Terms terms;
     std::unique_ptr<EtcdLog> log;
-    std::string error;  // why there is none
+    std::string error;  // why `log` is null
     static inline std::atomic<int> port{1};
 };
 

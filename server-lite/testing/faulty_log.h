@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// ShakyLog: for tests. The log inside of it, whose server would lead for ever, loses its leadership when a
-// test says so and gains it again, with all that happens to proposals then: some are in the log and nobody is
-// told, some get there while another server leads, some are lost. Also a log that has no room now and then.
+// Wraps a single-server log so that tests can make it lose and regain leadership. As in a real failover,
+// proposals in flight may commit without acknowledgement, commit under the next leader, or be lost. It can
+// also simulate a full disk.
 #pragma once
 #include <atomic>
 #include <future>
@@ -20,7 +20,7 @@ class FaultyLog final : public Consensus, private Leadership {
     explicit FaultyLog(std::unique_ptr<Consensus> log) : log_(std::move(log)) {}
     ~FaultyLog() override { log_->stop(); }
 
-    // Both return when the leader was told.
+    // lose() and regain() return after the Leadership callback has run.
     void lose() {
         {
             std::lock_guard lock(mutex_);
@@ -36,7 +36,7 @@ class FaultyLog final : public Consensus, private Leadership {
             }
             for (auto& proposal : cut) proposal.done(Error(Code::Cancelled, "leadership was lost"));
             leadership_->end();
-            // What a leader has sent out survives it from the first entry to some later one.
+            // A prefix of a deposed leader's entries may still commit.
             for (size_t i = 0; i < cut.size() / 2; ++i)
                 log_->propose(std::move(cut[i].command), 0, [](const Result<uint64_t>&) {});
         });
@@ -51,7 +51,7 @@ class FaultyLog final : public Consensus, private Leadership {
             leadership_->begin(term_);
         });
     }
-    // Between two applies: there the state may be replaced while this server does not lead.
+    // Runs `act` between two applies, where a follower's state may be replaced.
     void on_apply_thread(const std::function<void()>& act) {
         std::promise<void> done;
         log_->propose("", 0, [&](const Result<uint64_t>&) {
@@ -60,7 +60,7 @@ class FaultyLog final : public Consensus, private Leadership {
         });
         testing::await(done.get_future());
     }
-    // The first command that `refused` holds for finds no room on the disk.
+    // Fails the first command that matches `refused` with a disk-full error.
     void refuse(std::function<bool(std::string_view command)> refused) {
         std::lock_guard lock(mutex_);
         refused_ = std::move(refused);
@@ -140,7 +140,7 @@ class FaultyLog final : public Consensus, private Leadership {
 
     std::unique_ptr<Consensus> log_;
     Leadership* leadership_ = nullptr;
-    std::recursive_mutex mutex_;  // held while something is put into the log, which may refuse it at once
+    std::recursive_mutex mutex_;  // recursive, because the log may reject a proposal inline
     std::atomic<bool> leads_{false}, cutting_{false}, hit_{false}, stopped_{false};
     std::atomic<uint64_t> term_{0};
     std::vector<Peer> extra_peers_;

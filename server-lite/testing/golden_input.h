@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The nodes, jobs and volumes of the stories of golden_test.cpp, from the words of their commands.
+// Builds nodes, jobs and volumes from the command arguments in golden_test.cpp's scenarios.
 #pragma once
 #include <map>
 #include <string>
@@ -28,9 +28,9 @@ void fill(T& constraint, const std::string& text) {
     constraint.set_r_target(parts.size() > 2 ? parts[2] : "");
 }
 
-// "x1:2:80GiB": two instances of acme/gpu/x1 with 80 GiB each. The first is not healthy after
-// "x1:2:80GiB:sick". After ":shared" they are shared by memory, after ":linked" NVLink joins them, and after
-// ":split=N" those from N on are on a second NUMA node.
+// Parses "x1:2:80GiB": two instances of acme/gpu/x1 with 80 GiB each. The suffix ":sick" makes the first
+// unhealthy, ":shared" shares them by memory, ":linked" joins them by NVLink, and ":split=N" puts those from
+// N on into a second NUMA node.
 inline void add_gpus(model::NodeDeviceResource& device, const std::string& text) {
     const auto parts = split(text, ':');
     device.set_vendor("acme");
@@ -120,7 +120,7 @@ inline void fill_task(model::Task& t, Args& args) {
         device.set_count(static_cast<uint64_t>(number(args, "gpus", 1)));
         if (args.contains("model")) device.set_name("acme/gpu/" + args["model"]);
         device.set_memory(args["gpu_memory"]);
-        if (args.contains("otherwise")) {  // "x1:2"
+        if (args.contains("otherwise")) {  // model and count, such as "x1:2"
             const auto parts = split(args["otherwise"], ':');
             device.add_otherwise()->set_name("acme/gpu/" + parts[0]);
             device.mutable_otherwise(0)->set_count(parse_uint(parts[1]).value_or(1));

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The commands of the stories of golden_test.cpp that are about the queues of evaluations and of plans.
+// The scenario commands of golden_test.cpp that drive the evaluation broker and the plan queue.
 #pragma once
 #include "server-lite/broker/eval_broker.h"
 #include "server-lite/broker/plan_queue.h"
@@ -11,8 +11,8 @@ class Queue {
  public:
     Queue() { broker_.set_enabled(true); }
 
-    // `enqueue ID job=JOB priority=N after=TIME`, `dequeue`, `ack ID`, `nack ID`; `submit PLAN priority=N`,
-    // `take COUNT`; `drop ID` for a delayed evaluation. Nothing for other verbs.
+    // Runs `enqueue ID job=JOB priority=N after=TIME`, `dequeue`, `ack ID`, `nack ID`, `drop ID` (a delayed
+    // evaluation), `submit PLAN priority=N` or `take COUNT`. Returns nullopt for other commands.
     std::optional<std::string> act(const std::string& verb, const std::string& id, Args& args, int64_t time) {
         const Now now{time, time};
         broker_.tick(now);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How the stories of golden_test.cpp tell what was decided, and why something was not placed.
+// Formats scheduler decisions and placement failures for golden_test.cpp.
 #pragma once
 #include <map>
 #include <string>
@@ -11,7 +11,7 @@
 
 namespace drover::server {
 
-// Protobuf's maps have another order in each run.
+// Sorts a protobuf map, whose iteration order differs between runs.
 template <class Map>
 auto by_name(const Map& map) {
     return std::map(map.begin(), map.end());
@@ -29,7 +29,7 @@ inline std::string no_room_text(const std::string& group, const model::Allocatio
     return line + fmt::format(", {} more", metric.coalesced_failures());
 }
 
-// A line for each thing that nodes lack.
+// Returns one line per shortage.
 inline std::string shortages_text(const model::AllocationMetric& metric) {
     std::string out;
     for (const auto& s : metric.shortages()) {

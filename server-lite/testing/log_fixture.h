@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// For tests of logs: a state machine that writes down its entries, so a lost or doubled one shows; who hears
-// of leadership; and calls that wait for their answer.
+// Fixtures for log tests: a state machine that records its entries, a leadership observer, and blocking
+// calls.
 #pragma once
 #include <gtest/gtest.h>
 #include <sqlite3.h>
@@ -20,7 +20,7 @@ namespace drover::server::raft {
 
 using test_support::eventually;
 
-// Its value at place N is what stood in entry N + 1.
+// values[N] is the command of entry N + 1, so a lost or duplicated entry is visible.
 class RecordingFsm final : public StateMachine {
  public:
     std::vector<Status> apply(std::span<const Entry> entries) override {
@@ -71,7 +71,7 @@ class RecordingFsm final : public StateMachine {
     int captures = 0, captures_failing = 0;
 };
 
-// The term in which the server leads, or 0.
+// Tracks the term in which the server leads, or 0.
 class Terms final : public Leadership {
  public:
     void begin(uint64_t begun) override {
@@ -95,7 +95,7 @@ struct LogDir {
     std::string path;
 };
 
-// What b758592 left of a Diary with these values, of which a snapshot holds the first.
+// Writes these values as a log in the first release's format. The first `in_snapshot` go into its snapshot.
 inline void write_first_release(const std::string& dir, const std::vector<std::string>& values,
                                 size_t in_snapshot) {
     ASSERT_TRUE(write_snapshot_file(dir + "/snapshot", in_snapshot, 3, [&](const RecordSink& sink) -> Status {

@@ -7,14 +7,14 @@
 namespace drover::server {
 namespace {
 
-constexpr size_t kTokenNameBytesMax = 256;  // of a token
+constexpr size_t kTokenNameBytesMax = 256;
 
 const jwt::Claims* find_claim(const jwt::Claims& claims, const std::string& name) {
     if (!name.starts_with('/')) {
         const auto found = claims.find(name);
         return found == claims.end() ? nullptr : &*found;
     }
-    const auto* at = &claims;  // a JSON pointer: into objects only
+    const auto* at = &claims;  // a JSON pointer; array indexes are not supported
     for (const auto& part : split(std::string_view(name).substr(1), '/')) {
         const auto found =
             at->is_object() ? at->find(replace_all(replace_all(part, "~1", "/"), "~0", "~")) : at->end();
@@ -32,7 +32,7 @@ std::optional<std::string> claim_text(const jwt::Claims& claim) {
 
 using Fill = std::function<std::optional<std::string>(const std::string& name)>;
 
-// With what stands for each ${name}; nullopt when there is nothing for one.
+// Substitutes each ${name}. Returns nullopt if one has no value.
 std::optional<std::string> filled(std::string_view text, const Fill& fill) {
     std::string out;
     for (size_t at = 0; at < text.size();) {
@@ -60,7 +60,7 @@ Result<model::Filter> read_selector(const std::string& selector) {
     return model::Filter::parse(selector, views);
 }
 
-// What one rule gives, if it is for this one. Names of roles and policies that do not exist give nothing.
+// Applies a matching rule to the token. Ignores roles and policies that do not exist.
 void bind(const State& state, const model::ACLBindingRule& rule, const std::string& name,
           model::ACLToken& token) {
     if (rule.bind_type() == "management") {
@@ -88,7 +88,7 @@ std::string token_name(const model::ACLAuthMethod& method, const model::LoginCla
             if (blank == "auth_method_name") return method.name();
             return claimed(claims, blank).value_or("");
         });
-    // In whole letters.
+    // Truncate at a UTF-8 character boundary.
     size_t size = 0;
     while (size < name->size()) {
         const auto letter = std::max<size_t>(1, utf8_length(*name, size));

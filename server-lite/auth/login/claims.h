@@ -1,22 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
-// From what is claimed of somebody to what their token may do: the mappings of an auth method, and its
-// binding rules. Pure.
+// Turns a login's claims into an ACL token, using the auth method's claim mappings and binding rules. Pure.
 #pragma once
 #include "jwt/token.h"
 #include "server-lite/state/state.h"
 
 namespace drover::server {
 
-// What the method takes over of the claims. Objects, and what is not there, are left out.
+// Applies the method's claim mappings. Skips claims that are missing or are objects.
 model::LoginClaims mapped_claims(const model::ACLAuthMethodConfig& config, const jwt::Claims& claims);
 
-// What the text of a rule or a token's name may have in it is ${value.x}, and for names ${auth_method_name}
-// and
-// ${auth_method_type}.
+// Validates the placeholders of a bind name or token name: ${value.x}, and in token names also
+// ${auth_method_name} and ${auth_method_type}.
 Status check_placeholders(std::string_view text, bool of_name);
 Status check_selector(const std::string& selector);
 
-// A token without ids and times. InvalidArgument when no binding rule is for this one.
+// Returns the token without its IDs and times. Fails with InvalidArgument if no binding rule matches.
 Result<model::ACLToken> token_of_login(const State& state, const model::ACLAuthMethod& method,
                                        const model::LoginClaims& claims);
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: who logs in gets what the binding rules say, whatever is claimed of them; and another region copies
-// that, with no change of what is its own.
+// Tests that binding rules decide a login's token for any claims, and that replication to another region
+// leaves its local tokens alone.
 #include "server-lite/auth/login/claims.h"
 
 #include <gtest/gtest.h>
@@ -44,7 +44,7 @@ class Logins : public ::testing::Test {
         rule.set_bind_name(name);
         apply(std::move(command));
     }
-    // "type policies roles", or the refusal.
+    // Returns "type policies roles", or the error message.
     std::string gets(const char* claims) {
         const auto token =
             token_of_login(state_, method_, mapped_claims(method_.config(), jwt::Claims::parse(claims)));
@@ -68,7 +68,7 @@ TEST_F(Logins, GiveWhatTheRulesSay) {
     EXPECT_EQ(gets(R"({"groups": ["staff", {"x": 1}]})"), "client r1");
     EXPECT_EQ(gets(R"({"groups": "staff"})"), "client r1");
     EXPECT_EQ(gets(R"({"who": "Ann", "deep": {"er": 7}})"), "client look");
-    EXPECT_EQ(gets(R"({"who": "A"})"), "client team-a");  // names are lower-case, and of what exists
+    EXPECT_EQ(gets(R"({"who": "A"})"), "client team-a");  // bind names are lowercased, and must exist
     EXPECT_EQ(gets(R"({"who": ["A"], "groups": null})"), "no role or policy bindings matched");
     EXPECT_EQ(gets(R"({"who": "A", "groups": ["boss"]})"), "management");
 }
@@ -79,7 +79,7 @@ TEST_F(Logins, NamesOfTokensAreWhatIsClaimed) {
         return token_of_login(state_, method_, mapped_claims(method_.config(), {{"who", who}}))->name();
     };
     EXPECT_EQ(name("${value.who} <b>"), "JWT ${value.who} <b>!");
-    EXPECT_EQ(name(std::string(251, 'x') + "ä"), "JWT " + std::string(251, 'x'));  // no half letter
+    EXPECT_EQ(name(std::string(251, 'x') + "ä"), "JWT " + std::string(251, 'x'));  // no split character
     EXPECT_TRUE(check_placeholders("${value.x}-${auth_method_name}", true));
     EXPECT_FALSE(check_placeholders("${auth_method_name}", false));
     EXPECT_FALSE(check_placeholders("${user}", true));
@@ -111,7 +111,7 @@ TEST_F(Logins, AreCopiedToOtherRegions) {
     for (int round = 0; round < 2; ++round) {
         const auto commands = replication_commands(state_, said);
         ASSERT_TRUE(commands);
-        EXPECT_EQ(commands->empty(), round == 1);  // then they are the same
+        EXPECT_EQ(commands->empty(), round == 1);  // nothing is left to copy in the second round
         for (const auto& command : *commands) apply(command);
     }
     EXPECT_TRUE(state_.access_policies.get("new") && !state_.access_policies.get("team-a"));

@@ -7,13 +7,13 @@
 namespace drover::server {
 namespace {
 
-constexpr int64_t kDiscoveryNs = kHour;    // for which it is believed to stay as it is
-constexpr int64_t kKeysNs = 10 * kMinute;  // the same of keys
-constexpr int64_t kNewKeysNs = kSecond;    // between two looks for a key that is not known
+constexpr int64_t kDiscoveryNs = kHour;    // cache lifetime of a discovery document
+constexpr int64_t kKeysNs = 10 * kMinute;  // cache lifetime of a key set
+constexpr int64_t kNewKeysNs = kSecond;    // minimum interval between refetches for an unknown key
 
 struct Trusted {
     jwt::PublicKeys keys;
-    std::string issuer;  // empty: any
+    std::string issuer;  // empty accepts any issuer
 };
 
 Result<OidcDiscovery> read_discovery(const std::string& url, const std::string& text) {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whether to believe a signed token, by the keys that an auth method trusts: those of its configuration, or
-// those that the issuer publishes. A token that these do not vouch for may be signed by a newer key: the
-// issuer is asked again then, but not for each.
+// Verifies a JWT with the keys that an auth method trusts: configured ones, or those that the issuer
+// publishes. If verification fails, the issuer may have rotated its keys, so they are fetched again, at a
+// limited rate.
 #pragma once
 #include "jwt/token.h"
 #include "server-lite/auth/login/providers.h"
@@ -11,19 +11,20 @@ namespace drover::server {
 
 using AuthMethodPtr = RowPtr<AuthMethods>;
 template <class T>
-using ResultCallback = std::function<void(Result<T>)>;  // on any thread
+using ResultCallback = std::function<void(Result<T>)>;  // called on any thread
 
-// What an OIDC provider says of itself.
+// An OIDC provider's discovery document.
 struct OidcDiscovery {
-    std::string issuer, keys, login, token, user_info;  // but for the first these are addresses
-    bool secret_in_body = false;                        // it takes the client's secret nowhere else
+    std::string issuer, keys, login, token, user_info;  // the issuer, then endpoint URLs
+    // the provider supports client_secret_post but not client_secret_basic
+    bool secret_in_body = false;
 };
-std::string discovery_ca(const model::ACLAuthMethodConfig& config);  // of the provider's own certificate
-std::string string_claim(const jwt::Claims& object, const char* name);  // empty when there is none
+std::string discovery_ca(const model::ACLAuthMethodConfig& config);  // CAs for the provider, as PEM
+std::string string_claim(const jwt::Claims& object, const char* name);  // empty if missing
 void discover(IdentityProviders& providers, const AuthMethodPtr& method, ResultCallback<OidcDiscovery> done);
 
-// The claims. Unauthenticated: not believed; Aborted: its keys cannot be had. It must be for one of
-// the method's audiences, and for one of these, where there are any.
+// Returns the claims, Unauthenticated if the token is invalid, or Aborted if the keys cannot be fetched. The
+// token must match one of the method's bound audiences and one of `audiences`; an empty list matches any.
 void verify_jwt(IdentityProviders& providers, Runtime& runtime, const AuthMethodPtr& method,
                 std::string token, std::vector<std::string> audiences, ResultCallback<jwt::Claims> done);
 

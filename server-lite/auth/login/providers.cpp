@@ -8,7 +8,7 @@ namespace {
 
 constexpr unsigned kProviderThreads = 4;
 constexpr size_t kPostedMax = 256;
-constexpr int64_t kProviderNs = 5 * kSecond;  // for one answer
+constexpr int64_t kProviderNs = 5 * kSecond;
 constexpr size_t kDocumentBytesMax = 1u << 20;
 constexpr size_t kDocumentsMax = 64;
 

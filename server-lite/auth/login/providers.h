@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Providers: how this server talks to those who say of people and machines who they are. That may take long,
-// so it has threads of its own; what they publish (keys, addresses) is remembered, and fetched once for all
-// who wait for it. Thread-safe.
+// Makes HTTP requests to identity providers, on dedicated threads because they can be slow. Key sets and
+// discovery documents are cached, and concurrent readers share one fetch. Thread-safe.
 #pragma once
 #include <functional>
 #include <map>
@@ -18,22 +17,22 @@ class IdentityProviders {
  public:
     explicit IdentityProviders(Runtime& runtime);
     ~IdentityProviders();
-    void stop();  // what is under way ends with an error
+    void stop();  // fails the requests in flight
 
-    // A document that was fetched less than `age_ns` ago, or now. `ca` is PEM: whom to trust, empty: the
-    // system's authorities. `done` is called at once, or by a thread of post(). Aborted: it cannot be had.
+    // read() fetches a document, unless the cached copy is younger than `age_ns`. `ca` is PEM; if empty, the
+    // system's CAs are trusted. `done` runs inline or on a pool thread, and gets Aborted if the fetch fails.
     using Done = std::function<void(Result<std::string>)>;
     void read(const std::string& url, const std::string& ca, int64_t age_ns, Done done);
 
-    // Runs `work`, which may call(). ResourceExhausted when too many wait.
+    // Runs `work` on the pool, where it may use call(). Fails with ResourceExhausted if the queue is full.
     Status post(std::function<void()> work);
-    // Waits for the answer. Aborted: there is none; what a status means is the caller's business.
+    // Blocks for the response, and fails with Aborted if there is none. The caller checks the HTTP status.
     Result<http::Response> call(http::Request request, const std::string& ca);
 
  private:
     struct Document {
         std::string text;
-        int64_t fetched = 0;  // of mono_now; 0: never
+        int64_t fetched = 0;  // monotonic time of the last fetch, or 0
         std::vector<Done> waiting;
     };
     using Key = std::pair<std::string, std::string>;  // url, ca

@@ -13,7 +13,7 @@ namespace {
 constexpr std::string_view kPlain = "http://", kSecure = "https://";
 constexpr uint64_t kPemBytesMax = 1u << 20;
 
-// "host:port", and whether it is https.
+// Returns "host:port", and whether the scheme is https.
 Result<std::pair<std::string, bool>> parse_endpoint(const std::string& text) {
     const bool secure = text.rfind(kSecure, 0) == 0;
     const auto scheme = secure ? kSecure : kPlain;
@@ -39,7 +39,7 @@ struct Client::Connection {
     std::unique_ptr<rpc::Lease::Stub> lease;
 };
 
-// One call under way, on one connection.
+// Registers a call in flight, so that it can be cancelled.
 class Client::Call {
  public:
     Call(Client& client, std::shared_ptr<Connection> on, bool watches = false)
@@ -89,7 +89,7 @@ Client::~Client() {
     stop();
 }
 
-// Certificates are read anew each time: they may have been renewed.
+// Rereads the certificates each time, since they may have been renewed.
 Result<std::shared_ptr<Client::Connection>> Client::connect(const std::string& endpoint) const {
     DROVER_TRY(const auto parsed, parse_endpoint(endpoint));
     const auto& [address, secure] = parsed;
@@ -105,7 +105,7 @@ Result<std::shared_ptr<Client::Connection>> Client::connect(const std::string& e
         credentials = grpc::SslCredentials(tls);
     }
     grpc::ChannelArguments arguments;
-    // A connection of its own: gRPC would wait longer and longer before it tries a dead one again.
+    // A private subchannel pool avoids inheriting gRPC's reconnect backoff from an earlier connection.
     arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
     arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
     arguments.SetMaxReceiveMessageSize(-1);
@@ -126,7 +126,7 @@ Result<std::shared_ptr<Client::Connection>> Client::connection() {
     return connection_;
 }
 
-// What is under way on it would wait for an endpoint that does not answer.
+// Moves to the next endpoint, and cancels the calls that still wait for the unresponsive one.
 void Client::leave(const std::shared_ptr<Connection>& connection) {
     const std::lock_guard lock(mutex_);
     if (connection_ != connection) return;
@@ -223,7 +223,7 @@ Result<rpc::LeaseRevokeResponse> Client::call(const rpc::LeaseRevokeRequest& req
         true);
 }
 
-// A stream by etcd's design; one question on each is enough.
+// etcd offers keep-alive only as a stream. Each renewal uses a new one.
 Result<rpc::LeaseKeepAliveResponse> Client::call(const rpc::LeaseKeepAliveRequest& request) {
     return unary<rpc::LeaseKeepAliveRequest, rpc::LeaseKeepAliveResponse>(
         request, [](auto& to, auto* context, auto& what, auto* answer) {
@@ -245,7 +245,7 @@ Error Client::watch(const rpc::WatchCreateRequest& request,
         if (stopped_) return Error(Code::Cancelled, "the server is shutting down");
     }
     call.context.AddMetadata("hasleader",
-                             "true");  // etcd ends it where a majority of its members is out of reach
+                             "true");  // etcd ends the watch if it loses its quorum
     const auto stream = (*connected)->watch->Watch(&call.context);
     rpc::WatchRequest create;
     *create.mutable_create_request() = request;

@@ -1,14 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Client: calls of etcd's API, to one endpoint as long as it answers, then to the next. Used by the rest of
-// this folder, from several threads.
+// A thread-safe etcd client that uses one endpoint until it stops responding, and then fails over to the
+// next. A call blocks until the response, its deadline, or stop().
 //
-// A call blocks until its answer has come, its time is up, or stop(). An error says in its code what is
-// known:
-//   ResourceExhausted, InvalidArgument, PermissionDenied, Unauthenticated, OutOfRange, NotFound,
-//   FailedPrecondition
-//                       etcd has refused it: nothing was done
-//   Cancelled           stop() was called; it may have been done
-//   Unavailable         no answer: it may have been done, or be done later
+// The error code says whether the request took effect:
+//   Cancelled    stop() was called; it may have
+//   Unavailable  no response; it may have, or still may
+//   any other    etcd rejected it; it did not
 #pragma once
 #include <functional>
 #include <memory>
@@ -32,14 +29,14 @@ namespace rpc = ::etcdserverpb;
 
 struct ClientOptions {
     std::vector<std::string> endpoints;        // http://host:port or https://host:port
-    std::string ca_file, cert_file, key_file;  // PEM; without `ca_file` the system's authorities count
+    std::string ca_file, cert_file, key_file;  // PEM; without `ca_file`, the system's CAs are trusted
 };
 
 class Client {
  public:
     static constexpr int64_t kAnswerNs = 2 * kSecond;
 
-    // Does not connect yet. Errors are about the options.
+    // Validates the options. The connection is made on first use.
     static Result<std::unique_ptr<Client>> open(ClientOptions options);
     ~Client();
 
@@ -48,14 +45,14 @@ class Client {
     Result<rpc::CompactionResponse> call(const rpc::CompactionRequest& request);
     Result<rpc::LeaseGrantResponse> call(const rpc::LeaseGrantRequest& request);
     Result<rpc::LeaseKeepAliveResponse> call(const rpc::LeaseKeepAliveRequest& request);
-    Result<rpc::LeaseRevokeResponse> call(const rpc::LeaseRevokeRequest& request);  // after stop() too
+    Result<rpc::LeaseRevokeResponse> call(const rpc::LeaseRevokeRequest& request);  // also works after stop()
 
-    // Hands each response to `sink` until the watch ends, which is always an error. Also ends when another
-    // endpoint takes the place of its own, and when `sink` returns false.
+    // Passes each response to `sink`, and returns why the watch ended. It also ends on failover to another
+    // endpoint, and when `sink` returns false.
     Error watch(const rpc::WatchCreateRequest& request, const std::function<bool(rpc::WatchResponse)>& sink);
     void end_watch();
 
-    // Ends all calls; later ones are refused.
+    // Cancels all calls and rejects later ones.
     void stop();
 
  private:
@@ -72,7 +69,7 @@ class Client {
 
     const ClientOptions options_;
     std::mutex mutex_;
-    size_t next_ = 0;  // endpoint
+    size_t next_ = 0;  // index of the endpoint to use
     std::shared_ptr<Connection> connection_;
     std::set<Call*> calls_;
     bool stopped_ = false;

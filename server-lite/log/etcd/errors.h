@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the parts of EtcdLog have in common to say.
+// The log component and the error that EtcdLog's source files share.
 #pragma once
 #include <string_view>
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// An etcd that is away, killed, full, another one than before, or does not trust us.
+// Tests EtcdLog against an etcd that is paused, killed, full, restored, or rejects our certificate.
 #include <gtest/gtest.h>
 
 #include <fstream>
@@ -101,7 +101,7 @@ TEST(EtcdFaults, AFullEtcdRefusesUntilThereIsRoomAgain) {
     writer.start();
     ASSERT_TRUE(eventually([&] { return writer.leads(); }));
     ASSERT_TRUE(propose(*writer.log, "a"));
-    auto somebody = Client::open(at(etcd).client);  // else who keeps much in it
+    auto somebody = Client::open(at(etcd).client);  // another etcd user, who fills it up
     ASSERT_TRUE(somebody);
     for (int i = 0;; ++i) {
         rpc::TxnRequest txn;
@@ -114,7 +114,7 @@ TEST(EtcdFaults, AFullEtcdRefusesUntilThereIsRoomAgain) {
     EXPECT_EQ(result.error().code(), Code::ResourceExhausted) << result.error().message();
     EXPECT_TRUE(has(result.error().message(), "there is room in etcd again")) << result.error().message();
     etcd.control({"del", "--prefix", "files/"});
-    // As docs/operating/etcd.md tells.
+    // Follow the recovery steps in docs/operating/etcd.md.
     const auto status = etcd.control({"get", "x", "-w", "fields"});
     const auto revision = status.find("\"Revision\" : ");
     ASSERT_NE(revision, std::string::npos) << status;
@@ -122,7 +122,7 @@ TEST(EtcdFaults, AFullEtcdRefusesUntilThereIsRoomAgain) {
     etcd.control({"defrag"});
     etcd.control({"alarm", "disarm"});
     ASSERT_TRUE(eventually(
-        [&] { return propose(*writer.log, "c").has_value(); }));  // it may have lost the lead meanwhile
+        [&] { return propose(*writer.log, "c").has_value(); }));  // it may have lost leadership meanwhile
     EXPECT_EQ(writer.commands(), (std::vector<std::string>{"a", "c"}));
 }
 
@@ -177,7 +177,7 @@ TEST(EtcdFaults, AServerBelongsToOneCluster) {
     EtcdEngine::etcd().control({"del", "--prefix", one.path});
     EXPECT_TRUE(has(of_a(one.path), "restore etcd from its backup")) << of_a(one.path);
 
-    // A copy of its directory is found out, and one of the two goes on.
+    // A second server with a copy of the data directory is detected, and only one of the two continues.
     b.start();
     ASSERT_TRUE(eventually([&] { return b.leads(); }));
     auto options = EtcdEngine::options("");
@@ -208,8 +208,8 @@ TEST(EtcdFaults, AServersOwnLogGoesOnInAnEmptyEtcd) {
     EXPECT_EQ(moved.terms.term, 8u);
     EXPECT_EQ(*propose(*moved.log, "c"), 5u);
     EXPECT_EQ(moved.log->standing().id, options.id);
-    // Killed before it knew that it had done this, it does not do it again; another one with a state is
-    // refused.
+    // A repeated migration, as after a crash, changes nothing. A different server with its own state is
+    // rejected.
     EXPECT_EQ(Writer(prefix.path, options, before).commands(), moved.commands());
     options.id = "22222222-2222-2222-2222-222222222222";
     EXPECT_TRUE(has(Writer(prefix.path, options, before).error, "another cluster"));

@@ -10,7 +10,7 @@ namespace {
 
 constexpr size_t kCommandBytesMax = 64u << 20;
 constexpr size_t kQueueBytesMax = 256u << 20;
-constexpr int64_t kLookNs = 250 * kMillisecond;  // whether the lease still holds
+constexpr int64_t kLookNs = 250 * kMillisecond;
 constexpr int64_t kRestNs = 200 * kMillisecond;
 
 }  // namespace
@@ -64,13 +64,13 @@ void EtcdLog::start(std::string address, raft::Leadership& leadership) {
 }
 
 void EtcdLog::stop() {
-    if (client_) client_->stop();  // the thread may wait for it
+    if (client_) client_->stop();  // the log thread may be blocked in a call
     if (!thread_.stop()) return;
     watcher_->stop();
     snapshotter_->stop();
     if (!lease_) return;
     lease_->stop();
-    lease_->give_back();  // another one can take over at once
+    lease_->give_back();  // lets another server take over immediately
 }
 
 int64_t EtcdLog::rest() const {
@@ -87,7 +87,7 @@ void EtcdLog::end() {
 }
 
 void EtcdLog::work() {
-    if (fence_ != 0 && !lease_->held()) end_term(leadership_lost());  // others may have taken over
+    if (fence_ != 0 && !lease_->held()) end_term(leadership_lost());  // another server may lead by now
     Status status;
     if (runtime_.mono_now() >= rests_until_) {
         status = connect();
@@ -103,11 +103,11 @@ void EtcdLog::work() {
     if (status) maybe_snapshot();
 }
 
-// What can be read by nobody, or only by a newer release, must not be passed over: this server's state would
-// part from that of the others.
+// Damaged data, or data from a newer release, is fatal: skipping it would make this server's state diverge.
+// Other errors are retried.
 void EtcdLog::failed(const Error& why) {
-    if (why.code() == Code::Cancelled) return;                // by stop()
-    if (why.code() == Code::NotFound) return lease_->drop();  // etcd has ended it
+    if (why.code() == Code::Cancelled) return;                // stop() was called
+    if (why.code() == Code::NotFound) return lease_->drop();  // the lease has expired
     const bool fatal = why.code() == Code::DataLoss || why.code() == Code::Unimplemented;
     if (fatal) {
         log::error(kEtcdComponent, "this server takes no part in its cluster until a restart",
@@ -116,7 +116,7 @@ void EtcdLog::failed(const Error& why) {
                                    "the server's log failed and takes no writes until a restart: {}",
                                    why.message()));
         end_watch();
-        end_term(Error(Code::Internal, why.message()));  // what was proposed may be in the log
+        end_term(Error(Code::Internal, why.message()));  // pending proposals may still have been stored
         lease_->give_back();
         for (auto& done : std::exchange(reads_, {})) done(*thread_.gave_up());
     } else if (!std::exchange(said_, true)) {
@@ -139,7 +139,8 @@ Status EtcdLog::connect() {
 }
 
 Status EtcdLog::register_server() {
-    // Killed a moment ago, it still has its old lease, and perhaps leads with it.
+    // After a crash and a quick restart, the previous process's lease may still exist and hold the leader
+    // key.
     if (const auto past = servers_.find(self_.id);
         past != servers_.end() && past->second.lease != lease_->id())
         DROVER_CHECK(lease_->end(past->second.lease));
@@ -162,7 +163,7 @@ Status EtcdLog::register_server() {
     return {};
 }
 
-// Of the two one goes on.
+// Fatal for the server that notices the duplicate; the other one continues.
 Error EtcdLog::copied(const Held& other) const {
     return make_error(
         Code::DataLoss,
@@ -173,7 +174,7 @@ Error EtcdLog::copied(const Held& other) const {
 
 EtcdLog::Held EtcdLog::held(const rpc::KeyValue& key) {
     etcdlog::Server server;
-    (void)server.ParseFromString(key.value());  // whatever it says, the key is taken
+    (void)server.ParseFromString(key.value());  // an unparsable value still occupies the key
     return {{server.id(), server.address(), true}, server.run(), key.lease(), key.mod_revision()};
 }
 
@@ -259,7 +260,7 @@ raft::Standing EtcdLog::standing() const {
     thread_.report_stall(now);
     if (now.role == raft::Role::Leader) return now;
     now.last_contact_ns = runtime_.mono_now() - lease_->last_contact();
-    if (!lease_->held()) now.leader.reset();  // nobody knows who leads without etcd
+    if (!lease_->held()) now.leader.reset();  // the leader is unknown while etcd is unreachable
     return now;
 }
 

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// EtcdLog: the log of a cluster whose operator runs etcd already. Servers keep nothing but their name: etcd
-// has the entries, the newest snapshot and who leads (README.md lists the keys). Made by open_log.
+// The replicated log on an existing etcd cluster. etcd holds the entries, the newest snapshot and the leader
+// key (README.md lists the keys); a server stores only its identity and applied index.
 //
-// One thread does all that is asked of etcd and of the state machine. It leads as long as etcd has the key
-// `leader` as this server wrote it; each transaction of a leader demands that, so one that slept, or was cut
-// off, changes nothing. A transaction whose answer was lost is made again: it demands that its record does
-// not exist yet.
+// One thread runs the log's transactions and the state machine. A server leads while the `leader` key has the
+// revision at which it took over. Every write compares that revision, which fences off a paused or
+// partitioned leader. A write whose response was lost is safe to retry, because it requires that its record
+// does not exist yet.
 #pragma once
 #include <atomic>
 #include <deque>
@@ -26,14 +26,14 @@ namespace drover::server::etcd {
 
 struct EtcdLogOptions {
     ClientOptions client;
-    std::string prefix;                  // of all keys. Servers that share etcd and prefix are one cluster
-    std::string dir;                     // here the server remembers its name; empty: nowhere
+    std::string prefix;                  // key prefix; servers with the same etcd and prefix form one cluster
+    std::string dir;                     // where the server stores its identity; empty: not stored
     uint64_t snapshot_threshold = 8192;  // applied entries between two snapshots
-    int64_t patience_ns = 10 * kSecond;  // that open() has when etcd does not answer
+    int64_t patience_ns = 10 * kSecond;  // how long open() retries an unreachable etcd
     bool may_bootstrap = true;           // false: open() fails if etcd has no cluster
 
-    // Of a server that had a log of its own until now: whose state the machine has, and up to where. An etcd
-    // without a cluster begins with it; one that has a cluster is refused.
+    // For migration from Raft: the server's ID, and the index and term that its state machine has reached.
+    // That state initializes an empty etcd; an etcd that holds another cluster is rejected.
     std::string id;
     uint64_t index = 0, term = 0;
 };
@@ -42,7 +42,7 @@ class EtcdLog final : public raft::Consensus {
  public:
     static Result<std::unique_ptr<EtcdLog>> open(EtcdLogOptions options, Runtime& runtime,
                                                  raft::StateMachine& machine);
-    // Whether the server of this directory has its log in etcd.
+    // Whether the server with this data directory keeps its log in etcd.
     static bool used(const std::string& dir);
     ~EtcdLog() override;
 
@@ -52,7 +52,7 @@ class EtcdLog final : public raft::Consensus {
     void barrier(Done done) override;
     raft::Standing standing() const override;
     std::vector<raft::Peer> peers() const override;
-    // Who is a member says etcd: each server, as long as it runs.
+    // Membership cannot be edited: a server is a member while it holds its lease in etcd.
     void bootstrap(std::vector<raft::Peer> peers, Done done) override;
     void set_peer(raft::Peer peer, Done done) override;
     void remove_peer(std::string id, Done done) override;
@@ -64,7 +64,7 @@ class EtcdLog final : public raft::Consensus {
         Done done;
     };
     static size_t weight(const Proposal& proposal) { return proposal.command.size() + sizeof proposal; }
-    // What the key of a server, or of the leader, says.
+    // The contents of a server key, or of the leader key.
     struct Held {
         raft::Peer peer;
         std::string run;
@@ -73,17 +73,17 @@ class EtcdLog final : public raft::Consensus {
     };
     struct Pending {
         std::string record;
-        size_t commands = 0;  // of `writing_` that are in it, or a piece of them
+        size_t commands = 0;  // how many of `writing_` the record holds, fully or in part
     };
     struct Transfer {
         std::string to;
-        uint64_t term = 0;  // the last before it
+        uint64_t term = 0;  // the term in which the transfer started
         Done done;
     };
 
     EtcdLog(EtcdLogOptions options, Runtime& runtime, raft::StateMachine& machine);
 
-    // The thread's own, or before it begins. What follows etcd is in follow.cpp, what leads in lead.cpp.
+    // These run on the log thread, or before it starts. follow.cpp reads from etcd; lead.cpp writes to it.
     void work();
     int64_t rest() const;
     void end();
@@ -130,54 +130,54 @@ class EtcdLog final : public raft::Consensus {
 
     const EtcdLogOptions options_;
     const Keys keys_;
-    const std::string run_;  // of this process alone
+    const std::string run_;  // random ID of this process
     Runtime& runtime_;
     raft::StateMachine& machine_;
     raft::Leadership* leadership_ = nullptr;
     LogThread thread_;
-    // Proposals of this term; 0: none. Who asks the wrong server need not wait until etcd has answered this
-    // one.
+    // The term for which proposals are accepted, or 0. Lets a follower reject them without waiting for the
+    // log thread, which may be blocked on etcd.
     std::atomic<uint64_t> accepts_{0};
     const std::unique_ptr<WorkPool> watcher_, snapshotter_;  // one thread each
     std::unique_ptr<Client> client_;
     std::unique_ptr<Lease> lease_;
 
-    mutable std::mutex mutex_;  // of the two below
+    mutable std::mutex mutex_;  // guards standing_ and peers_
     raft::Standing standing_;
     std::vector<raft::Peer> peers_;
 
-    // The thread's own.
+    // Accessed only on the log thread.
     std::string cluster_;
     raft::Peer self_;
-    int64_t rests_until_ = 0;  // after a failure
-    bool said_ = false;        // and it has been logged
+    int64_t rests_until_ = 0;  // end of the backoff after a failure
+    bool said_ = false;
 
-    uint64_t index_ = 0, term_ = 0;  // applied here
-    uint64_t record_ = 0;            // the last one taken
+    uint64_t index_ = 0, term_ = 0;  // of the last applied entry
+    uint64_t record_ = 0;            // number of the last applied record
     int64_t record_revision_ = 0;
     size_t record_hash_ = 0;
-    std::string partial_;   // of a command whose end has not come yet
-    size_t log_bytes_ = 0;  // since the newest snapshot
+    std::string partial_;   // start of a command that continues in the next record
+    size_t log_bytes_ = 0;  // log size since the newest snapshot
     etcdlog::Snapshot snapshot_;
     int64_t snapshot_revision_ = 0;  // 0: nothing has been read yet
 
-    int64_t looked_ = 0;              // the revision at which all was read
+    int64_t looked_ = 0;              // the revision that catch_up() last read
     std::atomic<uint64_t> watch_{0};  // the current watch's number, or 0; also read by watcher_
     uint64_t watches_ = 0;
     std::map<std::string, Held> servers_;
     std::optional<Held> leader_;
-    int64_t leader_revision_ = 0;      // what the watch says of before is old
-    int64_t registered_revision_ = 0;  // 0: the others do not see this server
+    int64_t leader_revision_ = 0;      // leader events up to this revision are stale
+    int64_t registered_revision_ = 0;  // 0 while this server is not registered
     std::vector<Done> reads_;
 
-    int64_t fence_ = 0;             // the revision of `leader` while it is this one; else 0
-    uint64_t leading_ = 0;          // the term between begin() and end()
-    std::deque<Proposal> writing_;  // and what waits behind it
+    int64_t fence_ = 0;             // revision of the leader key while this server holds it, else 0
+    uint64_t leading_ = 0;          // the term while this server leads, else 0
+    std::deque<Proposal> writing_;  // proposals in flight, then queued ones
     size_t writing_bytes_ = 0;
-    size_t written_ = 0;              // bytes of its first one
-    std::optional<Pending> pending_;  // what is being written, until that is known to be done
-    bool uncertain_ = false;          // it may be
-    bool refused_ = false;            // etcd has no room, and this has been logged
+    size_t written_ = 0;              // bytes of the first proposal that are already stored
+    std::optional<Pending> pending_;  // the record in flight, until its outcome is known
+    bool uncertain_ = false;          // an earlier attempt may have stored pending_
+    bool refused_ = false;            // etcd rejects writes, and that has been logged
     std::optional<Transfer> transfer_;
     bool snapshot_running_ = false;
     uint64_t snapshot_tried_ = 0;

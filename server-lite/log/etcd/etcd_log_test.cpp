@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the conformance suite does not know of: several servers with one etcd, and an etcd that is away, full,
-// another one, or does not trust us.
+// Tests EtcdLog beyond the conformance suite: several servers on one etcd, watches and leases.
 #include "server-lite/log/etcd/etcd_log.h"
 
 #include <gtest/gtest.h>
@@ -58,7 +57,7 @@ TEST_F(EtcdLogTest, SeveralServersShareOneLog) {
     c.start();
     for (auto* server : {&a, &b, &c})
         ASSERT_TRUE(eventually([&] { return server->log->peers().size() == 3; }));
-    const std::string large(5'000'000, 'x');  // five pieces
+    const std::string large(5'000'000, 'x');  // spans five records
     for (int i = 0; i < 50; ++i) ASSERT_TRUE(propose(*a.log, std::to_string(i)));
     ASSERT_TRUE(propose(*a.log, large));
     ASSERT_TRUE(propose(*a.log, "end"));
@@ -68,7 +67,7 @@ TEST_F(EtcdLogTest, SeveralServersShareOneLog) {
         EXPECT_EQ(server->log->standing().leader, a.log->standing().leader);
         EXPECT_EQ(propose(*server->log, "not here").error().code(), Code::Unavailable);
     }
-    Writer late(prefix);  // from a snapshot
+    Writer late(prefix);  // starts from a snapshot
     EXPECT_EQ(late.machine.read(), a.machine.read());
 
     ASSERT_TRUE(transfer(*a.log, c.log->standing().id));
@@ -93,7 +92,7 @@ TEST_F(EtcdLogTest, AWatchCancelledBeforeItStartsDoesNotBlockTheNext) {
     EXPECT_TRUE(eventually([&] { return terms.term != 0; }));
     EtcdEngine::etcd().control({"put", prefix + "/leader", "other"});
     EXPECT_FALSE(propose(server, "fenced"));                                  // cancels the watch
-    EXPECT_TRUE(eventually([&] { return read_index(server).has_value(); }));  // queues the next
+    EXPECT_TRUE(eventually([&] { return read_index(server).has_value(); }));  // queues the next watch
     runtime.release();
     EtcdEngine::etcd().control({"del", prefix + "/leader"});
     EXPECT_TRUE(eventually([&] { return terms.term != 0; }));

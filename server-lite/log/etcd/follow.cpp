@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// EtcdLog's way from etcd to the state machine: what is there when it comes, and what others add.
+// EtcdLog's read path: loads the snapshot and log at startup, then watches for new records.
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
@@ -28,7 +28,7 @@ bool EtcdLog::used(const std::string& dir) {
     return !dir.empty() && path_exists(name_file(dir));
 }
 
-// The file has two words: the id of the server, and that of its cluster.
+// The identity file holds the server ID and the cluster ID, separated by a space.
 Result<EtcdLog::Known> EtcdLog::recall() const {
     if (!used(options_.dir)) return Known{options_.id.empty() ? runtime_.new_uuid() : options_.id, ""};
     DROVER_TRY(const auto text, read_file(name_file(options_.dir), 4096));
@@ -56,8 +56,8 @@ Status EtcdLog::load() {
     return remember();
 }
 
-// The first snapshot makes the cluster: the state of this server, which may have had a log of its own. Two
-// that do this at once found one cluster.
+// Creates the cluster by writing this server's state, possibly migrated from Raft, as the first snapshot. If
+// two servers race, one wins and the other joins it.
 Status EtcdLog::found() {
     if (!options_.may_bootstrap)
         return make_error(Code::Unavailable,
@@ -82,7 +82,7 @@ Status EtcdLog::found() {
     return {};
 }
 
-// All that matters, of one moment; the watch goes on from there.
+// Reads the snapshot, log, leader and servers at one revision, from which the watch continues.
 Status EtcdLog::catch_up() {
     rpc::TxnRequest look;
     get(*look.add_success(), keys_.snapshot());
@@ -158,7 +158,7 @@ Status EtcdLog::restore(const etcdlog::Snapshot& snapshot, int64_t revision) {
     return {};
 }
 
-// To its end, or as it was at a revision.
+// Applies the remaining records as of `revision`, or of the latest revision if it is 0.
 Status EtcdLog::read_log(int64_t revision) {
     rpc::RangeRequest page;
     page.set_range_end(keys_.records_end());
@@ -175,7 +175,7 @@ Status EtcdLog::read_log(int64_t revision) {
 
 Status EtcdLog::take(const rpc::KeyValue& key) {
     if (key.key() != keys_.record(record_ + 1)) {
-        end_watch();  // others have gone on without it: a snapshot has what lies between
+        end_watch();  // the record was compacted, so catch up from the snapshot
         return make_error(Code::Unavailable, "record {} of the log in etcd is gone", record_ + 1);
     }
     etcdlog::Record record;
@@ -186,7 +186,7 @@ Status EtcdLog::take(const rpc::KeyValue& key) {
     if (record.index() != index_ + 1 || record.commands_size() == 0)
         return make_error(Code::DataLoss, "{} in etcd begins with entry {}, expected {}",
                           keys_.record(record_ + 1), record.index(), index_ + 1);
-    std::string first = std::exchange(partial_, {});  // what the first command begins with
+    std::string first = std::exchange(partial_, {});  // start of the first command, from earlier records
     if (!record.continued()) first.clear();
     std::vector<raft::Entry> entries;
     for (int i = 0; i < record.commands_size(); ++i) {
@@ -276,7 +276,8 @@ Status EtcdLog::see(const rpc::Event& event) {
         if (there) servers_[id] = held(key);
         publish();
         if (id != self_.id) return {};
-        if (!there && key.mod_revision() > registered_revision_) lease_->drop();  // it went with it
+        // our key vanished, so the lease expired
+        if (!there && key.mod_revision() > registered_revision_) lease_->drop();
         if (there && servers_[id].run != run_) return copied(servers_[id]);
     } else if (there && key.key() > keys_.record(record_)) {
         return take(key);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The keys of one cluster in etcd, and the parts of a transaction. One watch from `leader` to `snapshot` sees
-// all but the snapshots: the names are chosen for that.
+// One cluster's key layout in etcd, and helpers to build transactions. The names sort so that one watch from
+// `leader` up to `snapshot` covers everything except snapshots.
 #pragma once
 #include <fmt/format.h>
 
@@ -10,7 +10,7 @@ namespace drover::server::etcd {
 
 namespace rpc = ::etcdserverpb;
 
-// Etcd takes 1.5 MiB in one request, if nobody has changed that.
+// etcd's default request limit is 1.5 MiB.
 constexpr size_t kValueBytesMax = 1u << 20;
 
 struct Keys {
@@ -32,7 +32,7 @@ struct Keys {
     }
 };
 
-// Holds when the key was written last at this revision; 0: when it does not exist.
+// Requires that the key was last modified at `revision`. Revision 0 requires that it does not exist.
 inline rpc::Compare unchanged(std::string key, int64_t revision) {
     rpc::Compare out;
     out.set_target(rpc::Compare::MOD);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// EtcdLog as a leader: how it becomes one, what it writes, and how it ends.
+// EtcdLog's write path: elections, appends, leadership transfer and snapshots.
 #include <algorithm>
 
 #include "base/log.h"
@@ -43,7 +43,7 @@ Status EtcdLog::campaign() {
         publish();
     }
     if (!leader_ || leader_->lease != lease_->id()) return {};
-    // Nobody else can write any more: what is there now is all.
+    // No other server can append now, so this reads the complete log.
     DROVER_CHECK(read_log(0));
     fence_ = leader_->revision;
     publish();
@@ -56,9 +56,9 @@ void EtcdLog::begin_term() {
     leadership_->begin(leading_);
 }
 
-// Whatever is asked of a leader ends with its term.
+// Fails all pending proposals, and reports the end of leadership.
 void EtcdLog::end_term(const Error& why) {
-    if (!thread_.gave_up()) accepts_ = 0;  // else the thread has an answer for all
+    if (!thread_.gave_up()) accepts_ = 0;  // after a failure, LogThread rejects them with its error
     auto left = std::exchange(writing_, {});
     writing_bytes_ = 0;
     pending_.reset();
@@ -77,7 +77,8 @@ void EtcdLog::add(Proposal proposal) {
     writing_.push_back(std::move(proposal));
 }
 
-// As much as fits. A command that is too large for one record begins one, and goes on in the next.
+// Packs as many proposals as fit into one record. An oversized command starts a record and continues in the
+// next.
 void EtcdLog::next_record() {
     if (writing_.empty()) return;
     etcdlog::Record record;
@@ -100,7 +101,7 @@ void EtcdLog::next_record() {
 }
 
 Status EtcdLog::write() {
-    if (leading_ == 0 && writing_.empty())  // the first entry of a term: with it all before is settled
+    if (leading_ == 0 && writing_.empty())  // a term starts with an empty entry
         add({"", [this](const Result<uint64_t>& written) {
                  if (written) begin_term();
              }});
@@ -111,7 +112,7 @@ Status EtcdLog::write() {
     record.set_value(pending_->record);
     rpc::TxnRequest txn;
     *txn.add_compare() = unchanged(keys_.leader(), fence_);
-    *txn.add_compare() = unchanged(keys_.record(record_), record_revision_);  // else etcd is that of a backup
+    *txn.add_compare() = unchanged(keys_.record(record_), record_revision_);  // detects a restored etcd
     *txn.add_compare() = unchanged(record.key(), 0);
     put(txn, record.key(), record.value());
     get(*txn.add_failure(), record.key());
@@ -122,29 +123,30 @@ Status EtcdLog::write() {
             refuse(written.error());
             return {};
         }
-        uncertain_ = true;  // the same one again, until it is known
+        uncertain_ = true;  // retry the same record until the outcome is known
         return written.error();
     }
     if (written->succeeded()) {
         record.set_mod_revision(written->header().revision());
         return take(record);
     }
-    // It was written by an attempt whose answer was lost, or another server leads.
+    // Either an earlier attempt succeeded and its response was lost, or another server leads.
     const auto& there = written->responses(0).response_range();
     if (there.kvs_size() > 0) return take(there.kvs(0));
-    end_watch();  // and all is looked at anew
+    end_watch();  // forces a full catch_up()
     end_term(leadership_lost());
     return {};
 }
 
-// Etcd has no room, or does not want this. What an earlier attempt may still bring about stays first in line.
+// Fails the queued proposals after etcd rejects a write. A record that an earlier attempt may still store
+// stays at the front of the queue.
 void EtcdLog::refuse(Error why) {
     if (is_quota_error(why) && !reclaim_at_) reclaim_at_ = runtime_.mono_now();
     if (is_quota_error(why))
         why = make_error(Code::ResourceExhausted,
                          "{}: no writes until there is room in etcd again and its alarm is disarmed",
                          why.message());
-    else if (why.code() == Code::InvalidArgument)  // too large a request
+    else if (why.code() == Code::InvalidArgument)  // the request is too large
         why = Error(Code::ResourceExhausted, why.message());
     if (!std::exchange(refused_, true))
         log::warn(kEtcdComponent, "etcd refuses to write", {{"error", why.message()}});
@@ -164,7 +166,7 @@ void EtcdLog::refuse(Error why) {
         if (done) done(std::move(error));
 }
 
-// The pending record is in the log.
+// Completes the proposals of the pending record, now that it is stored.
 void EtcdLog::answer(const etcdlog::Record& record, std::vector<Status> results) {
     written_ = record.unfinished() ? written_ + record.commands(0).size() : 0;
     pending_.reset();
@@ -180,7 +182,8 @@ void EtcdLog::answer(const etcdlog::Record& record, std::vector<Status> results)
             answered[i](results[i] ? Result<uint64_t>(record.index() + i) : std::move(results[i]).error());
 }
 
-// In one step: at no moment nobody leads, and if the other one is dead its lease ends soon.
+// Assigns the leader key to the target's lease in one transaction. If the target is dead, that lease soon
+// expires.
 void EtcdLog::hand_over(const std::string& id, Done done) {
     if (leading_ == 0) return done(Error(Code::Unavailable, "this server does not lead"));
     if (id == self_.id) return done(index_);
@@ -215,7 +218,7 @@ void EtcdLog::maybe_snapshot() {
                      (reclaim_at_ && runtime_.mono_now() >= *reclaim_at_);
     if (leading_ == 0 || snapshot_running_ || !partial_.empty() || !due) return;
     snapshot_running_ = true;
-    snapshot_tried_ = index_;  // one that failed is not tried again at once
+    snapshot_tried_ = index_;  // so that a failed snapshot is not retried immediately
     log_bytes_ = 0;
     auto next = std::make_shared<etcdlog::Snapshot>(snapshot_);
     next->set_index(index_);
@@ -233,7 +236,7 @@ void EtcdLog::maybe_snapshot() {
                 reclaim_at_ = runtime_.mono_now() + kReclaimRetryNs;
                 if (is_quota_error(written.error())) return;  // refuse() logs it once
             }
-            if (!written && written.error().code() == Code::Cancelled) return;  // the next leader's
+            if (!written && written.error().code() == Code::Cancelled) return;  // leadership was lost
             if (!written)
                 return log::warn(kEtcdComponent, "failed to write a snapshot",
                                  {{"error", written.error().message()}});
@@ -245,8 +248,9 @@ void EtcdLog::maybe_snapshot() {
     });
 }
 
-// It takes the place of the last one and of the entries that it has, in one transaction. History is kept from
-// revision `forget` on, so that a server reading the last snapshot can finish. Without it, none is kept.
+// Replaces the previous snapshot and the records that the new one covers, in one transaction. Then compacts
+// etcd's history up to `keep_from`, so that a server still reading the previous snapshot can finish. Without
+// `keep_from`, all history is compacted.
 Result<int64_t> EtcdLog::write_snapshot(etcdlog::Snapshot& snapshot, int64_t fence,
                                         std::optional<int64_t> forget,
                                         const std::function<Status(const raft::RecordSink&)>& writer) {
@@ -261,7 +265,7 @@ Result<int64_t> EtcdLog::write_snapshot(etcdlog::Snapshot& snapshot, int64_t fen
     *txn.add_compare() = leads;
     put(txn, keys_.snapshot(), snapshot.SerializeAsString());
     remove(txn, keys_.record(0),
-           keys_.record(snapshot.record()));  // the last one stays: by it a server knows the log
+           keys_.record(snapshot.record()));  // Keeps the last record, by which servers recognize their log.
     remove(txn, keys_.pieces(), keys_.folder(snapshot.folder()));
     remove(txn, keys_.folder_end(snapshot.folder()), keys_.pieces_end());
     DROVER_TRY(const auto done, client_->call(txn));
@@ -269,7 +273,7 @@ Result<int64_t> EtcdLog::write_snapshot(etcdlog::Snapshot& snapshot, int64_t fen
     rpc::CompactionRequest compaction;
     compaction.set_revision(forget.value_or(done.header().revision()));
     const auto forgotten = client_->call(compaction);
-    if (!forgotten && forgotten.error().code() != Code::OutOfRange)  // it was already
+    if (!forgotten && forgotten.error().code() != Code::OutOfRange)  // already compacted
         log::warn(kEtcdComponent, "etcd's history is not compacted",
                   {{"error", forgotten.error().message()}});
     return done.header().revision();

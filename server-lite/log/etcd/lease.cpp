@@ -4,7 +4,7 @@
 namespace drover::server::etcd {
 namespace {
 
-// After which others take over from a leader that was killed; callers wait longer (rpc/door.cpp).
+// The failover time after a leader crashes. RPCs wait longer than this for a leader (rpc/rpc_router.cpp).
 constexpr int64_t kLeaseSeconds = 3;
 constexpr int64_t kRenewNs = 600 * kMillisecond;
 
@@ -24,7 +24,7 @@ Status Lease::grant() {
     request.set_ttl(kLeaseSeconds);
     const int64_t asked = runtime_.running_now();
     DROVER_TRY(const auto granted, client_.call(request));
-    until_ = 0;  // a renewal of the last one may be under way
+    until_ = 0;  // a renewal of the previous lease may be in flight
     id_ = granted.id();
     until_ = asked + granted.ttl() * kSecond;
     contact_ = runtime_.mono_now();
@@ -54,7 +54,7 @@ void Lease::renew() {
 void Lease::give_back() {
     if (!held()) return;
     until_ = 0;
-    (void)end(id_);  // else it ends by itself
+    (void)end(id_);  // on failure, the lease just expires
 }
 
 Status Lease::end(int64_t other) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Lease: what etcd holds for this server as long as it is heard of: its name among the servers and, if it
-// leads, its leadership. EtcdLog has one after the other.
+// This server's etcd lease. Its server key is attached to it, and so is the leader key while it leads. When
+// the lease is lost, EtcdLog requests a new one.
 #pragma once
 #include <atomic>
 #include <memory>
@@ -12,21 +12,21 @@ namespace drover::server::etcd {
 
 class Lease {
  public:
-    Lease(Client& client, Runtime& runtime);  // both outlive it
+    Lease(Client& client, Runtime& runtime);  // both must outlive the lease
     ~Lease();
 
-    // A new one, renewed from then on until it is lost.
+    // Obtains a new lease, and renews it until it is lost.
     Status grant();
-    int64_t id() const { return id_; }  // 0: there was none yet
-    // Until then etcd keeps it for sure (Runtime::running_now). Past it others may have taken over.
+    int64_t id() const { return id_; }  // 0 before the first grant
+    // The lease is valid at least until this time (Runtime::running_now). After it, another server may lead.
     int64_t until() const { return until_; }
     bool held() const { return runtime_.running_now() < until_; }
-    int64_t last_contact() const { return contact_; }  // when etcd answered last (mono_now)
+    int64_t last_contact() const { return contact_; }  // time of etcd's last response (mono_now)
 
-    void drop() { until_ = 0; }  // it is lost
-    void give_back();            // at once, with all that hangs on it
-    Status end(int64_t other);   // the same with another one, if there is such a one
-    void stop();                 // no renewal any more
+    void drop() { until_ = 0; }  // marks the lease as lost
+    void give_back();            // revokes this lease, which deletes its keys
+    Status end(int64_t other);   // revokes the given lease, if it exists
+    void stop();                 // stops renewal
 
  private:
     void renew_later();
@@ -35,7 +35,7 @@ class Lease {
     Client& client_;
     Runtime& runtime_;
     const std::unique_ptr<TimerQueue> timers_;
-    const std::unique_ptr<WorkPool> thread_;  // one
+    const std::unique_ptr<WorkPool> thread_;
     std::atomic<int64_t> id_{0}, until_{0}, contact_{0};
 };
 

@@ -132,8 +132,8 @@ Status read_pieces(Client& client, const Keys& keys, const etcdlog::Snapshot& sn
         } else {
             const void* bytes = nullptr;
             int count = 0, more = 0;
-            while (packed.Next(&bytes, &count)) more |= count;  // it compares the checksum on the way
-            constexpr int kStreamEnd = 1;                       // zlib's
+            while (packed.Next(&bytes, &count)) more |= count;  // reading to the end verifies the checksum
+            constexpr int kStreamEnd = 1;                       // Z_STREAM_END
             whole = more == 0 && packed.ZlibErrorCode() == kStreamEnd;
         }
         if (whole) return record;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Snapshots in etcd: a stream of records, packed and cut into pieces that fit into a request. A piece that is
-// missing or damaged is found out by the stream's checksum.
+// Stores a snapshot in etcd as a gzip stream of records, split into pieces that each fit one request. The
+// stream's checksum detects a missing or damaged piece.
 #pragma once
 #include "proto/etcd/log.pb.h"
 #include "server-lite/log/consensus.h"
@@ -9,12 +9,11 @@
 
 namespace drover::server::etcd {
 
-// Writes the pieces of `snapshot` as long as `guard` holds (Cancelled when it does not), and counts them
-// there.
+// Writes the pieces and counts them in `snapshot`. Fails with Cancelled once `guard` no longer holds.
 Status write_pieces(Client& client, const Keys& keys, const rpc::Compare& guard, etcdlog::Snapshot& snapshot,
                     const std::function<Status(const raft::RecordSink&)>& writer);
 
-// The state that `snapshot` tells of, as it stood at this revision.
+// Restores `machine` from the snapshot's pieces, read at the given revision.
 Status read_pieces(Client& client, const Keys& keys, const etcdlog::Snapshot& snapshot, int64_t revision,
                    raft::StateMachine& machine);
 

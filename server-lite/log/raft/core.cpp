@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Terms and elections (dissertation 3.4, 3.6, 9.6), and the way in and out of the core.
+// Terms and elections (dissertation 3.4, 3.6, 9.6), and the core's input and output.
 #include "server-lite/log/raft/core.h"
 
 #include <algorithm>
@@ -41,7 +41,7 @@ void Core::tick() {
 
 void Core::step(Message message) {
     const auto* request = std::get_if<RequestVote>(&message.body);
-    // A server that was removed or cut off does not disturb those who have a leader (4.2.3).
+    // A removed or partitioned server must not disrupt servers that have a leader (4.2.3).
     if (request && !request->transfer && hears_leader(message.from))
         return send(message.from, VoteReply{request->pre, false});
     if (message.term < term_) return refuse_old(message);
@@ -50,7 +50,7 @@ void Core::step(Message message) {
     std::visit([&](auto& body) { on(message.from, body); }, message.body);
 }
 
-// Whoever asks in an old term must learn of the new one, or it would ask forever.
+// Replies to a request from an old term, so that the sender learns the current term and stops retrying.
 void Core::refuse_old(const Message& message) {
     if (const auto* request = std::get_if<RequestVote>(&message.body))
         send(message.from, VoteReply{request->pre, false});
@@ -84,7 +84,7 @@ Ready Core::ready(bool news) {
     if (writing_.term != saved_.term || writing_.vote != saved_.vote || !todo.entries.empty() || todo.install)
         todo.state = writing_;
     todo.messages = std::exchange(messages_, {});
-    // Only what this disk has: a crash may not take back what was applied.
+    // Apply only entries that are durable here, so that a crash cannot undo them.
     const uint64_t last = std::min(commit_, log_.saved());
     if (handed_ < last) {
         todo.committed = log_.slice(handed_ + 1, last, options_.message_bytes_max);
@@ -100,7 +100,7 @@ void Core::advance() {
     log_.written();
     saved_ = writing_;
     if (incoming_ && incoming_->whole && !piece_) finish_install();
-    // A candidate's own vote is like any other: it counts when it cannot be forgotten.
+    // A candidate's own vote counts only once it is durable.
     if (role_ == Role::Candidate && !pre_vote_ && saved_.term == term_ && saved_.vote == options_.id &&
         !votes_.contains(options_.id)) {
         votes_[options_.id] = true;
@@ -125,7 +125,7 @@ void Core::follow(uint64_t term, const ServerId& leader) {
     reads_.clear();
 }
 
-// Also a server whose removal is in its log but not committed yet: it may be the only one that can be elected
+// A server whose removal is not committed yet may still campaign, since it may be the only electable one
 // (4.2.2).
 bool Core::may_campaign() const {
     return is_voter(log_.members(), options_.id) ||
@@ -168,8 +168,7 @@ void Core::count_votes() {
         lead();
 }
 
-// Everybody answers, whatever it takes itself for: a learner may have been made a voter without knowing it
-// yet.
+// Learners vote too, since they may have been promoted without knowing it yet.
 void Core::on(const ServerId& from, const RequestVote& request) {
     const bool up_to_date =
         std::pair(request.last_term, request.last_index) >= std::pair(log_.last_term(), log_.last_index());

@@ -1,27 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
-// Core: the Raft algorithm of one server as a pure state machine. Time comes in by tick(), messages by
-// step(), chance by Options.random; what is to be done comes out by ready(). The engine around it repeats, on
-// one thread:
+// One server's Raft algorithm as a pure state machine. Its inputs are tick(), step() and Options::random; its
+// output is ready(). The engine around it repeats, on one thread:
 //
-//     tick, step, propose, read, ...                  as things happen
+//     tick, step, propose, read, ...               as events arrive
 //     todo = core.ready(), until it is empty():
-//         send todo.at_once                           what promises nothing about this server's disk
-//         write todo.install, state, entries, piece   in this order; a crash may leave a beginning of it
-//         send todo.messages                          what promises just that
-//         restore todo.install, apply todo.committed, answer todo.reads
-//         core.advance()                              "it is on disk"
+//       send todo.early_messages                   these do not depend on the write
+//       write todo.install, state, entries, chunk  in this order; a crash may leave any prefix
+//       send todo.messages                         these require that the write is durable
+//       restore todo.install, apply todo.committed, answer todo.reads
+//       core.advance()
 //
-// step() and the like may be called between ready() and advance() too (the disk is slow); ready() may not.
+// Between ready() and advance(), the engine may call step() and the other inputs, but not ready().
 //
-//                   no word of a leader                 a majority would           a majority did
-//      Follower ---------------------------> Candidate ------------> Candidate ----------------> Leader
-//       ^  ^  ^                              (pre-vote)               (new term)                   |
-//       |  |  `----- a leader, a newer term -----'------------------------'                        |
-//       |  `------------------------------- a newer term; no majority answers; removed ------------'
-//       `- TimeoutNow: straight to the vote
+//              election timeout             wins the pre-vote            wins the vote
+//     Follower ----------------> Candidate ------------------> Candidate -------------> Leader
+//                                (pre-vote)                    (new term)
 //
-// core.cpp: terms and elections. follow.cpp: what a follower does with its leader's log. lead.cpp: what a
-// leader does with its followers. recover.cpp: recovery from rolled-back storage.
+// TimeoutNow skips the pre-vote. A candidate steps down when it sees a leader or a newer term. A leader steps
+// down when it sees a newer term, loses its quorum, or is removed.
+//
+// core.cpp has terms and elections, follow.cpp and lead.cpp the two sides of replication, and recover.cpp the
+// recovery from rolled-back storage.
 #pragma once
 #include <deque>
 #include <functional>
@@ -37,22 +36,23 @@ namespace drover::server::raft {
 
 struct Options {
     ServerId id;
-    // A number below the given one. Election timeouts are spread by it over one to two times election_ticks.
+    // Returns a random number below its argument. It spreads election timeouts over one to two times
+    // election_ticks.
     std::function<uint32_t(uint32_t)> random;
     uint32_t heartbeat_ticks = 1;
     uint32_t election_ticks = 10;
-    size_t message_bytes_max = 1u << 20;        // entries in one message, and in one round of apply
-    size_t in_flight_max = 64;                  // messages with entries that a follower has not answered
-    size_t in_flight_bytes_max = 16u << 20;     // and what is in them
-    size_t uncommitted_bytes_max = 128u << 20;  // proposals beyond it are refused
+    size_t message_bytes_max = 1u << 20;        // limits the entries in one message or apply batch
+    size_t in_flight_max = 64;                  // unacknowledged AppendEntries per follower
+    size_t in_flight_bytes_max = 16u << 20;     // total size of those messages
+    size_t uncommitted_bytes_max = 128u << 20;  // further proposals are rejected
     size_t trailing_bytes_max = 32u << 20;
-    uint64_t trailing_entries = 10'000;  // kept behind a snapshot for followers that are a little late
+    uint64_t trailing_entries = 10'000;  // kept after compaction, for followers that lag slightly
     // Returns a nonzero number that this server has never used, even before a rollback of its storage.
     std::function<uint64_t()> nonce = {};
 };
 
-// Must be on disk before this server speaks about it. `commit` only speeds up a start; it never passes what
-// the disk already has.
+// Must be durable before any message that depends on it is sent. `commit` only speeds up a restart, and never
+// exceeds the stored log.
 struct HardState {
     uint64_t term = 0;
     ServerId vote;
@@ -63,24 +63,25 @@ struct HardState {
 struct Stored {
     HardState state;
     SnapshotMeta snapshot;
-    std::vector<LogEntry> entries;  // without gaps; may begin before the snapshot's end
+    std::vector<LogEntry> entries;  // contiguous; may overlap the snapshot
     bool commit_exact = false;      // no entry after state.commit was ever applied here
 };
 
 struct ReadAnswer {
     uint64_t ticket = 0;
-    // A state machine that has applied it sees all that was answered before the read began. Empty: this
-    // server could not prove that it leads.
+    // The read index: once it is applied, the state includes every write acknowledged before the read began.
+    // Empty if this server could not confirm its leadership.
     std::optional<uint64_t> index;
 };
 
 struct Ready {
     std::vector<Message> at_once;
 
-    std::optional<SnapshotMeta> install;   // the incoming snapshot is the state now, and the log is empty
-    std::optional<HardState> state;        // before the entries: a log is never newer than its term
-    std::vector<LogEntry> entries;         // replace everything from the first one's index on
-    std::optional<InstallSnapshot> piece;  // goes to the incoming snapshot; with `last`, check the whole
+    std::optional<SnapshotMeta> install;   // the received snapshot replaces the state and the log
+    // written first, so that no stored entry is newer than the stored term
+    std::optional<HardState> state;
+    std::vector<LogEntry> entries;         // replace the stored log from their first index on
+    std::optional<InstallSnapshot> piece;  // part of the incoming snapshot; verify it after the last
 
     std::vector<Message> messages;
     std::vector<LogEntry> committed;
@@ -94,44 +95,45 @@ struct Ready {
 
 class Core {
  public:
-    // A cluster begins with servers that store the same first_entry(); one with nothing stored waits for a
+    // To bootstrap, all initial servers store the same first_entry(). A server with empty storage waits for a
     // leader.
     Core(Options options, Stored stored);
     static LogEntry first_entry(Members members);
 
     void tick();
     void step(Message message);
-    // The index that the command has if it is committed in term(). Unavailable: not the leader (any more).
+    // Returns the index that the command will have if it commits in term(). Fails with Unavailable on a
+    // non-leader.
     Result<uint64_t> propose(std::string command);
-    // The cluster as it shall be. One voter may come, go, or change its role at a time: so any majority of
-    // the old cluster and any of the new one have a server in common, and there is no state between the two.
+    // Proposes a new configuration. Only one voter may be added or removed at a time, so old and new
+    // majorities always overlap and joint consensus is not needed.
     Result<uint64_t> change_members(Members members);
-    // To that voter; empty: to the one that has most of the log. transfers() until it leads or was given up.
+    // Transfers leadership to a voter, or to the most up-to-date one if `to` is empty. transfers() is true
+    // until that succeeds or times out.
     Status transfer(ServerId to);
     bool transfers() const { return !transfer_to_.empty(); }
-    // A linearizable read, answered in a Ready.
+    // Starts a linearizable read. Its result arrives in a later Ready.
     void read(uint64_t ticket);
 
-    // Followers learn what is committed with the next entries. Without `news` those that get none are not
-    // told of it until their heartbeat: when more is about to come, a message each and its answer are saved.
-    // So too, those whom a majority does not need get a few entries together. Who asks without `news` asks
-    // with it a moment later, as long as has_news().
+    // Without `flush`, the leader saves messages: a new commit index waits for the next entries or heartbeat,
+    // and followers outside the fastest majority get their entries in batches. While needs_flush() is true,
+    // the caller must soon call again with `flush`.
     Ready ready(bool news = true);
-    bool has_news() const;  // somebody has not been told
+    bool has_news() const;
     void advance();
-    // Instead of advance(), after the last piece: the whole snapshot was damaged. It is fetched anew.
+    // Call instead of advance() if the received snapshot fails verification. It is then fetched again.
     void refuse_snapshot();
-    // What a snapshot of the state at `index` (applied) stands for. Empty: there is a newer one already,
-    // perhaps from the leader and about to be installed.
+    // Returns the metadata for a snapshot at the applied `index`. Empty if a newer snapshot exists, possibly
+    // one from the leader that is about to be installed.
     std::optional<SnapshotMeta> snapshot_at(uint64_t index) const;
-    // That snapshot is safe and replaces the older one. A follower that is being sent the old one begins
-    // again: better wait while sends_snapshot(), as long as there is room for the log.
+    // Compacts the log once the snapshot is durable. This restarts any transfer of the old snapshot, so
+    // postpone it while sends_snapshot(), unless the log grows too large.
     void compact(SnapshotMeta snapshot);
     bool sends_snapshot() const;
 
     Role role() const { return pre_vote_ ? Role::Follower : role_; }
     uint64_t term() const { return term_; }
-    const ServerId& leader() const { return leader_; }  // empty: not known
+    const ServerId& leader() const { return leader_; }  // empty if unknown
     uint64_t commit() const { return commit_; }
     const Log& log() const { return log_; }
     uint64_t snapshot_index() const { return snapshot_.index; }
@@ -140,17 +142,17 @@ class Core {
     bool unanimity_suffices() const;  // recovering servers count if all voters agree
     // Whether the state at index `applied` may be older than one that this server has had before.
     bool outdated(uint64_t applied) const;
-    // Of a leader: whether that server is accepting entries, and needs neither a snapshot nor recovery.
+    // Leader only: whether that server is accepting entries, and needs neither a snapshot nor recovery.
     bool replicates_to(const ServerId& id) const;
-    // Of a leader: the first entry of its term, and how much of the log another server has for sure.
+    // Leader only: the first index of its term, and a server's match index.
     uint64_t term_start() const { return term_start_; }
     uint64_t match(const ServerId& id) const;
 
  private:
-    // What a leader knows of another server.
+    // The leader's replication progress for one server.
     //
-    //      Replicate --- refused: a gap ---> Probe --- the place is found ---> Replicate
-    //          `---- needs what is compacted ----`----> Snapshot --- the log reaches it ---> Replicate
+    //     Replicate --- append rejected ---> Probe --- logs match ---> Replicate
+    //     Replicate or Probe --- next entry was compacted ---> Snapshot --- installed ---> Replicate
     struct Follower {
         enum class State { Probe, Replicate, Snapshot };
         struct Flight {
@@ -158,16 +160,16 @@ class Core {
             size_t bytes = 0;
         };
         State state = State::Replicate;
-        uint64_t match = 0;   // both logs are the same up to here
-        uint64_t place = 0;   // among all answers, of the one that said so
+        uint64_t match = 0;   // highest index known to be replicated
+        uint64_t place = 0;   // arrival order of the reply that set `match`
         uint64_t next = 0;    // the next entry to send
-        uint64_t commit = 0;  // what it was told
-        uint64_t round = 0;   // the newest one that it answered
-        bool active = true;   // it answered since the last check
-        bool due = true;      // a message is due even without news
+        uint64_t commit = 0;  // the last commit index sent
+        uint64_t round = 0;   // the newest read round that it acknowledged
+        bool active = true;   // it responded since the last quorum check
+        bool due = true;      // a heartbeat is due
         std::deque<Flight> flights;
         size_t flying_bytes = 0;
-        uint64_t offset = 0;  // of the next piece; 0 until the follower has answered
+        uint64_t offset = 0;  // snapshot offset to send next; 0 until the follower responds
         bool piece_sent = false;
         uint64_t recovery = 0;  // the nonce of its latest recovery
         uint64_t barrier = 0;   // the entry that completes that recovery
@@ -228,7 +230,7 @@ class Core {
     uint64_t term_ = 0;
     ServerId vote_;
     uint64_t commit_ = 0;
-    uint64_t handed_ = 0;  // committed entries up to here went out in a Ready
+    uint64_t handed_ = 0;  // last committed index returned in a Ready
     HardState saved_, writing_;
     bool busy_ = false;                         // between ready() and advance()
     uint64_t recovery_ = 0;                     // the nonce; 0: not recovering
@@ -237,18 +239,18 @@ class Core {
     Role role_ = Role::Follower;
     bool pre_vote_ = false;
     ServerId leader_;
-    uint32_t elapsed_ = 0;  // ticks since word of the leader; of a leader, since it last checked its quorum
+    uint32_t elapsed_ = 0;  // ticks since leader contact or, on a leader, since the last quorum check
     uint32_t timeout_ = 0;
     std::map<ServerId, bool> votes_;
-    std::set<ServerId> recovering_voters_;  // among votes_
+    std::set<ServerId> recovering_voters_;  // the servers in votes_ that are recovering
     std::vector<Message> messages_;
 
     std::optional<Incoming> incoming_;
     std::optional<InstallSnapshot> piece_;
     std::optional<SnapshotMeta> install_;
 
-    std::map<ServerId, Follower> followers_;  // of a leader
-    uint64_t term_start_ = 0;                 // its first entry
+    std::map<ServerId, Follower> followers_;  // leader only
+    uint64_t term_start_ = 0;                 // index of the leader's first entry
     uint64_t answers_ = 0;
     uint32_t heartbeat_ = 0;
     size_t uncommitted_bytes_ = 0;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A follower and its leader's log (dissertation 3.5), and its leader's snapshot (5.1, 5.2).
+// The follower's side of log replication (dissertation 3.5) and snapshot installation (5.1, 5.2).
 #include <algorithm>
 
 #include "server-lite/log/raft/core.h"
@@ -7,7 +7,7 @@
 namespace drover::server::raft {
 namespace {
 
-// A log has no gaps and its terms only grow, whatever a peer sends.
+// Checks that a peer's entries are contiguous and that their terms never decrease.
 bool in_order(const AppendEntries& request, uint64_t term) {
     uint64_t index = request.prev_index, last_term = request.prev_term;
     for (const auto& entry : request.entries) {
@@ -25,7 +25,7 @@ void Core::on(const ServerId& from, AppendEntries& request) {
     leader_ = from;
     elapsed_ = 0;
     track_own_recovery(request);
-    // What is committed is the same everywhere; a late message has nothing to say about it.
+    // Committed entries are the same everywhere, so a delayed message about them needs no check.
     if (request.prev_index < commit_) return send(from, AppendReply{true, commit_, 0, 0, request.round});
     if (log_.term_at(request.prev_index) != request.prev_term) {
         uint64_t hint = std::min(request.prev_index, log_.last_index());
@@ -35,13 +35,12 @@ void Core::on(const ServerId& from, AppendEntries& request) {
     }
     const uint64_t last = request.prev_index + request.entries.size();
     for (auto& entry : request.entries) {
-        // Only an entry that contradicts may cut the log: a message that was overtaken by a later one may
-        // not.
+        // Truncate only on a conflict. A reordered message must not remove newer entries.
         if (log_.term_at(entry.index) == entry.term) continue;
         if (entry.index <= log_.last_index()) log_.truncate(entry.index - 1);
         log_.append(std::move(entry));
     }
-    // Beyond `last` this log may still hold what no leader ever committed.
+    // Entries after `last` may be uncommitted leftovers from an earlier leader.
     commit_ = std::max(commit_, std::min(request.commit, last));
     send(from, AppendReply{true, last, 0, 0, request.round});
 }
@@ -54,7 +53,7 @@ void Core::on(const ServerId& from, InstallSnapshot& request) {
     const auto& snapshot = request.snapshot;
     if (log_.term_at(snapshot.index) == snapshot.term) commit_ = std::max(commit_, snapshot.index);
     if (snapshot.index <= commit_) return send(from, AppendReply{true, commit_, 0, 0, 0});
-    if (piece_ || install_) return;  // the disk is behind; the leader asks again
+    if (piece_ || install_) return;  // the disk is busy; the leader will retry
     if (!incoming_ || incoming_->from != from || incoming_->snapshot.index != snapshot.index ||
         incoming_->snapshot.term != snapshot.term)
         incoming_ = Incoming{from, snapshot, 0, false};
@@ -67,8 +66,8 @@ void Core::on(const ServerId& from, InstallSnapshot& request) {
     send(from, SnapshotReply{incoming_->snapshot.index, incoming_->offset});
 }
 
-// The log may have come this far by itself while the disk was busy. Then it stays: the leader may have been
-// promised entries that lie behind the snapshot.
+// If the log caught up while the snapshot was being written, keep it: entries after the snapshot may already
+// be acknowledged.
 void Core::finish_install() {
     auto snapshot = std::exchange(incoming_, std::nullopt)->snapshot;
     if (log_.term_at(snapshot.index) == snapshot.term) commit_ = std::max(commit_, snapshot.index);

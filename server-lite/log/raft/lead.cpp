@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A leader and its followers: replication with flow control (dissertation 3.5, 10.2), commitment (3.6.2),
-// membership (4), reads (6.4) and transfer of leadership (3.10).
+// The leader: replication with flow control (dissertation 3.5, 10.2), commitment (3.6.2), membership (4),
+// reads (6.4) and leadership transfer (3.10).
 #include <algorithm>
 
 #include "server-lite/log/raft/core.h"
@@ -28,7 +28,7 @@ void Core::lead() {
     elapsed_ = heartbeat_ = 0;
     round_ = 0;
     meet_members();
-    // Entries of older terms are committed by it, never by counting (3.6.2).
+    // Entries of earlier terms commit through this no-op, never by counting their replicas (3.6.2).
     term_start_ = append({0, 0, LogEntry::Kind::Noop, nullptr, {}});
 }
 
@@ -39,8 +39,8 @@ uint64_t Core::append(LogEntry entry) {
     return log_.last_index();
 }
 
-// Followers come and go with the configuration. A new one is taken to have everything until it says
-// otherwise.
+// Updates followers_ to match the configuration. A new follower is assumed up to date until it rejects an
+// append.
 void Core::meet_members() {
     std::map<ServerId, Follower> followers;
     for (const auto& member : log_.members()) {
@@ -67,8 +67,8 @@ Result<uint64_t> Core::propose(std::string command) {
 Result<uint64_t> Core::change_members(Members members) {
     if (role_ != Role::Leader) return make_error(Code::Unavailable, "this server is not the leader");
     if (!transfer_to_.empty()) return make_error(Code::Unavailable, "leadership is being transferred");
-    // Without an entry of its own term a new leader may not know the change that is under way (Ongaro's
-    // erratum to 4.1: two majorities without a common server).
+    // Until it commits an entry of its own term, a leader may miss a competing change, which could create
+    // disjoint majorities (Ongaro's erratum to 4.1).
     if (commit_ < term_start_)
         return make_error(Code::Unavailable, "the new leader has not committed an entry of its term yet");
     if (log_.members_index() > commit_)
@@ -100,14 +100,14 @@ Status Core::transfer(ServerId to) {
         return make_error(Code::InvalidArgument, "{} is not a voter of this cluster", to);
     transfer_to_ = std::move(to);
     transfer_sent_ = false;
-    elapsed_ = 0;  // it has one election timeout
+    elapsed_ = 0;  // the transfer gets one full election timeout
     return {};
 }
 
 void Core::read(uint64_t ticket) {
     if (role_ != Role::Leader)
         lost_reads_.push_back({ticket, std::nullopt});
-    else  // what older terms committed lies before this term's first entry, even if it is not known yet
+    else  // term_start_ covers commits of earlier terms that this leader does not know of yet
         reads_.push_back({ticket, std::max(commit_, term_start_), round_ + 1});
 }
 
@@ -120,7 +120,7 @@ void Core::lead_tick() {
     if (elapsed_ >= options_.election_ticks) check_quorum();
 }
 
-// A leader that no majority hears may already have a successor.
+// Steps down if no majority has responded, since another leader may exist by now.
 void Core::check_quorum() {
     elapsed_ = 0;
     transfer_to_.clear();
@@ -139,7 +139,8 @@ void Core::check_quorum() {
     }
 }
 
-// The highest value that a majority of the voters has reached. Recovering ones count only if all have.
+// Returns the highest value that a majority of voters has reached. Recovering voters count only if all voters
+// have reached it.
 uint64_t Core::agreed(uint64_t own, uint64_t Follower::*value) const {
     std::vector<uint64_t> values;
     uint64_t unanimous = UINT64_MAX;
@@ -202,8 +203,8 @@ bool Core::takes_entries(const Follower& follower) const {
            follower.flying_bytes < options_.in_flight_bytes_max;
 }
 
-// The voters that were quickest lately make the majority. Every few entries all get the same one at the same
-// time, so that a quicker one shows itself.
+// Whether this follower's entries can be deferred because faster voters already form a majority. Every few
+// entries, all followers get the same one at once, which updates the ranking.
 bool Core::may_wait(const Follower& follower) const {
     if (follower.due || !transfer_to_.empty() || log_.last_index() + 1 - follower.next >= kGatheredEntries)
         return false;
@@ -257,7 +258,7 @@ void Core::on(const ServerId& from, const AppendReply& reply) {
     if (reply.ok || reply.index > follower.match) follower.active = true;
     follower.round = std::max(follower.round, std::min(reply.round, round_));
     if (reply.ok) {
-        if (reply.index > log_.last_index()) return;  // not of this cluster
+        if (reply.index > log_.last_index()) return;  // invalid: this leader never sent that entry
         if (reply.index > follower.match) follower.place = ++answers_;
         follower.match = std::max(follower.match, reply.index);
         while (!follower.flights.empty() && follower.flights.front().last <= follower.match) {
@@ -271,7 +272,7 @@ void Core::on(const ServerId& from, const AppendReply& reply) {
         follower.next = std::max(follower.next, follower.match + 1);
         return;
     }
-    // An answer to what was asked before the place was found again says nothing.
+    // Ignore a stale rejection.
     if (follower.state == Follower::State::Snapshot || reply.index <= follower.match ||
         reply.index >= follower.next)
         return;
@@ -302,7 +303,7 @@ std::optional<SnapshotMeta> Core::snapshot_at(uint64_t index) const {
 }
 
 void Core::compact(SnapshotMeta snapshot) {
-    if (snapshot.index <= snapshot_.index) return;  // one from the leader was faster
+    if (snapshot.index <= snapshot_.index) return;  // a newer snapshot arrived from the leader
     snapshot_ = std::move(snapshot);
     for (auto& [id, follower] : followers_) {
         follower.offset = 0;

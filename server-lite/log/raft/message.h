@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What servers of a Raft cluster keep and tell one another. The names are those of Ongaro's dissertation
-// (chapters 3, 4 and 6), so that each message is found where it is explained. Plain values: raft_io/ puts
-// them on disk and on the wire.
+// Raft's entries and messages as plain values; raft_io/ serializes them. Names and section numbers follow
+// Ongaro's dissertation.
 #pragma once
 #include <cstdint>
 #include <memory>
@@ -14,13 +13,13 @@
 namespace drover::server::raft {
 
 using ServerId = std::string;
-using Members = std::vector<Peer>;  // by id; who is no voter is a learner
+using Members = std::vector<Peer>;  // sorted by ID; non-voters are learners
 
 struct LogEntry {
     enum class Kind : uint8_t {
         Command = 0,
-        Noop = 1,     // the first of each leader: commits what older terms left behind
-        Members = 2,  // the cluster from here on
+        Noop = 1,     // a leader's first entry, which commits those of earlier terms
+        Members = 2,  // a configuration change
     };
     uint64_t index = 0;
     uint64_t term = 0;
@@ -30,7 +29,7 @@ struct LogEntry {
     size_t bytes() const { return 64 + (command ? command->size() : 0); }
 };
 
-// What a snapshot stands for; its bytes are the engine's business.
+// The log position and configuration of a snapshot. The engine handles its data.
 struct SnapshotMeta {
     uint64_t index = 0;
     uint64_t term = 0;
@@ -40,8 +39,8 @@ struct SnapshotMeta {
 struct RequestVote {
     uint64_t last_index = 0;
     uint64_t last_term = 0;
-    bool pre = false;       // only asks whether an election could be won; binds nobody (9.6)
-    bool transfer = false;  // the leader itself wants it: its being alive is no reason to refuse (4.2.3)
+    bool pre = false;       // a pre-vote, which changes no term or vote (9.6)
+    bool transfer = false;  // a leadership transfer: vote even though the leader is alive (4.2.3)
     uint64_t nonce = 0;     // echoed, so that a candidate ignores replies from before a rollback
 };
 struct VoteReply {
@@ -49,24 +48,24 @@ struct VoteReply {
     bool granted = false;
     uint64_t nonce = 0;
 };
-// Without entries it is the heartbeat, and the probe for where two logs part.
+// Without entries, this is a heartbeat or a probe for the point where two logs diverge.
 struct AppendEntries {
     uint64_t prev_index = 0;
     uint64_t prev_term = 0;
     uint64_t commit = 0;
-    uint64_t round = 0;  // comes back in the reply: who led when it was sent still leads (6.4)
+    uint64_t round = 0;  // echoed in the reply, to confirm leadership for reads (6.4)
     std::vector<LogEntry> entries;
     uint64_t match = 0;      // the last entry that the follower has acknowledged to this leader
     uint64_t recovered = 0;  // the follower's recovery with this nonce is complete
 };
 struct AppendReply {
     bool ok = false;
-    uint64_t index = 0;       // ok: both logs are the same up to here. Else the prev_index that was refused,
-    uint64_t hint_index = 0;  // and the last place at which the logs may agree, with its term
+    uint64_t index = 0;       // if ok, the match index; otherwise the rejected prev_index
+    uint64_t hint_index = 0;  // on rejection, the last index at which the logs may match
     uint64_t hint_term = 0;
     uint64_t round = 0;
 };
-// One piece. The core of the leader leaves `data` and `last` open: the engine reads them from the snapshot.
+// One chunk of a snapshot. The core leaves `data` and `last` unset; the engine fills them from the file.
 struct InstallSnapshot {
     SnapshotMeta snapshot;
     uint64_t offset = 0;
@@ -74,10 +73,10 @@ struct InstallSnapshot {
     bool last = false;
 };
 struct SnapshotReply {
-    uint64_t index = 0;   // of the snapshot
-    uint64_t offset = 0;  // what is wanted next: a transfer goes on where it was cut
+    uint64_t index = 0;   // the snapshot's index
+    uint64_t offset = 0;  // the next offset wanted, so that an interrupted transfer resumes
 };
-struct TimeoutNow {};  // "stand for election at once": the end of a transfer of leadership (3.10)
+struct TimeoutNow {};  // makes the target of a leadership transfer start an election (3.10)
 
 struct Message {
     ServerId from;

@@ -1,18 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a server may rely on, whichever engine keeps its log (raft/consensus.h). Each test runs with every
-// engine that it applies to.
+// Tests the Consensus contract (log/consensus.h) against every engine. To add an engine, write a struct with
+// these members, and add it to each engine list that applies:
 //
-// To add an engine: write a struct like those below, and add it to each list of engines that applies.
-//   open(dir, threshold, machine)  opens the log in `dir`, of a cluster of one that this server is a member
-//   of or
-//                                  becomes one with start(); a snapshot every `threshold` entries. Leadership
-//                                  may begin some time after start().
-//   kStored                        whether it keeps anything in `dir`
-//   lose(log), regain(log)         the server ceases to lead while it goes on, and leads again; both return
-//   when
-//                                  the leader was told. Only for FailoverEngines.
-// What takes several servers (members, transfer, a snapshot for one that fell behind) is for tests of the
-// engines that can have several; leader/term_test.cpp shows that a server goes on after each.
+//   open(dir, threshold, machine)  opens a single-server log in `dir` that takes a snapshot every
+//                                  `threshold` entries; leadership may begin some time after start()
+//   kStored                        whether the log survives a restart
+//   lose(log), regain(log)         end and restore leadership, and return after the callback has run;
+//                                  only for FailoverEngines
+//
+// Each engine's own tests cover what takes several servers: membership, transfer and snapshot installation.
 #include <gtest/gtest.h>
 #include <sys/mount.h>
 #include <sys/wait.h>
@@ -42,7 +38,7 @@ struct Raft {
     }
 };
 
-// The same one without a disk; it loses its leadership.
+// In-memory Raft that can lose its leadership.
 struct Shaky {
     static constexpr bool kStored = false;
     static Result<std::unique_ptr<Consensus>> open(const std::string&, uint64_t, StateMachine& machine) {
@@ -71,7 +67,7 @@ class Conformance : public ::testing::Test {
         log->stop();
         log.reset();
     }
-    // Commands, without the engine's own entries.
+    // Returns the applied commands, without the engine's own entries.
     std::vector<std::string> commands() const {
         auto out = machine->read();
         std::erase(out, "");
@@ -81,7 +77,7 @@ class Conformance : public ::testing::Test {
     LogDir dir;
     std::unique_ptr<RecordingFsm> machine;
     Terms terms;
-    std::unique_ptr<Consensus> log;  // ends first
+    std::unique_ptr<Consensus> log;  // destroyed first
 };
 TYPED_TEST_SUITE(Conformance, Engines);
 
@@ -163,7 +159,7 @@ TYPED_TEST(Conformance, AnswersEverythingOnceWhenItStops) {
     for (const auto& count : answers) ASSERT_EQ(count, 1);
     EXPECT_EQ(written + refused, kCount);
     EXPECT_GE(this->commands().size(), static_cast<size_t>(written));
-    this->log->stop();  // once more does nothing
+    this->log->stop();  // stop() is idempotent
     EXPECT_EQ(propose(*this->log, "late").error().code(), Code::Cancelled);
 }
 
@@ -185,7 +181,7 @@ TYPED_TEST(DurableConformance, ComesBackWithTheSameIdentityInALaterTerm) {
     const auto id = this->log->standing().id;
     for (int i = 0; i < 3; ++i) {
         this->close();
-        ASSERT_NO_FATAL_FAILURE(this->open());  // Terms sees that they grow
+        ASSERT_NO_FATAL_FAILURE(this->open());  // TermObserver checks that terms increase
         EXPECT_EQ(this->log->standing().id, id);
     }
 }
@@ -197,7 +193,7 @@ TYPED_TEST(FailoverConformance, GetsNothingIntoTheLogForALeaderOfThePast) {
         std::atomic<bool> over{false};
         std::thread proposes([&] {
             while (!over) {
-                if (open == 1000) {  // a slow log refuses more than it can keep
+                if (open == 1000) {  // stay below the log's queue limit
                     std::this_thread::yield();
                     continue;
                 }
@@ -217,7 +213,7 @@ TYPED_TEST(FailoverConformance, GetsNothingIntoTheLogForALeaderOfThePast) {
         ASSERT_TRUE(first);
         over = true;
         proposes.join();
-        ASSERT_TRUE(eventually([&] { return open == 0; }));  // each is answered
+        ASSERT_TRUE(eventually([&] { return open == 0; }));  // every proposal gets a response
         const auto values = this->machine->read();
         EXPECT_EQ(std::count(values.begin() + static_cast<int64_t>(*first), values.end(), "old"), 0);
         EXPECT_EQ(std::count(values.begin(), values.end(), "nobody"), 0);
@@ -237,7 +233,7 @@ TYPED_TEST(Conformance, StopsAtAnEntryThatThisServerCannotRead) {
     last.get_future().wait();
     EXPECT_EQ(this->commands(), std::vector<std::string>{"a"});
     EXPECT_EQ(this->log->standing().applied_index, this->machine->read().size());
-    ASSERT_TRUE(eventually([&] { return this->terms.term == 0; }));  // others lead better
+    ASSERT_TRUE(eventually([&] { return this->terms.term == 0; }));  // the failed server steps down
     EXPECT_FALSE(propose(*this->log, "b"));
     if (!TypeParam::kStored) return;
     this->close();
@@ -276,7 +272,7 @@ TYPED_TEST(DurableConformance, LosesNothingThatWasAcknowledgedWhenKilledAnywhere
     SCOPED_TRACE(fmt::format("--gtest_random_seed={}", seed));
     std::mt19937 random(static_cast<unsigned>(seed));
     uint64_t acknowledged = 0;
-    // More rounds where opening the log takes most of one.
+    // Run extra rounds on a machine so slow that few writes complete.
     for (int round = 0; round < 15 || (acknowledged <= 100 && round < 200); ++round) {
         int pipe[2];
         ASSERT_EQ(::pipe(pipe), 0);
@@ -285,12 +281,11 @@ TYPED_TEST(DurableConformance, LosesNothingThatWasAcknowledgedWhenKilledAnywhere
         if (pid == 0) {
             ::close(pipe[0]);
             write_until_killed<TypeParam>(this->dir.path, pipe[1],
-                                          40);  // snapshots and truncation all the time
+                                          40);
         }
         ::close(pipe[1]);
         const int64_t end = mono_now() + static_cast<int64_t>(random() % 60) * kMillisecond;
         uint64_t number = 0, last = 0;
-        // At least one acknowledgement, then some more until its time has come.
         while (::read(pipe[0], &number, sizeof number) == sizeof number) {
             last = std::max(last, number);
             if (mono_now() > end) break;
@@ -318,7 +313,7 @@ TYPED_TEST(LocalDiskConformance, GoesOnWhenThereIsRoomAgain) {
     this->close();
     const auto& path = this->dir.path;
     if (::mount("tmpfs", path.c_str(), "tmpfs", 0, "size=400k") != 0) GTEST_SKIP() << "no mounts here";
-    this->terms.last = 0;  // it is another log
+    this->terms.last = 0;  // a new log starts its terms again
     this->open();
     EXPECT_TRUE(write_file(path + "/ballast", std::string(150'000, 'b')));
     Result<uint64_t> result = uint64_t{0};

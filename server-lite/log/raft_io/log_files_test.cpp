@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The files of a server's log: nobody else reads them, damaged ones are named and kept, and those of the
-// first release open whole.
+// Tests the log's files: their permissions, damage detection, and the upgrade from the first release.
 #include <gtest/gtest.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -13,7 +12,7 @@
 namespace drover::server::raft {
 namespace {
 
-// Leads as long as it is open.
+// Opens and starts a single-server log.
 Result<std::unique_ptr<RaftLog>> open(const std::string& dir, uint64_t threshold, StateMachine& machine) {
     struct Ignores final : Leadership {
         void begin(uint64_t) override {}
@@ -35,7 +34,7 @@ TEST(LogFiles, NobodyElseMayReadItsFiles) {
     auto log = open(dir.path, 2, machine);
     ASSERT_TRUE(log) << log.error().message();
     for (int i = 1; i <= 5; ++i) ASSERT_TRUE(propose(**log, std::to_string(i)));
-    log->reset();  // a snapshot that is still being written would change its name meanwhile
+    log->reset();  // waits for a snapshot in progress, whose file would be renamed
     const auto names = list_dir(dir.path);
     ASSERT_TRUE(names);
     for (const auto& name : *names) {
@@ -145,7 +144,7 @@ TEST(LogFiles, DoesNotBelieveTheLengthOfARecord) {
     fill(dir.path, 60, 20);
     const auto path = dir.path + "/snapshot";
     auto bytes = *read_file(path);
-    bytes.replace(24, 4, "\xff\xff\xff\x0f");  // of the first one
+    bytes.replace(24, 4, "\xff\xff\xff\x0f");  // the first record's length
     const uint32_t crc = crc32(std::string_view(bytes).substr(0, bytes.size() - 16));
     for (size_t i = 0; i < 4; ++i) bytes[bytes.size() - 4 + i] = static_cast<char>(crc >> (8 * i));
     ASSERT_TRUE(write_file(path, bytes));
@@ -163,14 +162,14 @@ TEST(LogFiles, TriesASnapshotThatFailedAgainButNotWithEachEntry) {
     };
     write(15);
     EXPECT_EQ(machine.captures, 1);
-    // None begins while the first is still being written, by another thread.
+    // No snapshot starts while the background thread is still writing the first.
     for (int i = 0; i < 1000 && machine.captures < 2; ++i) write(1);
     EXPECT_EQ(machine.captures, 2);
     ASSERT_TRUE(eventually([&] { return (*log)->standing().snapshot_index > 0; }));
     EXPECT_GE((*log)->standing().snapshot_index, 20u);
 }
 
-// A start that fails may be followed by one of the old release.
+// If an upgraded server fails to start, the old release must still be able to open the files.
 TEST(LogFiles, OfTheFirstReleaseOpenWholeAndStayAsTheyAreUntilTheyAreWrittenTo) {
     LogDir dir;
     ASSERT_NO_FATAL_FAILURE(write_first_release(dir.path, {"a", "b", "c", "d"}, 2));

@@ -13,9 +13,9 @@
 namespace drover::server::raft {
 namespace {
 
-// What waits for a server that does not read. More is no use: after a pause it needs other messages.
+// Send queue limits per peer. A longer queue is useless, since its messages are stale when the peer resumes.
 constexpr size_t kWaitingMax = 256;
-constexpr size_t kWaitingBytesMax = 96u << 20;  // more than one of the largest entries
+constexpr size_t kWaitingBytesMax = 96u << 20;  // enough for the largest entry
 constexpr int kMessageBytesMax = 72 << 20;
 // For a connection attempt, and for TCP to acknowledge data. Reconnecting is faster than TCP's backoff, which
 // grows with the length of a partition.
@@ -23,7 +23,7 @@ constexpr int kUnreachableMs = 2000;
 
 }  // namespace
 
-// What other servers say.
+// The gRPC service that receives messages from peers.
 class GrpcNetwork::Inbox final : public raftwire::Peers::CallbackService {
  public:
     explicit Inbox(const ports::ClusterTls& tls) : tls_(tls) {}
@@ -75,8 +75,8 @@ class GrpcNetwork::Inbox final : public raftwire::Peers::CallbackService {
     Receive receive_;
 };
 
-// What one server is told. Over after the first failure: the next message begins another one, on a connection
-// of its own, so that none waits for what an old one has not given up yet.
+// The outgoing stream to one peer. It ends at the first failure. The next message opens a new stream on a new
+// connection, so that it never waits behind a stalled one.
 class GrpcNetwork::Stream final : public grpc::ClientWriteReactor<raftwire::Envelope> {
  public:
     Stream(std::shared_ptr<const ports::ClusterTls> tls, std::string address)
@@ -88,7 +88,7 @@ class GrpcNetwork::Stream final : public grpc::ClientWriteReactor<raftwire::Enve
         grpc::ChannelArguments arguments;
         arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
         arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
-        // Raft repeats what is lost, and each layer of gRPC is on the way of every write.
+        // Raft does its own retries, and every gRPC filter adds latency to each write.
         arguments.SetInt(GRPC_ARG_ENABLE_RETRIES, 0);
         arguments.SetInt(GRPC_ARG_ENABLE_CHANNELZ, 0);
         arguments.SetInt(GRPC_ARG_MINIMAL_STACK, 1);
@@ -106,7 +106,7 @@ class GrpcNetwork::Stream final : public grpc::ClientWriteReactor<raftwire::Enve
         return stream;
     }
 
-    // False: it is over, and the envelope is as it was.
+    // Returns false, and leaves the envelope intact, if the stream has ended.
     bool write(raftwire::Envelope& envelope) {
         const size_t bytes = envelope.ByteSizeLong();
         const raftwire::Envelope* first = nullptr;
@@ -121,9 +121,9 @@ class GrpcNetwork::Stream final : public grpc::ClientWriteReactor<raftwire::Enve
             waiting_.push_back(std::move(envelope));
             if (waiting_.size() > 1) return true;
             first = &waiting_.front();
-            AddHold();  // the stream stays until the write has begun
+            AddHold();  // keeps the stream open until StartWrite()
         }
-        // gRPC may be done with it before this returns, and OnWriteDone would wait for the lock.
+        // Must run unlocked, since gRPC may call OnWriteDone() inline.
         StartWrite(first);
         RemoveHold();
         return true;
@@ -144,7 +144,7 @@ class GrpcNetwork::Stream final : public grpc::ClientWriteReactor<raftwire::Enve
     void OnDone(const grpc::Status& status) override {
         if (const auto why = ports::ClusterTls::refusal(status))
             tls_->warn("server.raft", "this server and another one do not trust each other", address_, *why);
-        std::shared_ptr<Stream> last;  // ends after the lock
+        std::shared_ptr<Stream> last;  // destroyed after the lock is released
         const std::lock_guard lock(mutex_);
         over_ = true;
         last.swap(self_);
@@ -160,13 +160,13 @@ class GrpcNetwork::Stream final : public grpc::ClientWriteReactor<raftwire::Enve
     const std::shared_ptr<const ports::ClusterTls> tls_;
     const std::string address_;
     std::mutex mutex_;
-    std::deque<raftwire::Envelope> waiting_;  // the first is being written
+    std::deque<raftwire::Envelope> waiting_;  // the front message is in flight
     size_t bytes_ = 0;
     bool over_ = false;
     std::unique_ptr<raftwire::Peers::Stub> stub_;
     grpc::ClientContext context_;
     raftwire::Sent sent_;
-    std::shared_ptr<Stream> self_;  // until gRPC is done with it
+    std::shared_ptr<Stream> self_;  // keeps this object alive until OnDone()
 };
 
 GrpcNetwork::GrpcNetwork(std::shared_ptr<const ports::ClusterTls> tls, std::string region)

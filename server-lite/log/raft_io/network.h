@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How the servers of a cluster reach one another's logs. GrpcNetwork is the real one: a stream to each
-// server, on the port of the cluster RPC.
+// The transport for Raft messages. GrpcNetwork keeps one stream to each server, on the cluster RPC port.
 #pragma once
 #include <functional>
 #include <map>
@@ -19,23 +18,23 @@ namespace drover::server::raft {
 
 class Network {
  public:
-    // Where the sender can be answered, and what it says. Called on any thread; must not block.
+    // Receives a message and the sender's address. Called on any thread; must not block.
     using Receive = std::function<void(std::string address, Message message)>;
 
     virtual ~Network() = default;
     virtual void start(std::string own_address, Receive receive) = 0;
-    // Never blocks. The message arrives, or it is lost: Raft asks again.
+    // Never blocks. The message may be lost, since Raft retries.
     virtual void send(const std::string& address, Message message) = 0;
-    virtual void stop() = 0;  // nothing is received any more when it returns
+    virtual void stop() = 0;  // no message is delivered after this returns
 };
 
 class GrpcNetwork final : public Network {
  public:
-    // Among servers of the region only, as far as certificates tell.
+    // With TLS, peers must present a server certificate for this region.
     explicit GrpcNetwork(std::shared_ptr<const ports::ClusterTls> tls = std::make_shared<ports::ClusterTls>(),
                          std::string region = "global");
     ~GrpcNetwork() override;
-    // For the server's listener; ends after it.
+    // The service to register with the server's listener. The network must outlive that listener.
     grpc::Service& service();
 
     void start(std::string own_address, Receive receive) override;

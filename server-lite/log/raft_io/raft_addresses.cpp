@@ -8,14 +8,15 @@
 namespace drover::server::raft {
 namespace {
 
-constexpr int64_t kSilentNs = 2'000'000'000;       // after it a server may have moved to another address
-constexpr uint64_t kTermsMax = 1ull << 32;         // that nobody can have missed: one a second for 136 years
-constexpr int64_t kFirstReportNs = 5'000'000'000;  // without a leader
+constexpr int64_t kSilentNs = 2'000'000'000;       // after this silence, a server may change its address
+// largest plausible term jump: one per second for 136 years
+constexpr uint64_t kTermsMax = 1ull << 32;
+constexpr int64_t kFirstReportNs = 5'000'000'000;  // time without a leader before the first warning
 constexpr int64_t kReportEveryNs = 30'000'000'000;
 
 }  // namespace
 
-// Two servers of one id would have two votes: the first that speaks is heard until it is silent.
+// Two servers with one ID could vote twice, so only the first address seen is accepted until it falls silent.
 Status RaftLog::believe(const std::string& address, const Message& message) {
     if (message.from == self_.id)
         return Error(Code::FailedPrecondition,

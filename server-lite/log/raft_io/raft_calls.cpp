@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What RaftLog is asked from outside: each call becomes an event for the thread of the log.
+// RaftLog's public requests. Each becomes an event on the log thread.
 #include <algorithm>
 
 #include "server-lite/log/raft_io/raft_log.h"
@@ -8,7 +8,7 @@ namespace drover::server::raft {
 namespace {
 
 constexpr size_t kCommandBytesMax = 64u << 20;
-constexpr uint64_t kCaughtUp = 250;  // entries that a server may lack when it gets its vote
+constexpr uint64_t kCaughtUp = 250;  // entries by which a server may lag when it becomes a voter
 
 }  // namespace
 
@@ -21,7 +21,7 @@ void RaftLog::propose(std::string command, uint64_t term, Done done) {
         if (leading_ == 0 || (term != 0 && term != leading_) || core_->role() != Role::Leader)
             return answer(make_error(Code::Unavailable, "this server does not lead{}",
                                      term == 0 ? "" : fmt::format(" in term {}", term)));
-        if (todo_) work();  // is there room again?
+        if (todo_) work();  // retry the write that found the disk full
         if (const auto& why = thread_.gave_up()) return answer(*why);
         if (todo_)
             return answer(make_error(Code::Internal, "there is no room for the log in {}", options_.dir));

@@ -8,7 +8,7 @@
 namespace drover::server::raft {
 namespace {
 
-// What is committed now is told with the entries that come until then.
+// How long a new commit index may wait to piggyback on further entries.
 constexpr int64_t kNewsLaterNs = 2'000'000;
 constexpr int64_t kWatermarkSyncNs = 1'000'000'000;
 
@@ -41,10 +41,10 @@ Result<std::unique_ptr<RaftLog>> RaftLog::open(RaftLogOptions options, Runtime& 
     const auto named =
         std::find_if(stored.entries.rbegin(), stored.entries.rend(),
                      [](const LogEntry& entry) { return entry.kind == LogEntry::Kind::Members; });
-    // The first release's log has no members: it is that of a server alone.
+    // The first release stored no members, because it supported only one server.
     if (used && stored.snapshot.members.empty() && named == stored.entries.rend())
         stored.snapshot.members = {log->self_};
-    // What the only voter has on its disk is committed, once it is sure to be the only one.
+    // A sole voter's stored entries are all committed, provided that its configuration is.
     const auto& members = named == stored.entries.rend() ? stored.snapshot.members : named->members;
     const uint64_t since = named == stored.entries.rend() ? 0 : named->index;
     if (members.size() == 1 && members[0].id == log->self_.id &&
@@ -64,7 +64,7 @@ Result<std::unique_ptr<RaftLog>> RaftLog::open(RaftLogOptions options, Runtime& 
     return log;
 }
 
-// What is known to be committed is applied before the server begins to serve.
+// Creates the core, and applies the entries known to be committed before the server starts serving.
 Status RaftLog::open_core(Stored stored) {
     Options options;
     options.id = self_.id;
@@ -83,7 +83,8 @@ Status RaftLog::open_core(Stored stored) {
     return {};
 }
 
-// Each founder stores the same first entry. The term is a new one: in the last, this server may have voted.
+// All initial servers store the same first entry. Starts a new term, since this server may have voted in the
+// last.
 Status RaftLog::found(Members members) {
     std::sort(members.begin(), members.end(), [](const auto& a, const auto& b) { return a.id < b.id; });
     Ready first;
@@ -93,7 +94,7 @@ Status RaftLog::found(Members members) {
     return open_core({*first.state, {}, first.entries, true});
 }
 
-// Then there is nobody to hear from, and no time passes for the core.
+// A leader without peers needs no ticks.
 bool RaftLog::leads_alone() const {
     return leading_ != 0 && core_->log().members().size() == 1;
 }
@@ -117,7 +118,7 @@ void RaftLog::start(std::string address, Leadership& leadership) {
         });
     if (options_.bootstraps && core_->log().last_index() == 0)
         if (auto founded = found({self_}); !founded) give_up(founded.error());
-    // Nobody else could lead a server alone: it does when this returns.
+    // A sole voter elects itself before start() returns.
     if (alone() && !thread_.gave_up()) {
         for (int i = 0; i < 20 && core_->role() == Role::Follower; ++i) core_->tick();
         work();
@@ -133,8 +134,8 @@ void RaftLog::stop() {
     snapshotter_->stop();
 }
 
-// One at a time: a thread that was busy for several has not listened meanwhile either. publish() asks for the
-// next.
+// Schedules one tick; publish() schedules the next. Missed ticks are not made up, since a busy thread has not
+// processed heartbeats either.
 void RaftLog::schedule_tick() {
     timers_->schedule(runtime_.mono_now() + options_.tick_ns, [this] {
         thread_.post([this] {
@@ -150,7 +151,8 @@ int64_t RaftLog::turn() {
     const int64_t now = runtime_.mono_now();
     work(tell_at_ != 0 && now >= tell_at_);
     const bool waits = !thread_.gave_up() && !todo_ && core_->has_news();
-    // More entries bring the news along, to each follower with the eighth at the latest.
+    // Postpone the flush while entries keep coming: every follower gets a message at least every eighth
+    // entry.
     const bool more = std::exchange(last_seen_, core_->log().last_index()) != core_->log().last_index();
     tell_at_ = !waits ? 0 : tell_at_ == 0 || more ? now + kNewsLaterNs : tell_at_;
     return waits ? std::max<int64_t>(tell_at_ - now, 0) : LogThread::kNoHurry;
@@ -207,7 +209,8 @@ void RaftLog::sync_watermark_later() {
     });
 }
 
-// False: there is no room. What waits is told so, and the same write is tried again with the next event.
+// Returns false on failure. If the disk is full, pending requests fail and the next event retries the same
+// write.
 bool RaftLog::write() {
     Status status;
     if (options_.before_write && (todo_->state || !todo_->entries.empty())) status = options_.before_write();
@@ -226,12 +229,12 @@ bool RaftLog::write() {
     const Error no_room(Code::Internal, status.error().message());
     for (auto& [index, waiting] : std::exchange(waiting_, {})) waiting.done(no_room);
     for (auto& [ticket, done] : std::exchange(reads_, {})) done(no_room);
-    follow_leadership();  // who has no room is soon followed by nobody
+    follow_leadership();  // a leader with a full disk soon loses its quorum
     return false;
 }
 
-// After a failed write nobody knows what is on the disk, and an entry that cannot be applied would make this
-// server different from all others: they go on without it.
+// Takes this server out of the cluster. After a failed write the disk's contents are unknown, and skipping an
+// entry that cannot be applied would make the state diverge.
 void RaftLog::give_up(const Error& error) {
     log::error(kRaftComponent, "this server takes no part in its cluster until a restart",
                {{"error", error.message()}});
@@ -244,7 +247,7 @@ void RaftLog::give_up(const Error& error) {
 }
 
 void RaftLog::receive(const std::string& address, Message message) {
-    if (thread_.gave_up() || message.to != self_.id) return;  // another server had this address before
+    if (thread_.gave_up() || message.to != self_.id) return;  // meant for this address's previous owner
     if (auto believed = believe(address, message); !believed) {
         if (refused_.size() >= kSpeakersMax) refused_.clear();
         if (refused_.insert(address + believed.error().message()).second)
@@ -298,7 +301,7 @@ Status RaftLog::apply() {
     for (const auto& read : todo_->reads) {
         if (auto found = reads_.extract(read.ticket); found && read.index)
             ready_reads_.emplace(*read.index, std::move(found.mapped()));
-        else if (found)  // and there was room all along
+        else if (found)  // otherwise a full disk has already failed the read
             found.mapped()(Error(Code::Unavailable, "this server cannot prove that it leads"));
     }
     answer_reads();
@@ -326,7 +329,7 @@ void RaftLog::follow_leadership() {
     if (leading_ != 0 && (!leads || core_->term() != leading_)) end_term();
     if (leads && leading_ == 0 && leadership_ && applied_ >= core_->term_start()) {
         leading_ = core_->term();
-        // Others must find each server where it is now.
+        // Record each server's current address in the configuration.
         auto members = core_->log().members();
         for (auto& member : members)
             member.address = member.id == self_.id ? self_.address : peer(member.id).address;
@@ -348,7 +351,7 @@ void RaftLog::follow_leadership() {
     publish();
 }
 
-// Whatever is asked of a leader ends with its term.
+// Fails all pending proposals, and reports the end of leadership.
 void RaftLog::end_term() {
     const auto& why = thread_.gave_up();
     for (auto& [index, waiting] : std::exchange(waiting_, {})) waiting.done(why ? *why : lost());

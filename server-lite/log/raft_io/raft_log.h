@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// RaftLog: drover's own Raft, for one server as for many. One thread runs the consensus core (raft/core.h)
-// with its disk (RaftStore), the other servers (Network) and the state machine; all proposals that wait
-// become one write. Calls from outside are events for that thread.
+// The built-in Raft engine, for one server or many. One thread drives the algorithm (raft/core.h), storage
+// (RaftStore), transport (Network) and state machine, and batches all queued proposals into one write. Public
+// methods post events to that thread.
 #pragma once
 #include <atomic>
 #include <map>
@@ -21,10 +21,10 @@ namespace drover::server::raft {
 struct RaftLogOptions {
     std::string dir;                     // empty: in memory
     uint64_t snapshot_threshold = 8192;  // applied entries between two snapshots
-    uint64_t trailing_entries = 10'240;  // kept behind one, for servers that are a little late
-    // A new log is that of a cluster of one; else it waits for bootstrap() or a leader.
+    uint64_t trailing_entries = 10'240;  // kept after a snapshot, for servers that lag slightly
+    // Whether an empty log starts a single-server cluster. Otherwise it waits for bootstrap() or a leader.
     bool bootstraps = true;
-    int64_t tick_ns = 50'000'000;  // a follower misses its leader after 10 to 20 of them
+    int64_t tick_ns = 50'000'000;  // the election timeout is 10 to 20 ticks
     // Simulations let time pass here before entries or a vote are written, or fail that write.
     std::function<Status()> before_write = {};
     bool expects_peers = false;  // the configuration says that this server is one of several
@@ -32,7 +32,7 @@ struct RaftLogOptions {
 
 class RaftLog final : public Consensus {
  public:
-    // `network`: how to reach others; null: there are none. It and `machine` outlive the log.
+    // `network` may be null for a single server. It and `machine` must outlive the log.
     static Result<std::unique_ptr<RaftLog>> open(RaftLogOptions options, Runtime& runtime, Network* network,
                                                  StateMachine& machine);
     ~RaftLog() override;
@@ -66,7 +66,7 @@ class RaftLog final : public Consensus {
     bool alone() const;
     bool leads_alone() const;
 
-    // On the thread of the log, or before it begins.
+    // These run on the log thread, or before it starts.
     void schedule_tick();
     int64_t turn();
     void work(bool news = false);
@@ -108,24 +108,24 @@ class RaftLog final : public Consensus {
     const std::unique_ptr<WorkPool> snapshotter_;  // one thread
     const std::unique_ptr<TimerQueue> timers_;
 
-    mutable std::mutex mutex_;  // of the two below
+    mutable std::mutex mutex_;  // guards standing_ and peers_
     Standing standing_;
     std::vector<Peer> peers_;
 
-    // The thread's own.
+    // Accessed only on the log thread.
     std::unique_ptr<RaftStore> store_;
     std::optional<Core> core_;
-    std::optional<Ready> todo_;  // asked for and not done: the disk had no room
-    bool full_ = false;          // and this has been logged
-    bool ticks_ = false;         // a timer is set
+    std::optional<Ready> todo_;  // the Ready in progress; stays set while the disk is full
+    bool full_ = false;          // the disk is full, and that has been logged
+    bool ticks_ = false;
     Peer self_;
     std::map<ServerId, Speaker> speakers_;
-    std::set<std::string> refused_;  // has been logged
+    std::set<std::string> refused_;  // rejected senders that have been logged
     uint64_t applied_ = 0;
-    int64_t tell_at_ = 0;                  // that something is committed, unless entries do; 0: all know it
-    uint64_t last_seen_ = 0;               // the log's last index at the turn before
-    uint64_t leading_ = 0;                 // the term between begin() and end()
-    int64_t contact_ = 0;                  // when the leader was heard of last
+    int64_t tell_at_ = 0;                  // when to flush deferred messages; 0 if there are none
+    uint64_t last_seen_ = 0;               // the last log index at the previous turn()
+    uint64_t leading_ = 0;                 // the term while this server leads, else 0
+    int64_t contact_ = 0;                  // time of the last message from the leader
     std::map<uint64_t, Waiting> waiting_;  // by the entry's index
     uint64_t tickets_ = 0;
     std::map<uint64_t, Done> reads_;             // by ticket
@@ -133,13 +133,13 @@ class RaftLog final : public Consensus {
     std::optional<std::pair<ServerId, Done>> transfer_;
     bool recovering_ = false;                   // as last logged
     int64_t report_at_ = 0;                     // when to log unreachable voters
-    std::atomic<bool> sync_scheduled_ = false;  // of the watermark; cleared by the snapshotter
-    bool snapshot_running_ = false;             // one is being written or verified
+    std::atomic<bool> sync_scheduled_ = false;  // a watermark sync is pending; the snapshotter clears it
+    bool snapshot_running_ = false;             // a snapshot is being written or verified
     bool snapshot_damaged_ = false;
     int64_t snapshot_retry_at_ = 0;
     uint64_t snapshot_tried_ = 0;
-    uint64_t snapshot_bytes_ = 0;  // of the file
-    uint64_t applied_bytes_ = 0;   // of the commands since that state was taken
+    uint64_t snapshot_bytes_ = 0;  // size of the snapshot file
+    uint64_t applied_bytes_ = 0;   // size of the commands applied since the last snapshot
 };
 
 }  // namespace drover::server::raft

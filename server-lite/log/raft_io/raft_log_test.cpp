@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Three logs in one process that speak gRPC on loopback: what a cluster adds to what every log must do
-// (conformance_test.cpp).
+// Tests a cluster of three logs in one process, over loopback gRPC. conformance_test.cpp covers a single
+// server.
 #include "server-lite/log/raft_io/raft_log.h"
 
 #include <grpcpp/grpcpp.h>
@@ -96,7 +96,7 @@ struct Three : ::testing::Test {
         DROVER_ASSERT(found != nullptr);
         return *found;
     }
-    // At whoever leads, as the door does it.
+    // Retries at the current leader, as the RPC router does.
     void write(const std::string& command) {
         ASSERT_TRUE(eventually([&] { return propose(*leader().log, command).has_value(); }));
     }
@@ -145,8 +145,7 @@ TEST_F(Three, HandOverLeadership) {
     write("b");
 }
 
-// The data of the first release, of a server alone, with snapshots: it opens, two others join, the first one
-// goes.
+// Opens a single server's data from the first release, adds two servers, and stops the original one.
 TEST_F(Three, GrowFromTheLogOfAServerAlone) {
     {
         std::vector<std::string> commands;
@@ -234,12 +233,12 @@ TEST_F(Three, GoOnWhileConnectionsBreak) {
         EXPECT_EQ(node.commands(), nodes[0].commands());
     }
     auto commands = nodes[0].commands();
-    // One whose answer was lost was written again.
+    // A write whose response was lost has been retried.
     commands.erase(std::unique(commands.begin(), commands.end()), commands.end());
     EXPECT_EQ(commands.size(), 31u);
 }
 
-// On a stream of its own, as any server has one.
+// Sends handcrafted messages on its own stream, like a peer.
 struct Stranger {
     explicit Stranger(const std::string& address)
         : stub(raftwire::Peers::NewStub(grpc::CreateChannel(address, grpc::InsecureChannelCredentials()))),

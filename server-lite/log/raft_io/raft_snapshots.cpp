@@ -8,9 +8,9 @@
 namespace drover::server::raft {
 namespace {
 
-constexpr size_t kLogBytesMax = 128u << 20;      // in memory; more makes a snapshot due, however few they are
-constexpr uint64_t kSmallStateBytes = 8u << 20;  // written in no time
-constexpr int64_t kSnapshotRetryNs = 2'000'000'000;  // after a damaged or failed one
+constexpr size_t kLogBytesMax = 128u << 20;      // in-memory size that forces a snapshot at any entry count
+constexpr uint64_t kSmallStateBytes = 8u << 20;  // snapshots up to this size are cheap
+constexpr int64_t kSnapshotRetryNs = 2'000'000'000;  // delay after a damaged or failed snapshot
 
 }  // namespace
 
@@ -18,8 +18,7 @@ size_t RaftLog::log_bytes_max() const {
     return std::max<size_t>(kLogBytesMax, snapshot_bytes_ / 2);
 }
 
-// The larger a state, the more entries come between two writings of it: else a busy server would do little
-// else.
+// A larger state is snapshotted less often, or a busy server would do little else.
 bool RaftLog::snapshot_due() const {
     if (snapshot_damaged_) return runtime_.mono_now() >= snapshot_retry_at_;
     if (core_->log().bytes() > log_bytes_max()) return applied_ > snapshot_tried_;
@@ -38,14 +37,14 @@ void RaftLog::maybe_snapshot() {
     }
     if (!snapshot) return;
     snapshot_running_ = true;
-    snapshot_tried_ = applied_;  // one that failed is not tried again at once
+    snapshot_tried_ = applied_;  // so that a failed snapshot is not retried immediately
     applied_bytes_ = 0;
     snapshotter_->post([this, snapshot = *snapshot, writer = machine_.capture()] {
         auto written = std::make_shared<Status>(store_->write_snapshot(snapshot, writer));
         thread_.post([this, snapshot, written] {
             snapshot_running_ = false;
             if (thread_.gave_up()) return;
-            // One from the leader may have been faster.
+            // A newer snapshot may have arrived from the leader.
             if (*written && snapshot.index < core_->snapshot_index()) return;
             if (*written) {
                 core_->compact(snapshot);
@@ -60,7 +59,7 @@ void RaftLog::maybe_snapshot() {
     });
 }
 
-// Without a disk there is nothing that could be sent instead of old entries: only who is alone needs none.
+// Without a disk there is no snapshot to send to followers, so only a single server may drop old entries.
 void RaftLog::forget() {
     const auto snapshot = core_->snapshot_at(applied_);
     if (!snapshot || !leads_alone()) return;
@@ -68,7 +67,7 @@ void RaftLog::forget() {
     snapshot_tried_ = applied_;
 }
 
-// False: the piece is not to be sent.
+// Returns false if the chunk must not be sent.
 bool RaftLog::fill_piece(InstallSnapshot& piece) {
     if (snapshot_damaged_) return false;
     const auto filled = store_->fill(piece);
@@ -78,7 +77,7 @@ bool RaftLog::fill_piece(InstallSnapshot& piece) {
     return static_cast<bool>(filled);
 }
 
-// After each transfer, since a follower that rejects the file just asks for it again.
+// Runs after each transfer, since a follower that rejects the file just requests it again.
 void RaftLog::verify_snapshot() {
     if (!store_->stores() || std::exchange(snapshot_running_, true)) return;
     snapshotter_->post([this] {

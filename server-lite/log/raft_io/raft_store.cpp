@@ -14,10 +14,10 @@
 namespace drover::server::raft {
 namespace {
 
-// Format 1 is the first release's: entries of a server alone, with a checksum over the command.
+// Format 1 is from the first release: a single server's entries, with a checksum over the command only.
 constexpr int64_t kRaftFormat = 2;
 constexpr size_t kChunkBytes = 1u << 20;
-constexpr uint64_t kCommitEvery = 256;  // entries between two notes of what is committed
+constexpr uint64_t kCommitEvery = 256;  // entries between two writes of the commit index
 
 struct Query {
     Query(sqlite3* db, const std::string& sql) { sqlite3_prepare_v2(db, sql.c_str(), -1, &stmt, nullptr); }
@@ -34,12 +34,12 @@ struct Query {
     sqlite3_stmt* stmt = nullptr;
 };
 
-// In the table, 0 is an entry of format 1.
+// A stored kind of 0 marks an entry from format 1.
 int64_t stored_kind(LogEntry::Kind kind) {
     return static_cast<int64_t>(kind) + 1;
 }
 
-// Of its place too: an entry that is read from another one's place is found out.
+// Also covers the index and term, to detect a misdirected write.
 uint32_t checksum(uint64_t index, uint64_t term, int64_t kind, std::string_view bytes) {
     return kind == 0 ? crc32(bytes) : crc32(bytes, crc32(fmt::format("{} {} {} ", index, term, kind)));
 }
@@ -130,8 +130,8 @@ Status RaftStore::open_db() {
                                    SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX, nullptr);
     db_.reset(raw);
     if (rc != SQLITE_OK) return db_error("open");
-    // EXCLUSIVE: one server per directory, and no shared-memory file. secure_delete: Debian's SQLite would
-    // overwrite all entries that a snapshot replaces, and the log would stand still meanwhile.
+    // EXCLUSIVE allows one server per directory, and needs no shared-memory file. By default, Debian's SQLite
+    // zeroes deleted rows (secure_delete), which would stall the log during compaction.
     for (const char* sql :
          {"PRAGMA locking_mode=EXCLUSIVE", "PRAGMA journal_mode=WAL", "PRAGMA synchronous=FULL",
           "PRAGMA cache_size=-512", "PRAGMA wal_autocheckpoint=1000", "PRAGMA secure_delete=FAST"})
@@ -165,7 +165,7 @@ Status RaftStore::prepare() {
     return {};
 }
 
-// A new log too begins as one of format 1, without entries.
+// Upgrades format 1. A new database is created as an empty format 1 first.
 Status RaftStore::take_over() {
     DROVER_CHECK(exec(fmt::format(
         "BEGIN; CREATE TABLE IF NOT EXISTS meta(key TEXT PRIMARY KEY, value INTEGER) WITHOUT ROWID; "
@@ -193,7 +193,7 @@ Status RaftStore::put_meta(const char* key, std::string_view value) {
     return sqlite3_step(put.stmt) == SQLITE_DONE ? Status() : db_error("write meta");
 }
 
-// The members at a snapshot's end: in a table of their own, since the first release's snapshots have none.
+// Stores a snapshot's configuration in a table, because the snapshot file format has no place for it.
 Status RaftStore::put_members(const SnapshotMeta& snapshot) {
     const Query put(db_.get(), "INSERT OR REPLACE INTO members VALUES(?,?)");
     const auto members = encode_members(snapshot.members);
@@ -211,14 +211,14 @@ Status RaftStore::load() {
     stored_.state.term = std::strtoull(term.c_str(), nullptr, 10);
     stored_.state.commit = std::strtoull(commit.c_str(), nullptr, 10);
 
-    // Its entries have made room already for a snapshot that was whole when the server was killed.
+    // Finish an interrupted installation: the snapshot is complete, and the old entries are already deleted.
     DROVER_TRY(const auto installing, meta("installing"));
     if (!installing.empty()) {
         if (path_exists(path("snapshot.incoming")))
             DROVER_CHECK(replace_file(dir_, path("snapshot.incoming"), path("snapshot")));
         DROVER_CHECK(exec("DELETE FROM meta WHERE key='installing'"));
     }
-    // What was being written when the server ended is of no use to the next one, and may be large.
+    // Remove partial snapshot files, which may be large.
     for (const char* name : {"snapshot.incoming", "snapshot.own", "snapshot.own.tmp", "snapshot.tmp"})
         ::unlink(path(name).c_str());
     if (path_exists(path("snapshot"))) {
@@ -317,7 +317,7 @@ Status RaftStore::write_log(const Ready& todo) {
     const bool state = todo.state && (todo.install || is_news(*todo.state));
     const bool replaces = !todo.entries.empty() && todo.entries.front().index <= last_index_;
     if (!todo.install && !state && !replaces && todo.entries.size() == 1)
-        return write_entry(todo.entries[0]);  // a transaction by itself
+        return write_entry(todo.entries[0]);  // a single statement needs no explicit transaction
     DROVER_CHECK(exec("BEGIN"));
     if (todo.install) {
         DROVER_CHECK(put_meta("installing", std::to_string(todo.install->index)));
@@ -395,8 +395,8 @@ Status RaftStore::write_snapshot(const SnapshotMeta& snapshot,
     return write_snapshot_file(path("snapshot.own"), snapshot.index, snapshot.term, writer);
 }
 
-// The members first: they mean nothing until the snapshot is there. One entry stays in any case: without any
-// a snapshot that has gone missing would look like a new server.
+// Stores the members first, since they have no effect without the snapshot. Always keeps one entry, or a
+// server with a missing snapshot would look new.
 Status RaftStore::adopt_snapshot(const SnapshotMeta& snapshot, uint64_t first_index) {
     DROVER_CHECK(put_members(snapshot));
     DROVER_CHECK(replace_file(dir_, path("snapshot.own"), path("snapshot")));

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// RaftStore: what a server of a cluster keeps on its disk: term, vote and entries in raft.db (SQLite, one
-// durable transaction a write), the state at one index in `snapshot`. RaftLog alone uses it, from one thread.
+// Raft's stable storage. Term, vote and entries are in raft.db (SQLite, one durable transaction per write),
+// and the state at one index is in `snapshot`. Use it from one thread.
 //
-// The first release's directory, that of a server alone, is opened as it is, and taken over by the first
-// write: that release does not read it any more then. After a crash anywhere the last finished write is
-// there. A file that cannot be trusted is an Error naming it; it is kept. So is a log that is behind its
-// watermark (watermark.h).
+// The first release's single-server format opens unchanged. The first write upgrades it, after which that
+// release cannot read it.
+//
+// Every completed write survives a crash. A damaged file, or a log that is behind its watermark
+// (watermark.h), causes an error that names the file, and is left untouched.
 #pragma once
 #include <memory>
 #include <string>
@@ -23,32 +24,33 @@ Error with_repair_advice(Error error);
 
 class RaftStore {
  public:
-    // Without a directory nothing is stored (agent -dev). `new_id` is for a server that has none yet.
+    // With an empty `dir`, nothing is stored (agent -dev). `new_id` is used if the server has no ID yet.
     static Result<std::unique_ptr<RaftStore>> open(std::string dir, const std::string& new_id);
     ~RaftStore();
 
     const ServerId& id() const { return id_; }
-    Stored take_stored() { return std::move(stored_); }  // what it was opened with; once
+    Stored take_stored() { return std::move(stored_); }  // what open() loaded; call once
 
-    // Durable when it returns. After ResourceExhausted nothing was written and it may be called again; after
-    // any other error nobody knows what is on the disk. `outdated`: Core::outdated() once `todo` is applied.
+    // The data is durable on return. After ResourceExhausted nothing was written, and the call may be
+    // repeated; after any other error the disk's contents are unknown. `outdated` is RaftCore::outdated()
+    // once `todo` is applied.
     Status write(const Ready& todo, bool outdated = true);
-    void sync_watermark() const { watermark_.sync(); }  // any thread
-    // Of what is_last() said true: the snapshot that came is whole. Else DataLoss.
+    void sync_watermark() const { watermark_.sync(); }  // thread-safe
+    // Verifies the received snapshot after its last chunk. Fails with DataLoss if it is damaged.
     Status check_incoming() const;
-    Status check_snapshot() const;  // the same for the stored one; any thread
+    Status check_snapshot() const;  // verifies the stored snapshot; thread-safe
     Status restore(StateMachine& machine) const;
 
-    // A snapshot of this server's own: first its file, on any thread, then it takes the place of the older
-    // one.
+    // A local snapshot takes two steps: write_snapshot() writes the file, on any thread, and adopt_snapshot()
+    // replaces the previous one.
     Status write_snapshot(const SnapshotMeta& snapshot,
                           const std::function<Status(const RecordSink&)>& writer) const;
     Status adopt_snapshot(const SnapshotMeta& snapshot, uint64_t first_index);
-    // Before the log begins: these are its members, whatever it says itself. `stored` is of take_stored().
+    // Overrides the stored membership before the log starts (peers.json). `stored` comes from take_stored().
     Status replace_members(const Members& members, Stored stored);
-    // Data and `last` of a piece for another server.
+    // Sets `data` and `last` of an outgoing chunk from the snapshot file.
     Status fill(InstallSnapshot& piece) const;
-    uint64_t snapshot_bytes() const;  // 0: there is none
+    uint64_t snapshot_bytes() const;  // 0 if there is no snapshot
     bool stores() const { return db_ != nullptr; }
 
  private:
@@ -85,9 +87,9 @@ class RaftStore {
     std::unique_ptr<sqlite3, CloseDb> db_;
     sqlite3_stmt* insert_ = nullptr;
     sqlite3_stmt* put_commit_ = nullptr;
-    int64_t format_ = 0;       // 0: there is nothing yet
-    uint64_t last_index_ = 0;  // in the table
-    HardState written_;        // the same
+    int64_t format_ = 0;       // 0 for a new database
+    uint64_t last_index_ = 0;  // last index in the database
+    HardState written_;        // the hard state in the database
     ServerId id_;
     Stored stored_;
     WatermarkFile watermark_;

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a disk may do to a log, and what a kill leaves: found out when it is opened, never taken for the
-// truth.
+// Tests that RaftStore detects disk corruption and recovers from crashes when it opens.
 #include "server-lite/log/raft_io/raft_store.h"
 
 #include <gtest/gtest.h>
@@ -15,7 +14,7 @@ namespace {
 const std::string kId = "6f9619ff-8b86-4d01-b42d-00cf4fc964ff";
 
 struct Stores : ::testing::Test {
-    // Terms, votes and entries 1 to 5, the first with the members.
+    // Stores a term, a vote and entries 1 to 5, of which the first is the configuration.
     void SetUp() override {
         auto store = RaftStore::open(dir.path, kId);
         ASSERT_TRUE(store) << store.error().message();
@@ -151,7 +150,7 @@ TEST_F(Stores, KnowTheAppliedIndexExactlyExceptAfterAPowerFailure) {
     EXPECT_FALSE(reopen().state.recovering);
 }
 
-// Each step of taking over a leader's snapshot, then a kill.
+// Simulates a crash after each step of installing a leader's snapshot.
 TEST_F(Stores, FinishAnInstallationThatWasCutOff) {
     const std::string incoming = dir.path + "/snapshot.incoming";
     const auto arrives = [&] {
@@ -171,7 +170,7 @@ TEST_F(Stores, FinishAnInstallationThatWasCutOff) {
         todo.install = SnapshotMeta{90, 7, {{"b", "10.0.0.2:4647", true}}};
         ASSERT_TRUE((*store)->write(todo));
     }
-    // As if killed before the file had its new name.
+    // Simulate a crash before the rename.
     ASSERT_EQ(::rename((dir.path + "/snapshot").c_str(), incoming.c_str()), 0);
     damage("INSERT INTO meta VALUES('installing', 90)");
     auto store = RaftStore::open(dir.path, kId);

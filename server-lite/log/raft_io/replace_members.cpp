@@ -5,13 +5,13 @@
 
 namespace drover::server::raft {
 
-// Index and term of each entry stay: by these the logs of the servers that are left find out which of them
-// has most. Killed after any line, it can be done again.
+// Keeps every entry's index and term, so that the remaining servers can still elect the most complete log.
+// Safe to repeat after a crash at any point.
 Status RaftStore::replace_members(const Members& members, Stored stored) {
     Ready same;
     same.state = stored.state;
     same.state->recovering = false;  // the operator accepts this log as it is
-    DROVER_CHECK(write(same));       // the first release's log has no place for members before
+    DROVER_CHECK(write(same));       // also upgrades format 1, which has no members table
     stored.snapshot.members = members;
     DROVER_CHECK(put_members(stored.snapshot));
     const auto first = std::find_if(stored.entries.begin(), stored.entries.end(),

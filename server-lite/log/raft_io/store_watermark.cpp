@@ -53,7 +53,7 @@ Status RaftStore::load_watermark() {
     return {};
 }
 
-// Before entries are removed, so that a crash in between does not look like a loss.
+// Runs before entries are removed, so that a crash in between does not look like data loss.
 Status RaftStore::lower_watermark(const Ready& todo) {
     if (!todo.install && todo.entries.empty()) return {};
     const uint64_t kept = todo.install ? mark_.applied : todo.entries.front().index - 1;

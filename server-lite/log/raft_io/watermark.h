@@ -15,7 +15,7 @@ namespace drover::server::raft {
 
 struct Watermark {
     uint64_t term = 0;
-    bool voted = false;  // in that term
+    bool voted = false;  // whether the server has voted in that term
     uint64_t last_index = 0;
     uint64_t last_term = 0;  // 0: unknown
     uint64_t applied = 0;
@@ -38,7 +38,7 @@ class WatermarkFile {
     Result<std::optional<Watermark>> read() const;
     // Syncs unless the change is plain progress.
     Status write(const Watermark& mark);
-    void sync() const;  // any thread
+    void sync() const;  // thread-safe
 
  private:
     Status overwrite(const Watermark& mark, uint64_t boot, bool durable) const;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The core's messages on the wire and on the disk (proto/raft/peer.proto).
+// Converts Raft messages and configurations to and from proto/raft/peer.proto.
 #pragma once
 #include <optional>
 #include <string>
@@ -13,7 +13,7 @@ class Envelope;
 namespace drover::server::raft {
 
 void to_wire(const Message& message, raftwire::Envelope& out);
-// Empty: of a newer release, or no message at all.
+// Empty if the envelope has no body or comes from a newer release.
 std::optional<Message> from_wire(raftwire::Envelope& envelope);
 
 std::string encode_members(const Members& members);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a pool knows, and whose account wins. pool_tick.cpp has what happens with time.
+// A pool's membership state, and the rules for merging updates. pool_tick.cpp has the timers.
 #include "server-lite/membership/gossip/pool.h"
 
 #include <algorithm>
@@ -8,9 +8,9 @@ namespace drover::server::gossip {
 namespace {
 
 constexpr size_t kRefusalBytesMax = 500;
-constexpr uint64_t kIncarnationMax = uint64_t{1} << 62;  // far from where a number begins anew
+constexpr uint64_t kIncarnationMax = uint64_t{1} << 62;  // far from overflow
 
-// What nobody sends who means well. What is wrong is passed by; the rest of the packet counts.
+// Validates a received member. An invalid one is skipped, and the rest of the packet is still processed.
 bool sane(const Member& member) {
     if (member.name().empty() || member.name().size() > kNameBytesMax ||
         member.accuser().size() > kNameBytesMax || member.host().empty() ||
@@ -36,7 +36,7 @@ std::string_view tag(const Member& member, const char* name) {
     return found == member.tags().end() ? std::string_view() : found->second;
 }
 
-// Both are servers of one region, and have found different clusters there.
+// Whether two servers of one region belong to different clusters.
 bool strangers(const Member& a, const Member& b) {
     const auto cluster = tag(a, "cluster"), other = tag(b, "cluster");
     return a.name() != b.name() && tag(a, "region") == tag(b, "region") && !cluster.empty() &&
@@ -65,7 +65,7 @@ Status Pool::step(int64_t now, const Address& from, const Packet& packet) {
     for (const Member& member : packet.news()) learn(now, member, false, packet.sender());
     switch (packet.body_case()) {
         case Packet::kPing:
-            // Who asks for another one of this address is not told that it is well.
+            // Ignore a ping for another server that used to have this address.
             if (packet.ping().target() == name_) {
                 Packet ack = this->packet();
                 ack.set_ack(packet.ping().number());
@@ -89,7 +89,7 @@ Status Pool::step(int64_t now, const Address& from, const Packet& packet) {
         case Packet::kRefusal:
             return make_error(Code::FailedPrecondition, "{}", packet.refusal().substr(0, kRefusalBytesMax));
         default:
-            break;  // of another version, or not for this room
+            break;  // from another version, or handled by gossip_io/
     }
     return {};
 }
@@ -115,13 +115,14 @@ Packet Pool::answer(int64_t now, const Packet& request) {
             out.set_refusal(std::move(why));
             return out;
         }
-    // The answer tells what was known before: who joins sees what others hold of it, and contradicts.
+    // Respond with the state before the merge, so that a rejoining server can refute stale entries about
+    // itself.
     out = whole(now);
     for (const Member& member : request.whole().members()) learn(now, member, true, request.sender());
     return out;
 }
 
-// Why this server is not let in; empty: it may come.
+// Returns why the server may not join, or "" if it may.
 std::string Pool::why_not(const Member& member) {
     for (const auto& [name, row] : rows_) {
         const Member& known = row.member;
@@ -188,19 +189,18 @@ void Pool::learn(int64_t now, const Member& news, bool of_whole_view, const std:
     const auto found = rows_.find(news.name());
     if (found == rows_.end()) {
         const int64_t kept = news.state() == FAILED ? profile_.failed_kept_ns : profile_.left_kept_ns;
-        // What others have not forgotten yet does not come back.
+        // Do not resurrect a reaped member that others still list.
         if (rows_.size() >= kMembersMax || (!is_up(news) && news.age_s() >= kept / kSecond)) return;
         return put(now, news);
     }
     Row& row = found->second;
     const Member& known = row.member;
     if (is_up(known) && address_of(known) != address_of(news)) {
-        // A server that has moved is believed when its old address was found dead.
+        // Accept a new address only after the member has failed at its old one.
         if (news.state() == ALIVE) twin(news);
         return;
     }
-    // Perhaps the view of the other side of a partition that has just ended: one may say oneself that
-    // one is well.
+    // This may be the other side's view after a partition. Only suspect the member, so that it can refute.
     if (of_whole_view && news.state() == FAILED && is_up(known)) {
         Member suspected = news;
         suspected.set_state(SUSPECT);
@@ -212,7 +212,7 @@ void Pool::learn(int64_t now, const Member& news, bool of_whole_view, const std:
     if (rank(news) > rank(known)) put(now, news);
 }
 
-// An earlier life of this server is remembered, or somebody does not reach it.
+// Refutes a suspicion of this server, or stale data from before its restart.
 void Pool::learn_of_self(const Member& news) {
     const Member& own = self();
     if (own.state() == LEFT) return;
@@ -244,7 +244,8 @@ void Pool::put(int64_t now, Member member) {
     row.accusers.clear();
     row.member = std::move(member);
     tell(row);
-    if (self().state() == LEFT && is_up(row.member)) tell(rows_.at(name_));  // it has not heard it yet
+    // that member may have missed our leave
+    if (self().state() == LEFT && is_up(row.member)) tell(rows_.at(name_));
     announce(before ? &*before : nullptr, row.member);
     if (row.member.state() == SUSPECT) suspect(now, row, accuser);
 }

@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Pool: what one server knows of the others, and how it finds out who is there. SWIM with Lifeguard's
-// additions: each member is asked in turn, by way of others when it is silent, suspected, and given up
-// when it does not contradict in time; who is slow itself gives more time. What is new rides along with
-// all messages. Whole views are exchanged now and then, which also heals partitions.
+// One server's membership list and failure detector: SWIM with the Lifeguard extensions. Members are probed
+// in turn, first directly and then through others. A silent member becomes suspect, and fails unless it
+// refutes in time. A server that is slow itself extends its timeouts. Updates piggyback on all messages, and
+// periodic full state exchanges heal partitions.
 //
-// Pure: no socket, clock, thread or randomness of its own. gossip_io/ brings messages and time, and
-// after each call does what ready() says; simulation_test.cpp does the same for hundreds of them. A
-// member's account is the greatest one of (incarnation, state), so all views become the same in whatever
-// order accounts arrive.
+// Pure: it has no socket, clock, thread or random source. gossip_io/ (or simulation.h) feeds it messages and
+// time, and carries out ready() after each call. The update with the highest (incarnation, state) wins, so
+// views converge in whatever order updates arrive.
 #pragma once
 #include <limits>
 #include <map>
@@ -34,7 +33,7 @@ inline constexpr std::string_view kDifferentClusters = "have states of different
 
 enum class Channel {
     Datagram,
-    Stream,  // its answer, if there is one, is for step()
+    Stream,  // pass the response, if any, to step()
 };
 struct Outgoing {
     Channel channel;
@@ -43,12 +42,12 @@ struct Outgoing {
 };
 
 enum class Change {
-    Alive,  // new, or back
+    Alive,  // joined or rejoined
     Updated,
     Failed,
     Left,
-    Gone,  // pruned, or left or failed so long ago that it is forgotten
-    Twin,  // another server says that it has the name of this living one; nothing has changed
+    Gone,  // pruned, or reaped long after it left or failed
+    Twin,  // another server claims a live member's name; the list is unchanged
 };
 struct Event {
     Change change;
@@ -62,41 +61,40 @@ struct Ready {
 
 class Pool {
  public:
-    // `self`: name, address and tags. Times are monotonic nanoseconds and may begin anywhere.
+    // `self` has this server's name, address and tags. Times are monotonic nanoseconds with any origin.
     Pool(std::string id, const Profile& profile, Member self, uint64_t seed, int64_t now);
 
-    void tick(int64_t now);  // at due() or later
+    void tick(int64_t now);  // call at due() or later
     int64_t due() const;
-    // A datagram, or the answer to what was sent by stream. FailedPrecondition: it is a refusal, with
-    // the reason.
+    // Handles a datagram or a stream response. Returns a peer's refusal as FailedPrecondition.
     Status step(int64_t now, const Address& from, const Packet& packet);
-    // To a ping or a whole view that came by stream.
+    // Returns the response to a ping or full state that arrived on a stream.
     Packet answer(int64_t now, const Packet& packet);
     Ready ready();
 
-    // To join: this by stream to anyone, the answer to step().
+    // To join, send this packet on a stream to any member, and pass the response to step().
     Packet whole(int64_t now) const;
     void set_tags(const std::map<std::string, std::string>& tags);
-    // Says goodbye. Whoever stops the server waits until told(): then enough others know.
+    // Starts a graceful leave. Wait for leave_announced() before stopping the server.
     void leave(int64_t now);
     bool told() const;
-    // For an operator who knows that a failed member will not come back. With `prune` it is not even
-    // shown.
+    // Marks a failed member as left. `prune` also hides it from members().
     Status force_leave(int64_t now, const std::string& name, bool prune);
 
     const std::string& id() const { return id_; }
     const Member& self() const { return rows_.at(name_).member; }
-    const Member* find(const std::string& name) const;  // also one that was pruned; null: not known
-    std::vector<Member> members() const;                // by name, with this one, without those pruned
+    const Member* find(const std::string& name) const;  // includes pruned members; null if unknown
+    // sorted by name; includes this server, but no pruned ones
+    std::vector<Member> members() const;
     int slowness() const { return slowness_; }
 
  private:
     struct Row {
         Member member;
-        int64_t since = 0;  // of its state
+        int64_t since = 0;  // time of the last state change
         std::set<std::string> accusers;
-        int64_t fails_at = 0;  // SUSPECT: unless it contradicts
-        int told = 0;          // how often its account was sent, while it is in untold_
+        int64_t fails_at = 0;  // when a suspect fails, unless it refutes
+        int told = 0;          // how often its queued update has been sent
     };
     struct Probe {
         std::string target;
@@ -107,12 +105,12 @@ class Pool {
     };
     struct Relay {
         Address from;
-        uint64_t number = 0;  // the one that the asker knows
+        uint64_t number = 0;  // the requester's sequence number
         int64_t nack_at = 0;
         bool nacked = false;
     };
 
-    // pool.cpp: what is known
+    // pool.cpp: membership state
     void learn(int64_t now, const Member& news, bool of_whole_view, const std::string& sender);
     void learn_of_self(const Member& news);
     std::string why_not(const Member& member);
@@ -123,8 +121,8 @@ class Pool {
     void tell(Row& row);
     void write_account(int64_t now, const Row& row, Member& out) const;
 
-    // pool_tick.cpp: what happens with time
-    int64_t next_timer() const;  // but gossip's
+    // pool_tick.cpp: timers
+    int64_t next_timer() const;  // excludes the gossip timer
     void after_a_pause(int64_t now);
     void end_probe(int64_t now);
     void begin_probe(int64_t now);
@@ -150,15 +148,15 @@ class Pool {
     const Profile profile_;
     std::mt19937_64 random_;
     std::map<std::string, Row> rows_;
-    std::set<std::pair<int, std::string>> untold_;  // Row::told and the name: what is new for the others
-    std::vector<std::string> round_;                // whom to probe, from the end
+    std::set<std::pair<int, std::string>> untold_;  // queued updates, as (Row::transmits, name)
+    std::vector<std::string> round_;                // members left to probe, taken from the back
     std::optional<Probe> probe_;
-    std::map<uint64_t, Relay> relays_;  // by number of our ping
+    std::map<uint64_t, Relay> relays_;  // by the sequence number of our ping
     uint64_t last_number_ = 0;
     int slowness_ = 0;
     static constexpr int64_t kNever = std::numeric_limits<int64_t>::max();
     int64_t next_probe_, next_gossip_, next_exchange_, next_reconnect_;
-    int64_t next_failure_ = kNever;  // of a suspect, at the earliest
+    int64_t next_failure_ = kNever;  // earliest time at which a suspect can fail
     Ready ready_;
 };
 

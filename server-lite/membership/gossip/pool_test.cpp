@@ -34,7 +34,7 @@ TEST(GossipPool, WhoLeavesHasLeftAndNotFailed) {
         EXPECT_EQ(world.count(viewer, Change::Left), 1u);
         EXPECT_EQ(world.count(viewer, Change::Failed), 0u);
     }
-    // Back again.
+    // The server rejoins.
     world.start(2);
     world.join(2, 1);
     EXPECT_GE(world.run_until([&] { return world.agree(); }, 10 * kSecond), 0);
@@ -53,7 +53,7 @@ TEST(GossipPool, AnOperatorMakesAFailedServerOneThatHasLeft) {
     ASSERT_TRUE(pool.force_leave(world.now, name, true));
     EXPECT_GE(world.run_until([&] { return world.view(1, 2) == -1; }, 40 * kSecond), 0);
     EXPECT_EQ(world.count(1, Change::Gone), 1u);
-    world.run(5 * kMinute);  // and whole views do not bring it back
+    world.run(5 * kMinute);  // full state exchanges must not bring it back
     EXPECT_EQ(world.view(0, 2), -1);
 }
 
@@ -69,7 +69,7 @@ TEST(GossipPool, ASecondServerOfANameIsRefused) {
     EXPECT_EQ(other.members().size(), 1u);
     world.run(kMinute);
     EXPECT_TRUE(world.agree());
-    // It is the same server at a new address once the old one was found dead.
+    // Once the old address has failed, the name is accepted at the new one.
     world.kill(1);
     ASSERT_GE(world.run_until([&] { return world.view(0, 1) == FAILED; }, kMinute), 0);
     EXPECT_TRUE(other.step(world.now, {}, world.servers[0].pool->answer(world.now, other.whole(world.now))));
@@ -120,7 +120,7 @@ TEST(GossipPool, WhatNobodySendsWhoMeansWellIsPassedBy) {
     }
     EXPECT_TRUE(pool.step(world.now, {}, news_of(good)));
     EXPECT_EQ(pool.members().size(), 4u);
-    // However many there are, memory has an end.
+    // The member list is bounded.
     Packet many;
     for (size_t n = 0; n < kMembersMax + 10; ++n) {
         good.set_name(fmt::format("n{}", n));
@@ -136,7 +136,7 @@ TEST(GossipPool, ChangedTagsReachAll) {
                                             world.servers[1].self.tags().end());
     tags["expect"] = "3";
     world.servers[1].pool->set_tags(tags);
-    world.join(1, 0);  // the simulation looks at it again
+    world.join(1, 0);  // makes the simulation poll this pool
     world.run(2 * kSecond);
     for (const size_t viewer : {0, 2}) EXPECT_EQ(world.count(viewer, Change::Updated), 1u);
 }

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a pool does with time: asks who is there, gives up who is silent, tells what is new, forgets what
-// is old.
+// A pool's timers: probes, suspicion timeouts, dissemination and reaping.
 #include <algorithm>
 #include <cmath>
 
@@ -11,7 +10,7 @@ namespace {
 
 constexpr int kSlownessMax = 8;
 constexpr size_t kAskedOthers = 3;
-constexpr int kRetellings = 4;  // times the logarithm of the members
+constexpr int kRetellings = 4;  // an update is sent this many times log10(members)
 constexpr int64_t kPauseNs = 2 * kSecond;
 
 int log10_up(size_t n) {
@@ -46,7 +45,7 @@ void Pool::tick(int64_t now) {
     if (now >= next_gossip_) gossip(now);
 }
 
-// This process was stopped, or its machine slept: the silence was its own, so nobody is blamed for it.
+// If this process was stopped or suspended, shifts the timers so that no peer is blamed for the silence.
 void Pool::after_a_pause(int64_t now) {
     const int64_t late = now - next_timer();
     if (late < kPauseNs) return;
@@ -83,7 +82,7 @@ std::vector<Pool::Row*> Pool::pick(size_t count, Wanted wanted) {
     return found;
 }
 
-// ---- asking
+// ---- probing
 
 void Pool::begin_probe(int64_t now) {
     const int64_t slowness = slowness_ + 1;
@@ -121,7 +120,7 @@ void Pool::ask_others(int64_t now) {
     ask.mutable_relay()->set_number(probe_->number);
     ask.mutable_relay()->set_target(probe_->target);
     for (const Row* other : others) send(now, Channel::Datagram, other->member, ask);
-    // Some networks lose datagrams only.
+    // Also try TCP, since some networks drop only UDP.
     Packet ping = packet();
     ping.mutable_ping()->set_number(probe_->number);
     ping.mutable_ping()->set_target(probe_->target);
@@ -146,8 +145,7 @@ void Pool::end_probe(int64_t now) {
     const Probe probe = std::move(*probe_);
     probe_.reset();
     if (probe.answered) return slower(-1);
-    // Those asked should at least have said that they hear nothing. If they did not, it may be due to
-    // this server.
+    // The relays should at least have sent a nack. Missing nacks suggest that the problem is local.
     slower(probe.nacks_missing);
     const auto row = rows_.find(probe.target);
     if (row == rows_.end() || !is_up(row->second.member)) return;
@@ -183,22 +181,21 @@ void Pool::run_relays(int64_t now) {
         Packet nack = packet();
         nack.set_nack(relay.number);
         ready_.out.push_back({Channel::Datagram, relay.from, std::move(nack)});
-        relay.nacked = true;  // an answer may still come
+        relay.nacked = true;  // a late ack can still be forwarded
         relay.nack_at = now + profile_.probe_interval_ns;
         ++it;
     }
 }
 
-// ---- giving up
+// ---- suspicion
 
-// How long a suspect has to contradict: much when one server alone accuses it, less with each that joins
-// in.
+// Returns how long a suspect has to refute. The timeout shrinks with each independent accuser.
 int64_t Pool::suspicion_ns(size_t accusers) const {
     const size_t others = size_up();
     const double scale = std::max(1.0, std::log10(static_cast<double>(others + 1)));
     const auto least = static_cast<double>(profile_.suspicion_factor * profile_.probe_interval_ns) * scale;
     const auto wanted = static_cast<size_t>(profile_.suspicion_factor - 2);
-    if (others < wanted + 1) return static_cast<int64_t>(least);  // too few are there to join in
+    if (others < wanted + 1) return static_cast<int64_t>(least);  // too few members to confirm a suspicion
     const double most = 6 * least;
     const double part = std::log(static_cast<double>(accusers)) / std::log(static_cast<double>(wanted + 1));
     return static_cast<int64_t>(std::max(least, most - part * (most - least)));
@@ -246,11 +243,11 @@ void Pool::forget_old(int64_t now) {
     }
 }
 
-// ---- telling
+// ---- dissemination
 
 void Pool::gossip(int64_t now) {
     next_gossip_ = now + profile_.gossip_interval_ns;
-    // Who has failed a moment ago may be alive and can say so.
+    // Include recently failed members, which may be alive and can refute.
     const auto targets = pick(static_cast<size_t>(profile_.gossip_targets), [&](const Row& row) {
         return is_up(row.member) ||
                (row.member.state() == FAILED && now - row.since < profile_.reconnect_interval_ns);
@@ -269,7 +266,7 @@ void Pool::exchange(int64_t now) {
             ready_.out.push_back({Channel::Stream, address_of(row->member), whole(now)});
     };
     if (now >= next_exchange_) {
-        // In a large pool each does it less often.
+        // Exchange less often in large pools.
         const double rounds = std::max(0.0, std::ceil(std::log2(static_cast<double>(rows_.size()) / 32)));
         next_exchange_ = now + profile_.exchange_interval_ns * (1 + static_cast<int64_t>(rounds));
         if (self().state() != LEFT) with([](const Row& row) { return is_up(row.member); });
@@ -285,7 +282,7 @@ void Pool::send(int64_t now, Channel channel, const Member& to, Packet packet) {
     ready_.out.push_back({channel, address_of(to), std::move(packet)});
 }
 
-// What was told least often first, and before that what the receiver may want to contradict.
+// Adds the least-sent updates to the packet. Any update that the receiver may need to refute goes first.
 void Pool::add_news(int64_t now, const std::string& about_first, Packet& packet) {
     size_t bytes = packet.ByteSizeLong();
     auto add = [&](const Row& row) {

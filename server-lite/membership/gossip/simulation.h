@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// For tests: many pools on a network that exists only here, in simulated time. The same seed gives the
-// same history.
+// Runs many pools on a simulated network and clock, for tests. A run is determined by its seed.
 #pragma once
 #include <functional>
 #include <map>
@@ -17,10 +16,10 @@ class Simulation {
  public:
     struct Server {
         Member self;
-        std::unique_ptr<Pool> pool;  // none: it is dead
-        int side = 0;                // only those of one side reach one another
-        int64_t lag_ns = 0;          // it handles everything so late
-        bool paused = false;         // as by SIGSTOP: its datagrams wait
+        std::unique_ptr<Pool> pool;  // null while the server is down
+        int side = 0;                // only servers on the same side of a partition can communicate
+        int64_t lag_ns = 0;          // delay before it handles each message
+        bool paused = false;         // as with SIGSTOP: datagrams queue up
         std::vector<std::function<void()>> waiting;
         int64_t tick_at = -1;
         std::vector<Event> events;
@@ -59,7 +58,7 @@ class Simulation {
     void run(int64_t ns) {
         run_until([] { return false; }, ns);
     }
-    // How long it took; -1: it did not come to that.
+    // Returns the simulated time until `reached` held, or -1 on timeout.
     int64_t run_until(const std::function<bool()>& reached, int64_t at_most_ns) {
         const int64_t begin = now;
         int64_t look_at = now;
@@ -77,13 +76,13 @@ class Simulation {
         return reached() ? at_most_ns : -1;
     }
 
-    // What `viewer` thinks of `other`; -1: nothing.
+    // Returns the state of `other` as `viewer` sees it, or -1 if unknown.
     int view(size_t viewer, size_t other) const {
         for (const Member& member : servers[viewer].pool->members())
             if (member.name() == servers[other].self.name()) return member.state();
         return -1;
     }
-    // Who lives sees all that live as alive, and nobody else.
+    // Whether every running server sees exactly the running servers as alive.
     bool agree() const {
         for (const Server& viewer : servers) {
             if (!viewer.pool) continue;
@@ -108,7 +107,7 @@ class Simulation {
     std::vector<Server> servers;
     std::mt19937_64 random;
     int64_t now = 1'000 * kSecond;
-    double loss = 0;  // of datagrams
+    double loss = 0;  // fraction of datagrams dropped
     int64_t delay_ns_max = 2 * kMillisecond;
     uint64_t datagrams = 0, bytes = 0;
 
@@ -144,7 +143,7 @@ class Simulation {
         plan_tick(n);
     }
 
-    // After its lag, or when it is no longer paused; unless it has died in between.
+    // Runs `what` after the server's lag or pause, unless the server dies first.
     void handle(size_t n, std::function<void()> what) {
         Server& server = servers[n];
         const Pool* life = server.pool.get();

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Pools of up to hundreds of servers in simulated time, over networks that lose, delay and part. A
-// failure names its seed: DROVER_GOSSIP_SEEDS=N runs that one alone, and =1-10000 many.
+// Simulates up to hundreds of servers with packet loss, delays and partitions. A failure prints its seed.
+// DROVER_GOSSIP_SEEDS=N runs one seed, and DROVER_GOSSIP_SEEDS=1-10000 a range.
 #include "server-lite/membership/gossip/simulation.h"
 
 #include <gtest/gtest.h>
@@ -36,11 +36,11 @@ TEST(GossipSimulation, HundredsFindOneAnother) {
     world.run(kMinute);
     world.datagrams = 0;
     world.run(10 * kSecond);
-    // At rest: a ping and its answer for each server and second.
+    // An idle pool sends one ping and one ack per server and second.
     EXPECT_LE(world.datagrams, 2u * 150 * 10 * 5 / 4);
 }
 
-// Long enough for a ping by somebody, the suspicion, and the news of it.
+// The limits allow for a probe, the suspicion timeout and dissemination.
 TEST(GossipSimulation, ADeadServerIsFoundInTime) {
     for (const uint64_t seed : seeds(10)) {
         Simulation world(seed);
@@ -64,9 +64,9 @@ TEST(GossipSimulation, ALivingServerIsNotGivenUpForBadNetworkOrASlowNeighbour) {
         ASSERT_GE(world.run_until([&] { return world.agree(); }, kMinute), 0) << "seed " << seed;
         world.loss = 0.15;
         world.delay_ns_max = 150 * kMillisecond;
-        world.servers[3].lag_ns = 2 * kSecond;  // its pings seem to go unanswered, and it answers late
+        world.servers[3].lag_ns = 2 * kSecond;  // it handles both acks and pings late
         world.run(3 * kMinute);
-        // Whoever is well is never found dead by those who are well.
+        // Healthy servers never declare each other failed.
         for (size_t viewer = 0; viewer < world.servers.size(); ++viewer)
             for (const Event& event : world.servers[viewer].events)
                 if (event.change == Change::Failed && viewer != 3)
@@ -94,7 +94,7 @@ TEST(GossipSimulation, HalvesThatGaveOneAnotherUpBecomeOneAgain) {
         EXPECT_GE(world.run_until([&] { return world.agree(); }, 2 * kMinute), 0) << "seed " << seed;
         world.run(2 * kMinute);
         EXPECT_TRUE(world.agree()) << "seed " << seed;
-        // The view of the other half harms none of one's own.
+        // Merging the other side's view causes no new failures.
         for (size_t n = 0; n < count; ++n)
             EXPECT_EQ(world.count(n, Change::Failed), failures[n]) << "seed " << seed;
     }
@@ -114,7 +114,7 @@ TEST(GossipSimulation, AServerThatWasStoppedBlamesNobody) {
     }
 }
 
-// Anything may happen for a while; then all that live find one another again.
+// After a series of random faults, all live servers converge.
 TEST(GossipSimulation, AfterAnyTroubleAllAgree) {
     for (const uint64_t seed : seeds(50)) {
         Simulation world(seed);

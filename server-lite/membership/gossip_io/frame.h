@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A packet as it travels: four letters, a version, whether it is encrypted, and the packet. Each
-// datagram is a frame; on a stream each stands after its length.
+// The gossip wire format: a 4-byte magic, a version, an encryption flag and the packet. A datagram is one
+// frame; on a stream, each frame has a length prefix.
 #pragma once
 #include <string>
 #include <string_view>
@@ -12,10 +12,9 @@
 namespace drover::server::gossip {
 
 Result<std::string> encode(const Packet& packet, const Keys& keys);
-// Errors say what is wrong with it, in few different texts. Of a server with keys only refusals are
-// believed that are not encrypted: they change nothing, and tell somebody with a wrong key what is
-// wrong.
+// Errors use few distinct messages, so that they can be throttled. A server with keys accepts no plaintext
+// except refusals, which change no state and explain a key mismatch.
 Result<Packet> decode(std::string_view frame, const Keys& keys);
-std::string refusal(const Error& error);  // a frame that says so, not encrypted
+std::string refusal(const Error& error);  // encodes the error as a plaintext frame
 
 }  // namespace drover::server::gossip

@@ -98,7 +98,7 @@ void Gossip::Impl::run() {
 void Gossip::Impl::receive() {
     udp_.async_receive_from(asio::buffer(datagram_), from_, [this](const error_code& error, size_t bytes) {
         if (error == asio::error::operation_aborted) return;
-        if (!error) {  // others are answers of the network to what was sent
+        if (!error) {  // ignore errors: they are ICMP replies to earlier sends
             const auto from = plain(from_.address(), from_.port());
             auto packet = decode({datagram_.data(), bytes}, keys_);
             auto to = packet ? pool(*packet) : Result<Pool*>(packet.error());
@@ -113,7 +113,7 @@ void Gossip::Impl::receive() {
 void Gossip::Impl::accept() {
     tcp_.async_accept([this](const error_code& error, tcp::socket socket) {
         if (error == asio::error::operation_aborted) return;
-        if (error) {  // too many files are open: waiting is all that helps
+        if (error) {  // probably out of file descriptors, so back off
             accept_again_.expires_after(std::chrono::milliseconds(100));
             return accept_again_.async_wait([this](const error_code& stopped) {
                 if (!stopped) accept();
@@ -136,7 +136,7 @@ void Gossip::Impl::accept() {
     });
 }
 
-// Of a packet that is for none: why.
+// Returns the pool that the packet is addressed to.
 Result<Pool*> Gossip::Impl::pool(const Packet& packet) {
     if (packet.has_refusal() || packet.pool() == wan->id()) return wan.get();
     if (packet.pool() == lan->id()) return lan.get();
@@ -172,7 +172,7 @@ void Gossip::Impl::send(Pool& pool, Outgoing out) {
     const auto to_port = static_cast<uint16_t>(out.to.port);
     if (out.channel == Channel::Datagram) {
         if (ip.is_v4() && v6_) ip = asio::ip::make_address_v6(asio::ip::v4_mapped, ip.to_v4());
-        udp_.send_to(asio::buffer(*bytes), {ip, to_port}, 0, error);  // what is lost is sent again, or missed
+        udp_.send_to(asio::buffer(*bytes), {ip, to_port}, 0, error);  // the protocol tolerates loss
         return;
     }
     Stream::ask(io, {ip, to_port}, std::move(*bytes), [this, &pool, to = out.to](Result<std::string> frame) {
@@ -215,7 +215,7 @@ void Gossip::Impl::note(const Pool& pool, const Event& event) {
                 "its old address",
                 member.name()),
             address);
-    if (&pool == wan.get() && in_region(member)) {  // both pools have it, and the other one is quicker
+    if (&pool == wan.get() && in_region(member)) {  // the LAN pool reports this member, and sooner
         const Member* here = lan->find(member.name());
         if (event.change == Change::Failed && here && (here->state() == LEFT || here->state() == PRUNED))
             static_cast<void>(
@@ -239,7 +239,7 @@ void Gossip::Impl::publish() {
     view = std::move(next);
 }
 
-// A server that is started anew looks for those that it knew, without being told of anybody.
+// Stores the live peers' addresses, so that the server can rejoin them after a restart.
 void Gossip::Impl::remember() {
     std::string text;
     for (const Member& member : wan->members())
@@ -259,7 +259,7 @@ std::vector<std::string> Gossip::Impl::remembered() const {
     return addresses;
 }
 
-// ---- the public side
+// ---- public methods
 
 Gossip::Gossip(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 Gossip::~Gossip() = default;
@@ -308,7 +308,7 @@ Status Gossip::force_leave(const std::string& name, bool prune) {
         const int64_t now = mono_now();
         const bool here = impl_->lan->find(name) != nullptr;
         auto done = (here ? impl_->lan : impl_->wan)->force_leave(now, name, prune);
-        // The WAN pool may not have found it dead yet; then it is told when it has.
+        // This fails if the WAN pool has not detected the failure yet. handle_event() repeats it then.
         if (done && here) static_cast<void>(impl_->wan->force_leave(now, name, prune).has_value());
         impl_->pump();
         return done;
@@ -328,7 +328,7 @@ Result<ports::GossipKeys> Gossip::keyring(const std::string& action, const std::
 void Gossip::leave() {
     impl_->on_thread([this] { impl_->leave(); });
     const int64_t begin = mono_now();
-    // Who is just being greeted has been told that this server is there.
+    // Also wait for joins in flight, since they announce this server as alive.
     while (mono_now() - begin < kGoodbyeNs && !impl_->on_thread([this] {
         return impl_->greetings == 0 && impl_->lan->told() && impl_->wan->told();
     }))

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Gossip: the pools of this server on a real network, one port for UDP and TCP. The servers of its
-// region are in the LAN pool; those of all regions in the WAN pool, which one joins, and from which the
-// LAN pool learns whom to meet. One thread of its own does everything; public members may be called from
-// any other.
+// Runs this server's gossip pools on one UDP and TCP port. The LAN pool has the servers of its region, and
+// the WAN pool those of all regions. A server joins the WAN pool, and discovers its LAN peers there. All work
+// runs on one dedicated thread; call the public methods from any other.
 #pragma once
 #include <functional>
 #include <map>
@@ -17,32 +16,32 @@ namespace drover::server::gossip {
 
 struct Options {
     std::string bind_host;
-    uint16_t port = 4648;   // 0: a free one
-    std::string advertise;  // host:port, for the others
+    uint16_t port = 4648;   // 0 picks a free port
+    std::string advertise;  // host:port at which other servers reach this one
     std::string name, region;
-    // Asked again every few seconds. Servers of one "region" that have different ones of "cluster" do not
-    // mix.
+    // Polled every few seconds. Servers with the same "region" tag but different "cluster" tags reject each
+    // other.
     std::function<std::map<std::string, std::string>()> tags;
-    std::string dir;      // for the keys, and whom to look for after a restart; empty: nothing is kept
-    std::string encrypt;  // base64
-    std::vector<std::string> start_join;  // once; none lets it in: start() fails
-    std::vector<std::string> retry_join;  // until one lets it in
+    std::string dir;      // stores the keys and the peers to rejoin; empty: nothing is stored
+    std::string encrypt;  // the gossip key, in base64
+    std::vector<std::string> start_join;  // tried once; start() fails if no join succeeds
+    std::vector<std::string> retry_join;  // tried until a join succeeds
     int64_t retry_interval_ns = 0;
-    int64_t retry_max = 0;  // attempts; 0: no end
+    int64_t retry_max = 0;  // maximum attempts; 0: unlimited
     bool rejoin_after_leave = false;
-    std::function<void()> give_up;  // after retry_max; on gossip's thread
-    std::function<void()> changed;  // members() is another one; on gossip's thread
+    std::function<void()> give_up;  // called on the gossip thread after retry_max attempts
+    std::function<void()> changed;  // called on the gossip thread when members() changes
 };
 
 class Gossip final : public ports::MembersPort {
  public:
     static Result<std::unique_ptr<Gossip>> start(Options options);
-    ~Gossip() override;  // as if killed, unless leave() came first
+    ~Gossip() override;  // looks like a crash to peers, unless leave() was called
 
-    // By name, this server included. Those of its region as the LAN pool sees them.
+    // Returns all members, including this server, sorted by name. The LAN pool's view wins for this region.
     std::vector<Member> members() const;
     uint16_t port() const;
-    void leave();  // says goodbye, and waits for a few seconds until others have heard it
+    void leave();  // announces the leave, and waits up to a few seconds for it to spread
 
     // AlreadyExists if a server of this region refuses because it belongs to a different cluster.
     Result<int> join(const std::vector<std::string>& addresses) override;

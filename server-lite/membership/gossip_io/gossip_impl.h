@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The inside of Gossip, for its own .cpp files: gossip.cpp has sockets and members, joining.cpp how
-// servers find one another and what is asked of all of them. All on the thread that runs `io`.
+// Gossip's private state. gossip.cpp handles sockets and members; joining.cpp handles joins and keyring
+// requests. Everything runs on the thread that runs `io`.
 #pragma once
 #include <future>
 #include <thread>
@@ -25,7 +25,7 @@ using asio::ip::tcp;
 using asio::ip::udp;
 using boost::system::error_code;
 
-// An IPv4 address as such, also where the socket is one of IPv6.
+// Converts a socket address, turning an IPv4-mapped IPv6 address into plain IPv4.
 Address plain(const asio::ip::address& ip, uint16_t port);
 
 class Gossip::Impl {
@@ -39,7 +39,7 @@ class Gossip::Impl {
     Status listen();
     void run();
 
-    // Runs on gossip's thread, and waits for it.
+    // Runs `f` on the gossip thread and waits for its result.
     template <class F>
     auto on_thread(F f) -> decltype(f()) {
         std::packaged_task<decltype(f())()> task(std::move(f));
@@ -66,7 +66,7 @@ class Gossip::Impl {
     mutable std::mutex mutex;
     std::vector<Member> view;  // guarded by the mutex
     uint16_t port = 0;
-    int greetings = 0;  // under way
+    int greetings = 0;
     std::unique_ptr<Pool> lan, wan;
 
  private:

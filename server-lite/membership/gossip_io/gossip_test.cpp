@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Servers that gossip over real sockets of the loopback.
+// Tests gossip over real loopback sockets.
 #include "server-lite/membership/gossip_io/gossip.h"
 
 #include <gtest/gtest.h>
@@ -48,7 +48,7 @@ std::string address(const Gossip& gossip) {
     return fmt::format("127.0.0.1:{}", gossip.port());
 }
 
-// "a.global=ALIVE b.global=LEFT"
+// Formats the members, such as "a.global=ALIVE b.global=LEFT".
 std::string seen(const Gossip& gossip) {
     std::string text;
     for (const Member& member : gossip.members())
@@ -163,7 +163,7 @@ TEST(Gossip, TheKeyIsChangedWhileServersRun) {
     ASSERT_TRUE(removed) << removed.error().message();
     EXPECT_EQ(removed->keys, next);
     EXPECT_EQ(removed->servers, 2);
-    // A new start has the new key, whatever the configuration says.
+    // After a restart, the rotated key overrides the configured one.
     a.reset();
     a = start(first);
     EXPECT_EQ(b->join({address(*a)}).value_or(-1), 1);
@@ -180,7 +180,7 @@ TEST(Gossip, AServerThatIsStartedAnewLooksForThoseItKnew) {
     a.reset();
     a = start(o);
     EXPECT_TRUE(eventually([&] { return seen(*a) == "a.global=ALIVE b.global=ALIVE"; })) << seen(*a);
-    a->leave();  // for good: it looks for nobody
+    a->leave();  // a server that has left does not rejoin
     EXPECT_FALSE(path_exists(o.dir + "/gossip.members"));
     static_cast<void>(remove_tree(o.dir).has_value());
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How servers find one another, and what an operator asks of all of them.
+// Joining, leaving and cluster-wide keyring operations.
 #include "base/host_port.h"
 #include "server-lite/membership/gossip_io/gossip_impl.h"
 
@@ -36,7 +36,7 @@ void Gossip::Impl::greet(Pool& pool, const Address& whom,
                 });
 }
 
-// The pool of the region learns from the other one whom to meet. One meeting makes it one pool.
+// Periodically joins a server of this region that only the WAN pool knows. One join merges the two LAN pools.
 void Gossip::Impl::meet() {
     for (Pool* pool : {lan.get(), wan.get()}) pool->set_tags(o.tags());
     for (const Member& member : wan->members()) {
@@ -115,7 +115,7 @@ void Gossip::Impl::keep_joining(int64_t attempt) {
     });
 }
 
-// ---- what an operator asks
+// ---- operator requests
 
 void Gossip::Impl::ask_all(const std::string& action, const std::string& key,
                            std::function<void(Result<ports::GossipKeys>)> done) {
@@ -147,7 +147,7 @@ void Gossip::Impl::ask_all(const std::string& action, const std::string& key,
     ask.set_sender(wan->self().name());
     ask.mutable_keyring()->set_action(action);
     ask.mutable_keyring()->set_key(key);
-    const auto bytes = encode(ask, keys_);  // before the keys change here
+    const auto bytes = encode(ask, keys_);  // encode before the local keys change
     std::vector<Member> up;
     for (auto& member : wan->members())
         if (is_up(member)) up.push_back(std::move(member));

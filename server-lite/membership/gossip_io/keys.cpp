@@ -12,7 +12,7 @@ namespace {
 
 constexpr size_t kKeysMax = 16;
 
-// A key is secret: what is wrong with it is said without it.
+// Errors never include the key, which is secret.
 Result<Key> parse_key(const std::string& text) {
     auto bytes = base64_decode(text);
     const bool fits = bytes && (bytes->size() == 16 || bytes->size() == 24 || bytes->size() == 32);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// The keys that gossip is encrypted with: all are tried on what arrives, the first is for what is sent.
-// They are kept in a file of their own (0600), which wins over `encrypt` of the configuration once it is
-// there: a rotation outlives the agent. Not thread-safe.
+// The gossip encryption keys. The first encrypts, and all are tried for decryption. They are stored in a file
+// (mode 0600) that overrides the configured `encrypt` key, so that a rotation survives restarts. Not
+// thread-safe.
 #pragma once
 #include <string>
 #include <string_view>
@@ -14,12 +14,13 @@ namespace drover::server::gossip {
 
 class Keys {
  public:
-    // `encrypt`: base64 of 16, 24 or 32 bytes; empty: none. `file`: empty: nothing is kept.
+    // `encrypt` is empty, or the base64 of 16, 24 or 32 bytes. With an empty `file`, nothing is stored.
     static Result<Keys> open(std::string file, const std::string& encrypt);
 
     bool any() const { return !keys_.empty(); }
-    std::vector<std::string> list() const;  // base64, the one in use first
-    // install, use or remove; the file is written before it is in force. `list` does nothing.
+    std::vector<std::string> list() const;  // in base64, primary key first
+    // Performs "install", "use" or "remove". The change is stored before it takes effect. "list" does
+    // nothing.
     Status act(const std::string& action, const std::string& key);
 
     Result<std::string> encrypt(std::string_view plain, std::string_view about) const;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// One question and one answer over TCP, each after its length (4 bytes, big-endian). Whoever is too
-// slow, or announces too much, is cut off. All on the thread that runs the io_context.
+// One request and one response over TCP, each with a 4-byte big-endian length prefix. A peer that is too slow
+// or announces too many bytes is disconnected. Runs on the io_context's thread.
 #pragma once
 #include <functional>
 #include <memory>
@@ -22,12 +22,12 @@ class Stream : public std::enable_shared_from_this<Stream> {
 
     static void ask(boost::asio::io_context& io, const boost::asio::ip::tcp::endpoint& whom,
                     std::string question, Done done);
-    // `answer` is given the question, or why there is none; what it returns is sent. The stream lives
+    // Calls `answer` with the request or the read error, and sends what it returns. The stream stays alive
     // until then.
     void serve(std::function<std::string(Result<std::string>)> answer);
 
  private:
-    void begin();  // the time that all of it may take
+    void begin();  // one deadline covers the whole exchange
     void read(Done done);
     void write(std::string bytes, std::function<void(const boost::system::error_code&)> done);
     void close();

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What strangers send may be as much as they like: the log has each reason once in ten seconds, and few
-// of them. Not thread-safe.
+// Rate-limits warnings about rejected messages, which anyone can send. Logs at most ten distinct reasons
+// every ten seconds. Not thread-safe.
 #pragma once
 #include <set>
 #include <string>

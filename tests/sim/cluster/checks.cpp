@@ -7,7 +7,7 @@
 namespace drover::server::sim {
 namespace {
 
-// Longer than an election and the patience of a new leader with the nodes.
+// Longer than an election plus a new leader's heartbeat grace period.
 constexpr int64_t kPassingMax = 15 * kMinute;
 
 }  // namespace
@@ -27,7 +27,7 @@ void Checks::look(const State& state, int64_t now) {
         if (eval->status() == model::kEvalStatusPending && eval->wait_until() <= now)
             lasts(fmt::format("evaluation {} of {} is pending", id, eval->job_id()), now);
     });
-    // A canary stands beside the allocation of its name, and so does the replacement of one that is unknown.
+    // Canaries and unknown allocations legitimately share their name with another allocation.
     std::set<std::string> names;
     state.allocs.each([&](std::string_view, const AllocPtr& record) {
         const auto& alloc = *record->alloc;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What must hold of a cluster at every moment, whatever fails. The checks count for themselves, from the
-// allocations, and use none of the sums that the scheduler keeps.
+// Cluster invariants that must hold under any fault. They recompute usage from the allocations instead of
+// trusting the scheduler's totals.
 #pragma once
 #include <map>
 #include <string>
@@ -19,7 +19,7 @@ class Checks {
 
  private:
     void look_at_node(const State& state, const model::Node& node);
-    // For what may be so for a while: a finding when it is at each look for too long.
+    // Records a condition that is allowed temporarily. It becomes a finding if it persists too long.
     void lasts(const std::string& what, int64_t now);
 
     std::map<uint64_t, std::string> leaders_;  // by term

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: each check finds what it is there for. Method: a plan that no applier has looked at.
+// Tests that each invariant check fires, using a plan that bypasses the plan applier.
 #include "tests/sim/cluster/checks.h"
 
 #include <gtest/gtest.h>

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: a whole cluster keeps its promises while servers, disks and nodes fail, drain and are cut off, and
-// jobs are updated, scaled and preempted. Method: three real servers and played machines on simulated time
-// (server-lite/sim), trouble from a seed, checks.h twice a minute; then all is repaired, and every job must
-// be whole.
+// Runs three real servers and simulated nodes on simulated time (server-lite/sim). Servers, disks and nodes
+// fail, drain and are partitioned at random, while jobs are updated, scaled and preempted. checks.h runs
+// twice a minute. At the end all faults are repaired, and every job must be fully running.
 //
-// DROVER_SIM_SEED=7 DROVER_SIM_SEEDS=20 DROVER_SIM_HOURS=72 runs others and longer ones. A seed repeats
-// exactly; DROVER_SIM_LOG=1 prints the servers' log, and DROVER_SIM_TRACE=1 everything that goes into the
+// DROVER_SIM_SEED=7 DROVER_SIM_SEEDS=20 DROVER_SIM_HOURS=72 selects other and longer runs. A seed repeats
+// exactly. DROVER_SIM_LOG=1 prints the servers' log, and DROVER_SIM_TRACE=1 everything that goes into the
 // digest.
 #include <deque>
 #include <filesystem>
@@ -39,7 +38,7 @@ model::Job sized_job(const std::string& id, const std::string& type, int64_t cou
     return job;
 }
 
-// All of them fit, but not while nodes are away or a training job runs.
+// These jobs all fit, except while nodes are down or a training job runs.
 std::vector<model::Job> lasting_jobs() {
     auto web = sized_job("web", "service", 4, 60, 500), api = sized_job("api", "service", 4, 60, 500),
          cache = sized_job("cache", "service", 3, 60, 500), logs = sized_job("logs", "system", 1, 90, 100);
@@ -97,11 +96,11 @@ class Days {
             &Days::spoil_disk};
         for (const int64_t end = world_.mono_now() + time; world_.mono_now() < end && fine();) {
             (this->*kTroubles[pick(kTroubles.size())])();
-            pass(pick(3) == 0 ? minutes(1) / 30 : minutes(30));  // some come on the heels of others
+            pass(pick(3) == 0 ? minutes(1) / 30 : minutes(30));  // some faults overlap
         }
     }
 
-    // A new version ends what a failed deployment has left: by design that waits for a person.
+    // Also submits new job versions, because a failed deployment waits for an operator by design.
     void recover() {
         pass(2 * kHour);
         for (auto& job : jobs_) change(job);
@@ -154,7 +153,7 @@ class Days {
         }
     }
 
-    // As a person would: until the cluster takes it.
+    // Retries the request until the cluster accepts it.
     template <class Response, class Request>
     void insist(std::string_view method, const Request& request) {
         for (int tries = 0; fine(); pass(10 * kSecond)) {
@@ -261,7 +260,7 @@ class Days {
     std::optional<Environment> site_;
     std::deque<Machine> machines_;
     std::vector<model::Job> jobs_ = lasting_jobs();
-    std::map<std::string, int> finished_;  // of batch jobs, by the allocations' names
+    std::map<std::string, int> finished_;  // batch completions by allocation name
     int releases_ = 0;
     Checks checks_;
 };

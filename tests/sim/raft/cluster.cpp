@@ -55,7 +55,7 @@ Server& Cluster::add(server::raft::Options options) {
     return *(servers_[id] = std::make_unique<Server>(std::move(options), *this));
 }
 
-// More than half of the voters.
+// Whether `predicate` holds for more than half of the voters.
 template <class Predicate>
 static bool majority(const server::raft::Members& members, const Predicate& predicate) {
     size_t voters = 0, found = 0;
@@ -150,11 +150,11 @@ void Cluster::check(Server& server) {
         std::none_of(log.members().begin(), log.members().end(),
                      [&](const auto& member) { return member.voter && member.id == server.id(); }))
         violation("{} leads a cluster without being a voter of it", server.id());
-    // Ongaro's erratum to 4.1: two majorities without a common server.
+    // This could create disjoint majorities (Ongaro's erratum to 4.1).
     if (leads && core.commit() < core.term_start() && named > core.term_start())
         violation("{} changes the members before it has committed an entry of its term", server.id());
     const auto known = leaders_.find(core.term());
-    // One that was removed commits that and steps down in the same moment.
+    // A leader that commits its own removal steps down in the same step.
     if (leads || (known != leaders_.end() && known->second == server.id())) {
         const auto [leader, fresh] = leaders_.emplace(core.term(), server.id());
         if (leader->second != server.id())
@@ -181,17 +181,17 @@ void Cluster::check_elected(const Server& server) {
         if (id == server.id()) return server.disk.state.term == core.term() && server.disk.state.vote == id;
         return votes_cast_.contains({core.term(), {id, server.id()}});
     };
-    // The first entry that it appends names no members: they are those that voted.
+    // A new leader's first entry is a no-op, so its configuration is still the one that elected it.
     if (!majority(log.members(), votes))
         violation("{} leads term {} without the votes of a majority", server.id(), core.term());
 }
 
-// By a leader, and for the first time.
+// Checks entries that a leader commits for the first time.
 void Cluster::check_committed(const Server& server) {
     const auto& core = server.core();
     const auto& log = core.log();
     const uint64_t term = log.term_at(core.commit()).value_or(0);
-    // Only an entry of its own term keeps those without it from being elected (figure 8 of the paper).
+    // A leader may count replicas only for entries of its own term (figure 8 of the Raft paper).
     if (term != core.term())
         violation("{} commits entry {} of term {} in term {}", server.id(), core.commit(), term, core.term());
     if (!majority(log.members(), [&](const auto& id) { return had(at(id), core.commit(), term); }))
@@ -210,7 +210,7 @@ void Cluster::stored(const server::raft::LogEntry& entry, uint64_t prev_term) {
     auto what = entry.command ? *entry.command : std::string();
     for (const auto& member : entry.members) what += member.id + (member.voter ? " " : "- ");
     const auto [known, fresh] = entries_.try_emplace({entry.index, entry.term}, prev_term, what);
-    // After a compaction the entry before may not be at hand.
+    // The previous entry's term may be unknown after a compaction.
     if (known->second.first == 0) known->second.first = prev_term;
     if (known->second.second != what || (prev_term != 0 && known->second.first != prev_term))
         violation("entry {} of term {} is '{}' after term {} here, '{}' after term {} there", entry.index,

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Simulated servers, the network between them, and what must hold at every step whatever happens to them.
-// Used by the simulation, which does everything by chance, and by the scenarios, which do one thing after the
-// other.
+// A simulated Raft cluster and network that checks invariants after every step. Used by the randomized
+// simulation and by the scripted scenarios.
 #pragma once
 #include <functional>
 #include <map>
@@ -11,17 +10,17 @@
 
 namespace drover::sim {
 
-// Throws Violation, with what was seen, when a promise of Raft is broken:
-//   election safety        one leader a term, with the votes of a majority; one vote a term and server
-//   log matching           entries of one index and term are the same, and so are those before them
-//   leader completeness    a leader has all that was committed in older terms
-//   durability             what a server promises is on its disk, what is committed on a majority of them;
-//                          it is removed from none, but for a snapshot
-//   membership             the members are those of the newest entry about them, and a leader is one of them
-//   state machine safety   the same state at the same index everywhere
-//   linearizable reads     a read sees what was committed before it began
-//   monotonic state        a server whose state is older than it once was reports it as outdated
-//   answers                every read is answered, unless its server crashes
+// Thrown when one of these invariants is violated:
+//   election safety       one leader per term, elected by a majority; one vote per term and server
+//   log matching          entries with the same index and term are equal, as are all earlier ones
+//   leader completeness   a leader has every entry committed in earlier terms
+//   durability            acknowledged data is on disk, and committed entries on a majority of disks;
+//                         only a snapshot removes them
+//   membership            the newest configuration entry applies, and a leader is a member
+//   state machine safety  all servers have the same state at the same index
+//   linearizable reads    a read sees everything committed before it began
+//   monotonic state       a server whose state has gone backwards reports it as outdated
+//   read liveness         every read gets a response, unless its server crashes
 struct Violation : std::runtime_error {
     using std::runtime_error::runtime_error;
 };
@@ -33,7 +32,7 @@ class Cluster final : public Observer {
  public:
     using Link = std::pair<server::raft::ServerId, server::raft::ServerId>;  // from, to
 
-    // `deliver` takes a message on its way: it gives it to receive() now, later, twice or never.
+    // `deliver` models the network: it passes a message to receive() now, later, twice or never.
     explicit Cluster(std::function<void(server::raft::Message)> deliver) : deliver_(std::move(deliver)) {}
 
     Server& add(server::raft::Options options);
@@ -44,17 +43,17 @@ class Cluster final : public Observer {
     void crash(Server& server, size_t parts = 0);
     void roll_back(Server& server, Disk copy);  // crashes it, and replaces its disk
     std::string describe() const;
-    void check(Server& server);  // after each thing that a server does
+    void check(Server& server);  // call after each step of a server
 
-    std::set<Link> cut;  // one way each
+    std::set<Link> cut;  // blocked links, each in one direction
     bool connected(const server::raft::ServerId& from, const server::raft::ServerId& to) const {
         return cut.empty() || !cut.contains({from, to});
     }
     uint64_t committed() const { return committed_; }
-    const server::raft::Members& members() const { return members_; }  // the newest that are committed
+    const server::raft::Members& members() const { return members_; }  // the last committed configuration
     // Whether the cluster has had at least three voters from that index on.
     bool redundant_since(uint64_t index) const { return index > last_without_redundancy_; }
-    uint64_t read_index() const { return read_index_; }  // of the newest answer
+    uint64_t read_index() const { return read_index_; }  // index of the last successful read
     size_t reads_open() const { return reads_.size(); }
     size_t reads_answered() const { return reads_answered_; }
     size_t reads_refused() const { return reads_refused_; }
@@ -70,7 +69,7 @@ class Cluster final : public Observer {
     void check_elected(const Server& server);
     void check_committed(const Server& server);
     struct Commit {
-        uint64_t term = 0;  // of the entry
+        uint64_t term = 0;  // the entry's term
         uint64_t by = 0;    // the term in which a leader committed it
     };
     std::function<void(server::raft::Message)> deliver_;
@@ -87,7 +86,7 @@ class Cluster final : public Observer {
     server::raft::Members members_;
     struct Read {
         const Server* asked = nullptr;
-        uint64_t committed = 0;  // when it began
+        uint64_t committed = 0;  // the commit index when the read began
     };
     std::map<uint64_t, Read> reads_;  // by ticket
     uint64_t tickets_ = 0, read_index_ = 0;

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""etcd's Raft plays the stories that are for both, and gives the same answers as ours (etcd/main.go)."""
+"""Checks that etcd's Raft gives the same results as ours in the shared scenarios (etcd/main.go)."""
 import glob
 import os
 import subprocess

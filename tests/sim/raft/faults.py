@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Does the simulation find faults? It plays with a copy of the consensus core that has one of faults.txt in it, until
-a seed fails. After `cmake --build --preset dev --target raft_sim_test`:
+"""Mutation testing for the Raft simulation: injects each bug of faults.txt into a copy of the core, and runs seeds
+until one fails. After `cmake --build --preset dev --target raft_sim_test`:
 
-    tests/sim/raft/faults.py all          each of them (some minutes)
-    tests/sim/raft/faults.py WORD...      those whose name has one of the words
+  tests/sim/raft/faults.py all          all faults (several minutes)
+  tests/sim/raft/faults.py WORD...      the faults whose name contains one of the words
 
-Tells the first seed that fails for each, and exits 1 when a fault lives through all of them. Without a word it only
-looks whether each fault still has its place in the core; the suite does that.
+Prints the first failing seed for each fault, and exits with 1 if a fault survives. Without arguments, as in the test
+suite, it only checks that every pattern still matches the source.
 """
 import os
 import re
@@ -22,7 +22,7 @@ BUILD = os.environ.get("DROVER_BUILD_DIR") or os.path.join(ROOT, "build", "dev")
 FOLDER = os.path.join(BUILD, "tests", "sim", "raft", "faults")
 CORE = os.path.join(ROOT, "server-lite", "log", "raft")
 SEEDS = 50_000
-LIMITS = ("--cpu=300:310", f"--as={1 << 30}")  # seconds and bytes: a fault may make it run in circles
+LIMITS = ("--cpu=300:310", f"--as={1 << 30}")  # seconds and bytes: a fault may cause an endless loop
 
 
 class Fault(NamedTuple):
@@ -32,7 +32,7 @@ class Fault(NamedTuple):
     new: str
 
     def text(self) -> str:
-        """Its file, with the fault."""
+        """Returns the source file with the fault injected."""
         with open(os.path.join(CORE, self.file), encoding="utf-8") as file:
             text = file.read()
         if text.count(self.old) != 1:
@@ -53,7 +53,7 @@ def read_faults() -> list[Fault]:
 
 
 class Builder:
-    """Builds the simulation as the build does, with another core. ccache knows what was compiled before."""
+    """Builds the simulation with a mutated core, using the normal build's commands and ccache."""
 
     def __init__(self) -> None:
         told = subprocess.run(["ninja", "-t", "commands", "raft_sim_test"], cwd=BUILD, check=True, capture_output=True,
@@ -74,7 +74,7 @@ class Builder:
         return f"{folder}/all.o"
 
     def test(self, fault: Fault) -> str:
-        """The path of a simulation that has the fault in its core."""
+        """Builds a simulation with the fault, and returns its path."""
         folder = os.path.join(FOLDER, re.sub(r"\W+", "-", fault.name))
         os.makedirs(folder)
         with open(os.path.join(folder, fault.file), "w", encoding="utf-8") as file:
@@ -88,7 +88,7 @@ class Builder:
 
 
 def first_failure(test: str) -> str:
-    """The seed and what was seen; empty when nothing failed."""
+    """Returns the first failing seed and its violation, or an empty string."""
     done = subprocess.run(["prlimit", *LIMITS, test], capture_output=True, text=True, check=False,
                           env=dict(os.environ, RAFT_SEED="1", RAFT_SEEDS=str(SEEDS)))
     if done.returncode == 0:

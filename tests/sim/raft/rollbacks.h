@@ -12,7 +12,7 @@ class Rollbacks {
     void copy(const Server& server) { copies_[server.id()] = server.disk; }
     // Stops the server and restores its copy, which its storage detects. False if that is not survivable now.
     bool restore(Server& server);
-    bool recovering() const;  // any server
+    bool recovering() const;  // whether any server is recovering
     // A recovery has met a change to fewer than three voters. The cluster stays safe, but may need
     // peers.json.
     bool needs_operator() const;

@@ -1,37 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0
-// Faults that other implementations had, as stories in tests/golden/raft/*.txt that anyone can read. One
-// line, one thing that happens; then messages flow until nothing moves any more. What must always hold is
-// checked at each step.
+// Runs the scenarios in tests/golden/raft/*.txt, which reproduce bugs of other Raft implementations. Each
+// line is one event, after which messages are delivered until the cluster is idle. Invariants are checked at
+// every step.
 //
 // clang-format off
-//     cluster a b c-           servers with one first log; "-" marks a learner
-//     spare d                  one that knows nothing
-//     elect b                  nobody hears a leader any more, and b is the first to notice
-//     impatient b              b hears no leader, the others do
-//     a waits                  time passes for a only
-//     a writes x y             commands are proposed at a
-//     a reads                  and is told "yes" or "no"
-//     a sets a b c-            the members as they shall be
-//     a hands over to b
-//     a snapshots
-//     a crashes [after 2 parts of a write]
-//     a starts
-//     a stalls                 its disk takes forever
-//     a goes on                one write ends
-//     a syncs                  the disk is itself again
-//     cut a b | c              no messages between the groups
-//     cut a > b                none that way
-//     heal
-//     only up to x             nothing that follows command x arrives
-//     hold [snapshots|entries] messages stay on their way; "hold nothing": only those that already do
-//     deliver [twice|backwards]
-//     lose
-//     show                     each server's log: "." begins a term, {} are members, "|" stands behind what
-//                              is committed
-//     committed                each server's committed commands, and who leads
+// Syntax:
+//   cluster a b c-             bootstraps these servers; "-" marks a learner
+//   spare d                    adds a server with empty storage
+//   elect b                    all servers time out on the leader, and b campaigns first
+//   impatient b                only b times out
+//   a waits                    time passes for a only
+//   a writes x y               proposes commands at a
+//   a reads                    prints whether a linearizable read succeeds
+//   a sets a b c-              proposes a configuration
+//   a hands over to b          transfers leadership
+//   a snapshots, a starts, a crashes [after 2 parts of a write]
+//   a stalls                   its disk blocks; "a goes on" completes one write, "a syncs" unblocks it
+//   cut a b | c                partitions the groups; "cut a > b" blocks one direction; "heal" ends both
+//   only up to x               drops the entries after command x from messages
+//   hold [snapshots|entries]   delays messages; "hold nothing" delays no further ones
+//   deliver [twice|backwards]  delivers the delayed messages; "lose" drops them
+//   show                       prints each log: "." starts a term, {} are members, "|" is the commit index
+//   committed                  prints each server's role and committed commands
 // clang-format on
-//
-// Cases named "both" are also played by etcd's Raft, with the same answers (etcd/main.go).
+// Cases named "both" also run on etcd's Raft, which must give the same output (etcd/main.go).
 #include <gtest/gtest.h>
 
 #include "base/strings.h"
@@ -90,7 +82,7 @@ class Story {
         if (what == "syncs") return stalled_.erase(server.id()), true;
         if (what == "snapshots") return server.take_snapshot(), true;
         if (what == "goes") {
-            // To the end of the write that is under way, and what follows from it, but not into the next one.
+            // Finish the current write and its follow-up steps, but stop before the next write.
             do server.work();
             while (!server.writing() && server.work());
             return true;
@@ -132,7 +124,7 @@ class Story {
         for (const auto& member : members(names)) {
             server::raft::Options options;
             options.id = member.id;
-            options.random = [](uint32_t) { return 100'000; };  // nobody stands for election by itself
+            options.random = [](uint32_t) { return 100'000; };  // no spontaneous elections
             options.message_bytes_max = 150;                    // two entries
             options.trailing_entries = 0;
             auto& server = cluster_.add(std::move(options));
@@ -200,7 +192,7 @@ class Story {
         cluster_.receive(std::move(message));
     }
 
-    // The index of the command after which nothing arrives.
+    // Returns the index of the last command that may be delivered.
     uint64_t limit() {
         for (auto& [id, server] : cluster_.servers())
             for (const auto& entry : server->disk.entries)

@@ -56,7 +56,7 @@ bool Server::replaces() const {
             todo_->entries.front().index <= disk.entries.back().index);
 }
 
-// A crash is likeliest where it tells most: a disk is half changed, a vote might be given twice.
+// Favours the crashes most likely to expose bugs: during an overwrite, or when a vote could be cast twice.
 uint32_t Server::danger() const {
     if (replaces()) return 50;
     const bool elects = core().leader().empty() && !disk.state.vote.empty();

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// A simulated server: the real consensus core between a disk, a state machine and a network that are values.
-// It goes through the engine's loop one step at a time, so that a crash fits between any two.
+// A simulated server: the real Raft core with an in-memory disk, state machine and network. It runs the
+// engine's loop one step at a time, so that it can crash between any two steps.
 #pragma once
 #include <array>
 #include <optional>
@@ -11,7 +11,7 @@
 
 namespace drover::sim {
 
-// What a crash leaves.
+// The data that survives a crash.
 struct Disk {
     server::raft::HardState state;
     server::raft::SnapshotMeta snapshot;
@@ -20,12 +20,12 @@ struct Disk {
     std::vector<server::raft::LogEntry> entries;
 };
 
-// All that was applied, as a number: two servers that applied the same have the same one.
+// A state machine whose state is a hash of all applied entries.
 struct Machine {
     uint64_t index = 0;
     uint64_t sum = 0;
     std::string save() const;
-    static std::optional<Machine> load(const std::string& data);  // empty: damaged
+    static std::optional<Machine> load(const std::string& data);  // empty if the data is damaged
 };
 
 class Observer {
@@ -33,7 +33,7 @@ class Observer {
     virtual ~Observer() = default;
     virtual void sent(server::raft::Message message) = 0;
     virtual void stored(const server::raft::LogEntry& entry, uint64_t prev_term) = 0;
-    // From a disk, and no snapshot there has it.
+    // An entry that no local snapshot covers was removed from a disk.
     virtual void removed(const server::raft::ServerId& id, const server::raft::LogEntry& entry) = 0;
     virtual void applied(const server::raft::ServerId& id, const Machine& machine) = 0;
     virtual void answered(const server::raft::ServerId& id, const server::raft::ReadAnswer& answer) = 0;
@@ -47,14 +47,14 @@ class Server {
     }
 
     void start();
-    // Everything in memory is gone. Of a write that is under way the first `parts` parts are on the disk.
+    // Discards all in-memory state. The first `parts` parts of a write in progress reach the disk.
     void crash(size_t parts = 0);
     bool up() const { return core_.has_value(); }
     bool writing() const { return next_ == Step::Write && todo_; }
-    bool replaces() const;    // what is being written takes the place of something
+    bool replaces() const;    // whether the write in progress overwrites stored data
     uint32_t danger() const;  // the relative chance of a crash now
 
-    // One step of the loop; false when there is nothing to do.
+    // Runs one step of the loop. Returns false when idle.
     bool work();
     void work_all() {
         while (work()) {
@@ -69,9 +69,9 @@ class Server {
     Disk disk;
     std::vector<Disk> former_disks;     // as they were before each rollback
     uint64_t shown = 0;                 // the highest index that it has ever applied
-    bool news = true;                   // what its core is asked with
-    uint64_t installed = 0;             // snapshots of leaders
-    std::array<uint64_t, 7> checked{};  // how Cluster saw it last
+    bool news = true;                   // the argument for RaftCore::ready()
+    uint64_t installed = 0;             // number of snapshots received from leaders
+    std::array<uint64_t, 7> checked{};  // its state at the last Cluster::check()
 
  private:
     enum class Step { Ask, Write, Send, Apply, Advance };

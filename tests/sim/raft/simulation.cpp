@@ -14,8 +14,8 @@ using server::raft::ServerId;
 
 constexpr uint64_t kTroubleTicks = 600;
 constexpr uint64_t kHealingTicks = 1500;
-constexpr uint64_t kAloneTicks = 80;    // three election timeouts of the slowest clock, and some
-constexpr uint64_t kLatestTicks = 100;  // that a message is under way
+constexpr uint64_t kAloneTicks = 80;    // a little over three election timeouts on the slowest clock
+constexpr uint64_t kLatestTicks = 100;  // maximum message delay
 
 class Simulation {
  public:
@@ -28,13 +28,13 @@ class Simulation {
         const uint32_t founders = 1 + below(count);
         Members members;
         for (uint32_t i = 0; i < founders; ++i) members.push_back({name(i), "", true});
-        // Where timeouts are much alike, several stand for election at once.
+        // Similar timeouts make several servers campaign at once.
         const uint32_t spread = chance(50) ? 1 + below(4) : UINT32_MAX;
         options_.random = [this, spread](uint32_t limit) {
             return below(healing_ ? limit : std::min(limit, spread));
         };
         options_.election_ticks = 5 + below(8);
-        // Limits that are met now and then.
+        // Sometimes use limits low enough to be reached.
         if (chance(30)) options_.uncommitted_bytes_max = 500 + below(2000);
         if (chance(30)) options_.in_flight_bytes_max = 100 + below(1000);
         if (chance(30)) options_.trailing_bytes_max = below(500);
@@ -44,7 +44,8 @@ class Simulation {
         late_ = below(2) == 0 ? 0 : below(10);
         snapshots_ = chance(30) ? 30 : 3;
         writes_ = chance(30) ? 10 : 60;
-        // Each seed has troubles of its own: what only two of them make together is rare when all happen.
+        // Each seed gets its own fault mix, because a bug that needs two particular faults rarely shows when
+        // all are active.
         for (auto* often : {&crashes_, &partitions_, &changes_, &transfers_, &pauses_, &hangs_, &losses_})
             *often = below(4);
     }
@@ -74,15 +75,15 @@ class Simulation {
     }
 
  private:
-    // A server and what happens to it.
+    // A server and its injected faults.
     struct Host {
         Server* server;
-        uint32_t speed;                 // ticks of its clock in 100 of ours
-        bool stopped = false;           // SIGSTOP, or a virtual machine that moves
-        std::vector<Message> unheard;   // what came meanwhile
-        uint64_t heard = 0;             // when it last got a message, or could not
-        uint64_t disk_hangs_until = 0;  // a write does not end before
-        bool lost = false;              // with its disk: it never comes back
+        uint32_t speed;                 // clock rate in percent
+        bool stopped = false;           // paused, as by SIGSTOP or a VM migration
+        std::vector<Message> unheard;   // messages that arrived while it was paused
+        uint64_t heard = 0;             // when it last received a message, or was not expected to
+        uint64_t disk_hangs_until = 0;  // no write completes before this tick
+        bool lost = false;              // permanently gone, with its disk
 
         const ServerId& id() const { return server->id(); }
         bool runs() const { return server->up() && !stopped; }
@@ -105,13 +106,13 @@ class Simulation {
         if (trace_) fmt::print("{:5} {}\n", now_, fmt::format(format, std::forward<Args>(args)...));
     }
 
-    // With the members of the first log, or nothing on its disk.
+    // Adds a server that is bootstrapped with `members`, or has an empty disk.
     void add(const Members& members) {
         auto options = options_;
         options.id = name(hosts_.size());
         options.message_bytes_max = 64 + below(400);
         options.in_flight_max = 1 + below(6);
-        // Where one leader needs a snapshot, the next one may still have the log.
+        // Varies per server, so that one leader must send a snapshot where the next still has the entries.
         options.trailing_entries = chance(70) ? below(8) : 100;
         auto& server = cluster_.add(std::move(options));
         if (std::any_of(members.begin(), members.end(), [&](auto& m) { return m.id == server.id(); })) {
@@ -122,14 +123,14 @@ class Simulation {
         hosts_.push_back({&server, 50 + below(100), false, {}, now_});
     }
 
-    // The network: loses, delays, doubles and so reorders.
+    // Models the network, which drops, delays, duplicates and reorders messages.
     void post(Message message) {
         if (chance(loss_)) return;
-        // What arrives of a snapshot may not be what its writer meant.
+        // Snapshot data may be corrupted.
         auto* piece = std::get_if<server::raft::InstallSnapshot>(&message.body);
         if (piece && !piece->data.empty() && chance(loss_ / 5)) piece->data[0] ^= 1;
         if (chance(loss_ / 2)) arriving(below(10 * delay_)).push_back(message);
-        // Some arrive when another term has long begun.
+        // Some messages arrive long after their term has ended.
         arriving(below(chance(late_) ? kLatestTicks : delay_)).push_back(std::move(message));
     }
     std::vector<Message>& arriving(uint64_t ticks) {
@@ -175,7 +176,7 @@ class Simulation {
         cluster_.receive(std::move(message));
     }
 
-    // What is under way to it arrives before the write ends, and some of it once more.
+    // Stalls the disk. Messages in flight to the host are delivered during the stall, and again later.
     void hang(Host& host) {
         host.disk_hangs_until = now_ + below(50);
         for (const auto& messages : wire_)
@@ -239,7 +240,7 @@ class Simulation {
             if (host.leads()) cluster_.read(*host.server);
     }
 
-    // It was asked while it slept, and may get to the questions before it hears what has happened.
+    // Resumes paused servers. A stale leader may handle a read before it learns of the new term.
     void wake() {
         for (auto& host : hosts_) {
             if (!std::exchange(host.stopped, false)) continue;
@@ -256,7 +257,7 @@ class Simulation {
         cluster_.crash(*host.server, chance(30) ? 1 : below(6));
         host.unheard.clear();
         ++outcome_.crashes;
-        // Who looks after it is quick: messages from before may still be under way.
+        // Restart quickly, while earlier messages may still be in flight.
         if (chance(50)) start(host);
     }
 
@@ -266,8 +267,8 @@ class Simulation {
         host.server->start();
     }
 
-    // A disk that is found damaged is as good as lost: its server is given up, and a new one takes its place.
-    // One at a time, and only while the others are a majority: who loses more must restore a backup.
+    // Replaces a server by a new one, as after disk damage. Only one at a time, and only while the others
+    // form a majority, since losing more requires a backup.
     void lose(Host& host) {
         if (host.lost || !lost_.empty() || voters(cluster_.members()) < 3 || changes_under_way()) return;
         if (rollbacks_.recovering()) return;
@@ -281,7 +282,7 @@ class Simulation {
         hosts_.back().server->shown = shown;  // clients reach the replacement at the same address
     }
 
-    // On a disk, in a memory or in a message that may still arrive.
+    // Whether an uncommitted configuration exists on any disk, in memory or in flight.
     bool changes_under_way() const {
         auto changes = [&](const LogEntry& entry) {
             return entry.kind == LogEntry::Kind::Members && entry.index > cluster_.committed();
@@ -302,7 +303,7 @@ class Simulation {
                });
     }
 
-    // Halves, one alone, one way only, a bridge, and anything else.
+    // Picks a split, an isolated server, a one-way cut, a split with a bridge, or random links.
     void partition() {
         const auto kind = below(5);
         const auto& chosen = any().id();
@@ -361,7 +362,7 @@ class Simulation {
                 ++outcome_.transfers;
     }
 
-    // The trouble is over, and the cluster must do all that it is for.
+    // Ends all faults. From here on, the cluster must make progress.
     void heal() {
         healing_ = true;
         loss_ = late_ = 0;
@@ -375,7 +376,7 @@ class Simulation {
         }
     }
 
-    // `done` is told who leads.
+    // Runs until there is exactly one leader and done(leader) holds.
     template <class Done>
     void until(const char* what, const Done& done) {
         for (const uint64_t end = now_ + kHealingTicks; now_ < end; ++now_) {
@@ -397,7 +398,7 @@ class Simulation {
         return found;
     }
 
-    // What it saw must be applied, though nobody writes.
+    // The read index must get applied even without further writes.
     void read_without_writing() {
         const size_t before = cluster_.reads_answered();
         uint64_t asked = 0;
@@ -432,7 +433,8 @@ class Simulation {
         });
     }
 
-    // At once, in the next term; only a stranger who is ahead of it may cost another election.
+    // A transfer must succeed in the next term, unless a non-member with a higher term forces another
+    // election.
     void hand_over() {
         const Server* leader = only_leader();
         const uint64_t term = leader->core().term();
@@ -452,7 +454,7 @@ class Simulation {
             throw Violation(fmt::format("{} was not elected at once: {}", to, cluster_.describe()));
     }
 
-    // Who was away for a while, does not hear the leader or is no member does not disturb the others.
+    // A server that was partitioned, cannot reach the leader or was removed must not disrupt the others.
     void stay_calm() {
         Server* leader = only_leader();
         const uint64_t term = leader->core().term();
@@ -475,10 +477,10 @@ class Simulation {
     bool trace_, rolls_back_;
     std::string told_;
     uint64_t now_ = 0;
-    server::raft::Options options_;                            // what all have in common
-    std::vector<Host> hosts_;                                  // by name
-    std::array<std::vector<Message>, kLatestTicks + 1> wire_;  // by the tick at which they arrive
-    ServerId lost_;                                            // and still a member
+    server::raft::Options options_;                            // shared by all servers
+    std::vector<Host> hosts_;                                  // in name order
+    std::array<std::vector<Message>, kLatestTicks + 1> wire_;  // messages by arrival tick
+    ServerId lost_;                                            // a lost server that is still a member
     uint32_t loss_ = 0, delay_ = 1, late_ = 0, snapshots_ = 0, writes_ = 0;
     uint32_t crashes_ = 0, partitions_ = 0, changes_ = 0, transfers_ = 0, pauses_ = 0, hangs_ = 0,
              losses_ = 0;

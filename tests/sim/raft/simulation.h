@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// One run of the simulation: a cluster of one to seven servers to which everything happens that can happen,
-// by the chance of one seed; then the trouble ends, and the cluster must work.
+// One simulation run: injects random faults, determined by a seed, into a cluster of one to seven servers.
+// Then the faults stop, and the cluster must make progress.
 #pragma once
 #include <cstdint>
 
@@ -10,14 +10,14 @@ struct Outcome {
     uint64_t committed = 0;
     uint64_t reads = 0;
     uint64_t crashes = 0;
-    uint64_t snapshots = 0;  // taken over from a leader
-    uint64_t changes = 0;    // of the members
+    uint64_t snapshots = 0;  // installed from a leader
+    uint64_t changes = 0;    // membership changes
     uint64_t transfers = 0;
-    uint64_t losses = 0;  // of servers, for good
+    uint64_t losses = 0;  // servers lost permanently
     uint64_t rollbacks = 0;
 };
 
-// Throws Violation. With `trace`, tells on stdout what happens.
+// Throws Violation on failure. With `trace`, prints each event to stdout.
 Outcome simulate(uint64_t seed, bool trace);
 
 }  // namespace drover::sim

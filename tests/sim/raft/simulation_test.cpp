@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Thousands of clusters live through trouble, each by the chance of its seed. A failure names the seed:
+// Runs thousands of seeded fault simulations. A failure prints its seed.
 //
-//     RAFT_SEED=17 build/dev/tests/sim/raft/raft_sim_test                  that one, told step by step
-//     RAFT_SEED=1 RAFT_SEEDS=1000000 build/dev/tests/sim/raft/raft_sim_test    many
+//   RAFT_SEED=17 build/dev/tests/sim/raft/raft_sim_test                    traces one seed
+//   RAFT_SEED=1 RAFT_SEEDS=1000000 build/dev/tests/sim/raft/raft_sim_test  runs many
 #include <unistd.h>
 
 #include <csignal>
@@ -20,7 +20,7 @@ uint64_t number(const char* name, uint64_t otherwise) {
     return text ? std::strtoull(text, nullptr, 10) : otherwise;
 }
 
-// Also when an assertion of the core ends the process, a bad pointer, or a limit on its CPU time.
+// Prints the current seed if an assertion, a segfault or the CPU limit ends the process.
 uint64_t running = 0;
 void tell_seed(int signal) {
     std::signal(signal, SIG_DFL);
@@ -31,7 +31,7 @@ void tell_seed(int signal) {
     (void)std::raise(signal);
 }
 
-// Three servers whose messages arrive at once.
+// Three servers on a network without delays.
 class Trio : public ::testing::Test {
  protected:
     void SetUp() override {
@@ -54,7 +54,7 @@ class Trio : public ::testing::Test {
                 while (server->up() && server->work()) cluster_.check(*server);
         } while (!wire_.empty());
     }
-    void run(int ticks) {  // of server a
+    void run(int ticks) {  // ticks only server a
         for (; ticks > 0; --ticks) {
             of("a").core().tick();
             settle();
@@ -146,7 +146,7 @@ TEST_F(Trio, ALeaderStepsDownIfItsMajorityRejectsAcknowledgedEntries) {
     EXPECT_NE(leader.role(), server::raft::Role::Leader);
 }
 
-// One seed of 40,000 comes to this.
+// The random simulation reaches this case in about one of 40,000 seeds.
 TEST(RaftFollower, KeepsEntriesThatOvertakeTheLastPieceOfASnapshot) {
     using namespace server::raft;
     const Members members{{"a", "", true}, {"b", "", true}};

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Plays the stories of tests/golden/raft that are named "both" with etcd's Raft instead of our own, and compares the
-// answers. The lines of a story are explained in scenario_test.cpp. Its arguments are the files; exits 1 after a
-// difference.
+// Runs the scenarios of tests/golden/raft that are named "both" on etcd's Raft library, and compares the output with
+// ours. scenario_test.cpp documents the syntax. Takes the files as arguments, and exits with 1 on a difference.
 package main
 
 import (
@@ -20,7 +19,7 @@ import (
 const electionTicks = 1000
 
 type server struct {
-	node     *raft.RawNode // nil: it is down
+	node     *raft.RawNode // nil while the server is down
 	disk     *raft.MemoryStorage
 	commands []string
 	reads    int
@@ -29,7 +28,7 @@ type server struct {
 type story struct {
 	servers map[uint64]*server
 	cut     map[[2]uint64]bool
-	silent  map[uint64]bool // whose requests for votes are dropped: it was not to be the first
+	silent  map[uint64]bool // servers whose vote requests are dropped, so that another one campaigns first
 	told    strings.Builder
 }
 
@@ -49,7 +48,7 @@ func (s *story) start(who uint64) {
 	one.node = node
 }
 
-// Messages flow until nothing moves any more.
+// Delivers messages until the cluster is idle.
 func (s *story) flow() {
 	for moved := true; moved; {
 		moved = false
