@@ -30,14 +30,14 @@ const EVP_CIPHER* cipher_of(const Key& key) {
 }
 
 Error refused(std::string_view what) {
-    return make_error(Code::Internal, "OpenSSL does not {}", what);
+    return make_error(Code::Internal, "OpenSSL failed to {}", what);
 }
 
 }  // namespace
 
 Result<Key> Key::random() {
     Key key;
-    if (RAND_priv_bytes(key.bytes_.data(), kBytes) != 1) return refused("give random bytes");
+    if (RAND_priv_bytes(key.bytes_.data(), kBytes) != 1) return refused("generate random bytes");
     return key;
 }
 
@@ -63,7 +63,7 @@ Result<std::string> encrypt(const Key& key, std::string_view plain, std::string_
     std::string out(kNonceBytes + plain.size() + kTagBytes, '\0');
     unsigned char* nonce = raw(out.data());
     unsigned char* text = nonce + kNonceBytes;
-    if (RAND_bytes(nonce, kNonceBytes) != 1) return refused("give random bytes");
+    if (RAND_bytes(nonce, kNonceBytes) != 1) return refused("generate random bytes");
     const Cipher cipher(EVP_CIPHER_CTX_new(), EVP_CIPHER_CTX_free);
     int written = 0;
     const bool done =
@@ -72,13 +72,13 @@ Result<std::string> encrypt(const Key& key, std::string_view plain, std::string_
         EVP_EncryptUpdate(cipher.get(), text, &written, raw(plain), static_cast<int>(plain.size())) == 1 &&
         EVP_EncryptFinal_ex(cipher.get(), text + plain.size(), &written) == 1 &&
         EVP_CIPHER_CTX_ctrl(cipher.get(), EVP_CTRL_GCM_GET_TAG, kTagBytes, text + plain.size()) == 1;
-    if (!done) return refused("encrypt by AES-GCM");
+    if (!done) return refused("encrypt with AES-GCM");
     return out;
 }
 
 Result<std::string> decrypt(const Key& key, std::string_view sealed, std::string_view about) {
     if (sealed.size() < kNonceBytes + kTagBytes)
-        return make_error(Code::DataLoss, "{} encrypted bytes are no whole text", sealed.size());
+        return make_error(Code::DataLoss, "the ciphertext is truncated: {} bytes", sealed.size());
     const auto text = sealed.substr(kNonceBytes, sealed.size() - kNonceBytes - kTagBytes);
     std::string tag(sealed.substr(sealed.size() - kTagBytes));
     std::string out(text.size(), '\0');
@@ -93,11 +93,11 @@ Result<std::string> decrypt(const Key& key, std::string_view sealed, std::string
         EVP_CIPHER_CTX_ctrl(cipher.get(), EVP_CTRL_GCM_SET_TAG, kTagBytes, tag.data()) == 1;
     if (!ready) {
         wipe(out);
-        return refused("decrypt by AES-GCM");
+        return refused("decrypt with AES-GCM");
     }
     if (EVP_DecryptFinal_ex(cipher.get(), raw(out.data()) + out.size(), &written) == 1) return out;
     wipe(out);
-    return make_error(Code::DataLoss, "the encrypted text is damaged, or not of this key or place");
+    return make_error(Code::DataLoss, "the ciphertext is damaged, or belongs to another key or object");
 }
 
 }  // namespace drover::server

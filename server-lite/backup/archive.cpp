@@ -132,14 +132,12 @@ class ArchiveReader final : public google::protobuf::io::CopyingInputStream {
         archive_entry* entry = nullptr;
         const int got = opened_ ? archive_read_next_header(from_.get(), &entry) : ARCHIVE_FATAL;
         if (got == ARCHIVE_EOF)
-            return damaged(
-                fmt::format("it ends where {} is expected: the file is cut short, or no snapshot", name));
+            return damaged(fmt::format("{} is missing: the file is truncated or is not a snapshot", name));
         if (got < ARCHIVE_WARN)
-            return damaged(
-                fmt::format("{} is expected, in a tar archive that gzip has packed; found: {}", name, why()));
+            return damaged(fmt::format("expected a gzip-compressed tar archive with {}: {}", name, why()));
         const char* const found = archive_entry_pathname(entry);
         if (found == nullptr || found != name)
-            return damaged(fmt::format("found the file \"{}\" where {} is expected: it is no snapshot",
+            return damaged(fmt::format("found the file \"{}\" where {} is expected: this is not a snapshot",
                                        visible(found ? found : ""), name));
         sum_.emplace();
         size_ = static_cast<uint64_t>(std::max<int64_t>(0, archive_entry_size(entry)));
@@ -150,8 +148,8 @@ class ArchiveReader final : public google::protobuf::io::CopyingInputStream {
         archive_entry* entry = nullptr;
         const int got = archive_read_next_header(from_.get(), &entry);
         if (got == ARCHIVE_EOF) return {};
-        return damaged(got < ARCHIVE_WARN ? "it is cut short: " + why()
-                                          : "there is more than a snapshot has");
+        return damaged(got < ARCHIVE_WARN ? "the file is truncated: " + why()
+                                          : "unexpected file after SHA256SUMS");
     }
     uint64_t size() const { return size_; }
     std::string sum() { return hex(sum_->take()); }
@@ -163,7 +161,7 @@ class ArchiveReader final : public google::protobuf::io::CopyingInputStream {
                 fmt::format("{} has {} bytes, at most {} are expected", name, size_, kSmallFileBytesMax));
         std::string out(size_, '\0');
         if (Read(out.data(), static_cast<int>(size_)) != static_cast<int>(size_))
-            return damaged(fmt::format("{} is cut short: {}", name, why()));
+            return damaged(fmt::format("{} is truncated: {}", name, why()));
         return out;
     }
 
@@ -182,7 +180,7 @@ class ArchiveReader final : public google::protobuf::io::CopyingInputStream {
     bool failed() const { return failed_; }
     std::string why() const {
         const char* const text = archive_error_string(from_.get());
-        return text ? text : "its end";
+        return text ? text : "unexpected end of file";
     }
 
  private:
@@ -201,9 +199,8 @@ Result<cmd::BackupMeta> read_meta(ArchiveReader& in, std::string& sum) {
         return in.damaged(fmt::format("meta.json: {}", read.error().message()));
     if (meta.drover_format() == 0)
         return in.damaged(
-            "it is a snapshot of Nomad or of another program (meta.json has no DroverFormat): only those "
-            "that "
-            "`drover operator snapshot save` has made can be read");
+            "it is a snapshot of Nomad or of another program (meta.json has no DroverFormat): drover reads "
+            "only snapshots from `drover operator snapshot save`");
     if (meta.version() != 1 || meta.drover_format() > kBackupFormatWithKeys)
         return in.damaged(fmt::format("it has format {}.{}, this version reads 1.{}: use a newer drover",
                                       meta.version(), meta.drover_format(), kBackupFormatWithKeys));
@@ -235,7 +232,7 @@ Status read_records(ArchiveReader& in, const raft::RecordSink& sink) {
         if (!coded.ReadVarint32(&size) || size > kStateRecordBytesMax ||
             !coded.ReadString(&record, static_cast<int>(size)))
             return in.damaged(fmt::format("state.bin is damaged at record {}: {}", count,
-                                          in.failed() ? in.why() : "it does not go on as its length says"));
+                                          in.failed() ? in.why() : "the record's length is invalid"));
         if (auto status = sink(record); !status)
             return std::move(status).context(in.name() + fmt::format(": record {} of state.bin", count));
     }
@@ -301,7 +298,7 @@ Result<cmd::BackupMeta> read_archive(int fd, const std::string& file, const raft
     for (const auto& [name, sum] : sums)
         if (said.find(fmt::format("{}  {}\n", sum, name)) == std::string::npos)
             return in.damaged(
-                fmt::format("{} is damaged: its SHA-256 is {}, another one is in SHA256SUMS", name, sum));
+                fmt::format("{} is damaged: its SHA-256 is {}, which does not match SHA256SUMS", name, sum));
     DROVER_CHECK(in.end());
     return meta;
 }

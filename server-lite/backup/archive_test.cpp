@@ -111,7 +111,7 @@ TEST(Archive, WhatIsNoneOfDroverIsNamed) {
         EXPECT_EQ(why.find("backup.snap"), 0) << why;
     };
     says("", "meta.json");
-    says("hello", "meta.json is expected, in a tar archive that gzip has packed");
+    says("hello", "expected a gzip-compressed tar archive with meta.json");
     says(tar({{"notes.txt", "x"}}), "found the file \"notes.txt\" where meta.json is expected");
     says(tar({{"meta.json", R"({"Version":1,"ID":"2-266-1","Index":266,"Term":2,"Peers":"kQ==","Size":4})"},
               {"state.bin", "abcd"}}),

@@ -87,7 +87,7 @@ Result<std::unique_ptr<raft::RaftStore>> open_store(const std::string& data_dir,
         dir = *below ? join_path(data_dir, below) : data_dir;
         if (path_exists(join_path(dir, "raft.db"))) return raft::RaftStore::open(dir, "");
     }
-    return make_error(Code::NotFound, "{}: there is no server's log (server/raft.db) in it", data_dir);
+    return make_error(Code::NotFound, "{}: no Raft log (server/raft.db) found", data_dir);
 }
 
 }  // namespace
@@ -144,9 +144,8 @@ Status read_log_state(const std::string& data_dir, uint64_t last_index, const Te
     const auto stored = store->take_stored();
     if (last_index != 0 && last_index < stored.snapshot.index)
         return make_error(Code::InvalidArgument,
-                          "index {}: the log has been shortened up to {}, the first that can be "
-                          "shown",
-                          last_index, stored.snapshot.index);
+                          "index {}: the log is compacted; the earliest available index is {}", last_index,
+                          stored.snapshot.index);
     StateStore states;
     Fsm fsm(states);
     if (stored.snapshot.index > 0) DROVER_CHECK(store->restore(fsm));
@@ -169,7 +168,7 @@ Result<cmd::BackupMeta> count_records(int fd, const std::string& file,
     const auto count = [&](std::string_view bytes) -> Status {
         cmd::SnapshotRecord record;
         if (!record.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) || record.kind_case() == 0)
-            return make_error(Code::InvalidArgument, "it cannot be read: use a newer drover");
+            return make_error(Code::InvalidArgument, "unknown record type: use a newer drover");
         auto& kind = kinds[shown_name(record.GetDescriptor()->FindFieldByNumber(record.kind_case())->name())];
         ++kind.count;
         kind.bytes += bytes.size();

@@ -25,7 +25,7 @@ Result<UniqueFd> Transfers::make() const {
     std::string path = join_path(dir_.empty() ? std::filesystem::temp_directory_path(ignored).string() : dir_,
                                  "transfer-XXXXXX");
     UniqueFd file(::mkostemp(path.data(), O_CLOEXEC));
-    if (!file || ::unlink(path.c_str()) != 0) return Error::from_errno(fmt::format("make {}", path));
+    if (!file || ::unlink(path.c_str()) != 0) return Error::from_errno(fmt::format("create {}", path));
     return file;
 }
 
@@ -43,7 +43,7 @@ Status Transfers::offer(const std::string& id, UniqueFd file, uint64_t size, int
         std::erase_if(files_,
                       [&](const auto& other) { return now - other.second.used >= kTransferStalledNs; });
     if (files_.size() >= kTransfersMax)
-        return make_error(Code::ResourceExhausted, "{} states are being saved or restored already",
+        return make_error(Code::ResourceExhausted, "{} snapshot transfers are already in progress",
                           kTransfersMax);
     files_[id] = {std::move(file), size, now};
     return {};
@@ -53,9 +53,7 @@ Result<Transfers::File*> Transfers::find(const std::string& id, int64_t now) {
     const auto found = files_.find(id);
     if (found == files_.end())
         return make_error(Code::NotFound,
-                          "this server does not have the file {}: another one had it, or it "
-                          "waited for too long. Begin anew",
-                          id);
+                          "snapshot transfer {} has expired or was started on another server: try again", id);
     found->second.used = now;
     return &found->second;
 }
@@ -65,7 +63,7 @@ Result<std::string> Transfers::read(const std::string& id, uint64_t offset, int6
     DROVER_TRY(auto* file, find(id, now));
     std::string data(kChunkBytes, '\0');
     const auto count = ::pread(file->fd.get(), data.data(), data.size(), static_cast<off_t>(offset));
-    if (count < 0) return Error::from_errno("read a saved state");
+    if (count < 0) return Error::from_errno("read the snapshot");
     data.resize(static_cast<size_t>(count));
     if (offset + data.size() >= file->size) files_.erase(id);
     return data;
@@ -79,12 +77,13 @@ Status Transfers::write(const std::string& id, uint64_t offset, std::string_view
     const std::lock_guard lock(mutex_);
     DROVER_TRY(auto* file, find(id, now));
     if (offset > file->size || offset + data.size() > kTransferBytesMax)
-        return make_error(Code::InvalidArgument, "a piece for byte {}, after {} bytes", offset, file->size);
+        return make_error(Code::InvalidArgument, "invalid chunk offset {}: {} bytes received so far", offset,
+                          file->size);
     if (::lseek(file->fd.get(), static_cast<off_t>(offset), SEEK_SET) < 0)
-        return Error::from_errno("write a state that is to be restored");
+        return Error::from_errno("store the uploaded snapshot");
     if (auto written = write_all(file->fd.get(), data); !written) {
         files_.erase(id);
-        return std::move(written).context("write a state that is to be restored");
+        return std::move(written).context("store the uploaded snapshot");
     }
     file->size = offset + data.size();
     return {};
@@ -94,11 +93,11 @@ Result<UniqueFd> Transfers::take(const std::string& id, uint64_t size) {
     const std::lock_guard lock(mutex_);
     DROVER_TRY(auto* file, find(id, 0));
     if (file->size != size)
-        return make_error(Code::NotFound, "{} of {} bytes of the file have come: begin anew", file->size,
+        return make_error(Code::NotFound, "received {} of the snapshot's {} bytes: try again", file->size,
                           size);
     auto out = std::move(file->fd);
     files_.erase(id);
-    if (::lseek(out.get(), 0, SEEK_SET) != 0) return Error::from_errno("read a state that is to be restored");
+    if (::lseek(out.get(), 0, SEEK_SET) != 0) return Error::from_errno("read the uploaded snapshot");
     return out;
 }
 

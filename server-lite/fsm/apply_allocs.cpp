@@ -25,8 +25,7 @@ bool finished_before_moving(const model::Allocation& alloc) {
 void stop_alloc(StateWriter& w, const cmd::AllocStop& stop) {
     const auto found = w.state().alloc(stop.alloc_id());
     if (!found) return;
-    if (finished_before_moving(*found->alloc))
-        return;  // if stopped, its finished work would be rescheduled
+    if (finished_before_moving(*found->alloc)) return;  // if stopped, its finished work would be rescheduled
     const bool evicts = stop.desired_status() == model::kAllocDesiredEvict;
     if (evicts && model::terminal(*found->alloc)) return;  // already stopping or finished
     change_alloc(w, found, [&](model::Allocation& alloc) {
@@ -102,8 +101,7 @@ void disconnect_alloc(StateWriter& w, const AllocPtr& found) {
     change_alloc(w, found, [&](model::Allocation& alloc) {
         change_client_status(w, alloc, model::kAllocClientUnknown);
         alloc.set_client_description("alloc is unknown since its node is disconnected");
-        alloc.set_alloc_modify_index(
-            w.index());  // makes a reconnecting client report the real status
+        alloc.set_alloc_modify_index(w.index());  // makes a reconnecting client report the real status
     });
 }
 

@@ -33,14 +33,12 @@ Status check_csi_unused(const CSIVolume& volume) {
 
 Status describe_csi_volume(const State& state, const CSIVolume* before, CSIVolume& volume) {
     if (!before && state.csi_volumes.size() >= kCsiVolumesMax)
-        return make_error(Code::FailedPrecondition, "there are {} CSI volumes, which is the most",
-                          kCsiVolumesMax);
+        return make_error(Code::FailedPrecondition, "the limit of {} CSI volumes is reached", kCsiVolumesMax);
     if (!before) return {};
     if (before->plugin_id() != volume.plugin_id() || before->external_id() != volume.external_id())
-        return make_error(
-            Code::InvalidArgument,
-            "volume {:?} is {:?} of plugin {:?}: deregister it before its id stands for another", volume.id(),
-            before->external_id(), before->plugin_id());
+        return make_error(Code::InvalidArgument,
+                          "volume {:?} is {:?} of plugin {:?}: deregister it before reusing its ID",
+                          volume.id(), before->external_id(), before->plugin_id());
     for (const auto& claim : before->claims())
         if (!model::csi_allows(volume, claim.mode()))
             return make_error(Code::FailedPrecondition,
@@ -131,8 +129,7 @@ Status csi_change(StateWriter& w, const cmd::CSIChange& change) {
             note_csi_try(change.tried(), volume);
             break;
         case CSIChange::KIND_NOT_SET:
-            return make_error(Code::Unimplemented,
-                              "a change of a volume that this version does not know: use a newer drover");
+            return make_error(Code::Unimplemented, "unknown CSI volume operation: use a newer drover");
     }
     if (volume.create_time() == 0) volume.set_create_time(w.time());
     volume.set_modify_time(w.time());

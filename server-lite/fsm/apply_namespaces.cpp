@@ -26,7 +26,7 @@ Status namespace_change(StateWriter& w, const cmd::NamespaceChange& change) {
         std::vector<std::string> users;
         for (const auto& one : state.namespaces.in(Namespaces::ByQuota, name)) users.push_back(one->name());
         if (!users.empty())
-            return make_error(Code::FailedPrecondition, "quota \"{}\" is that of: {}", name,
+            return make_error(Code::FailedPrecondition, "quota \"{}\" is used by namespaces: {}", name,
                               join(users, ", "));
     }
     for (const auto& quota : change.quotas()) put_row<Quotas>(w, quota);

@@ -149,11 +149,10 @@ Status root_key_remove(StateWriter& w, const cmd::RootKeyRemove& command) {
                           command.key_id());
     const auto used = w.state().variables.in(Variables::ByRootKey, command.key_id()).size();
     if (used > 0 && !command.force())
-        return make_error(
-            Code::FailedPrecondition,
-            "root key {} is in use: nothing else opens {} variable(s). Rotate with -full first, or give "
-            "them up with -force",
-            command.key_id(), used);
+        return make_error(Code::FailedPrecondition,
+                          "root key {} is in use: it encrypts {} variable(s). Rotate with -full first, or "
+                          "use -force and lose them",
+                          command.key_id(), used);
     w.remove<RootKeys>(command.key_id());
     // The signing key remains to verify identities that are still in use, unless the removal is forced.
     if (command.force()) w.remove<SigningKeys>(command.key_id());

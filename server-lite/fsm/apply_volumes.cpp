@@ -25,7 +25,7 @@ Status want_volume(StateWriter& w, model::HostVolume volume) {
     } else {
         const auto others = w.state().volumes.in(Volumes::ByNode, volume.node_id());
         if (others.size() >= kVolumesPerNodeMax)
-            return make_error(Code::FailedPrecondition, "node {} has {} volumes, which is the most",
+            return make_error(Code::FailedPrecondition, "node {} has reached the limit of {} volumes",
                               short_id(volume.node_id()), others.size());
         for (const auto& other : others)
             if (other->name() == volume.name() && other->namespace_() == volume.namespace_())

@@ -193,7 +193,8 @@ Status StateReader::put(ParsedRecord& record) {
 
 Result<JobPtr> StateReader::job_at(uint64_t place) const {
     if (place >= pool_.size())
-        return make_error(Code::DataLoss, "snapshot names job {} of {}", place, pool_.size());
+        return make_error(Code::DataLoss, "snapshot refers to job {}, but has only {} jobs", place,
+                          pool_.size());
     return pool_[place];
 }
 

@@ -99,7 +99,8 @@ Result<std::unique_ptr<Keyring>> Keyring::open(std::string dir, std::shared_ptr<
         if (stored) DROVER_CHECK(cipher->unlock(*stored).context(path));
         const auto key = stored ? extract_key(path, *stored, *cipher) : Result<Key>(stored.error());
         if (!key) {
-            log::error("server.keyring", "a root key cannot be read: variables that need it are out of reach",
+            log::error("server.keyring",
+                       "a root key cannot be read: the variables that it encrypts are unavailable",
                        {{"key", id}, {"error", key.error().message()}});
             continue;
         }
@@ -213,7 +214,7 @@ void Keyring::settle(const std::string& id, Resolution fate) {
     if (fate == Resolution::Keep) {
         // If the rename fails, the next start settles the key.
         if (auto moved = move(id, false); !moved)
-            log::warn("server.keyring", "a root key's file keeps its name",
+            log::warn("server.keyring", "failed to rename a root key file",
                       {{"error", moved.error().message()}});
         return;
     }

@@ -19,7 +19,8 @@ int64_t SuspendDetector::since(int64_t running, int64_t unix_time) {
     std::lock_guard lock(mutex_);
     const int64_t silent = running - looked_;
     if (looked_ != 0 && silent >= kSleepMin)
-        log::warn("server", "this server slept: nodes, deployments and drains have their time from now on",
+        log::warn("server",
+                  "this server was suspended: heartbeat, deployment and drain deadlines restart now",
                   {{"slept", format_duration(silent / kSecond * kSecond)}});
     if (looked_ == 0 || silent >= kSleepMin) since_ = unix_time;
     looked_ = running;

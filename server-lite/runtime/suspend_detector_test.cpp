@@ -59,7 +59,7 @@ TEST_F(CoreTest, GivesADeploymentTimeAfterItSlept) {
     put(std::move(command));
     core_->term()->deployments.look("d");
     run_due_timers();
-    core_->pool.stop();  // runs the queued work
+    core_->pool.stop();           // runs the queued work
     put(register_job_command());  // waits for any earlier proposal
     EXPECT_EQ(deployment_status(), "running");
 }

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the tables of the state are, each said once. All that is alike for them follows from it: secondary
-// indexes (rows.h), records of snapshots (fsm/snapshot.cpp), whom a change wakes (state_store.h), and what
-// the event stream tells of it (rpc/event_endpoint.cpp). docs/internals/contributing.md has the steps for a
-// new one.
+// Declares the tables of the state. Secondary indexes (rows.h), snapshot records (fsm/snapshot.cpp), blocking
+// queries (state_store.h) and the event stream all derive from these declarations.
+// docs/internals/contributing.md explains how to add a table.
 //
-//     Row            a value; never changed once it is in a table
-//     kId            the table's place in State::table_index, which snapshots have
-//     kRecord        the field of its rows in SnapshotRecord
-//     key(row)       unique in the table
-//     Group, groups  secondary indexes: where a row stands in each of them
-//     kTopic         in the event stream; event_keys are the ids that followers may ask for, its own first.
-//                    kTellsRemoval: rows are removed by somebody, not when they are merely old
+//   Row            the row type; immutable once stored
+//   kId            position in State::table_index, which snapshots store
+//   kRecord        field number in SnapshotRecord
+//   key(row)       the primary key
+//   Group, groups  the secondary indexes, and a row's value in each
+//   kTopic         the event topic
+//   event_keys     the IDs that subscribers can filter by, the row's own first
+//   kEmitsRemoval  whether a removal is an event; false if only garbage collection removes rows
 #pragma once
 #include <array>
 #include <cstdint>

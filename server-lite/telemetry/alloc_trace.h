@@ -12,7 +12,7 @@ namespace drover::server {
 // What led to an allocation. Times are Unix ns.
 struct Origin {
     int64_t requested = 0;  // when the first evaluation was created or became due
-    int64_t blocked = 0;  // when it blocked for lack of capacity, or 0
+    int64_t blocked = 0;    // when it blocked for lack of capacity, or 0
     std::string trigger;
 };
 

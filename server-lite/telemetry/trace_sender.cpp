@@ -56,7 +56,7 @@ void TraceSender::drain() {
         }
         const auto sent = deliver(batch);
         if (!sent && !failing_ && !canceller_.cancelled())
-            log::warn("server.traces", "traces are dropped until the collector takes them",
+            log::warn("server.traces", "traces are dropped until the collector accepts them",
                       {{"error", sent.error().message()}});
         failing_ = !sent;
         measures_.add(sent ? ServerMetrics::Count::TracesSent : ServerMetrics::Count::TracesDropped,
@@ -72,7 +72,8 @@ Status TraceSender::deliver(std::span<const AllocTrace> batch) {
     request.body = otlp_json(batch, region_, server_);
     request.canceller = &canceller_;
     DROVER_TRY(const auto answer, client_.call(std::move(request), kCollectorNs, kCollectorBytesMax));
-    if (answer.status / 100 != 2) return make_error(Code::Unavailable, "it answers {}", answer.status);
+    if (answer.status / 100 != 2)
+        return make_error(Code::Unavailable, "the collector returned status {}", answer.status);
     return {};
 }
 

@@ -108,8 +108,7 @@ struct EtcdEngine {
     static Result<std::unique_ptr<raft::Consensus>> open(const std::string& dir, uint64_t threshold,
                                                          raft::StateMachine& machine) {
         auto wanted = options(prefix = dir);
-        wanted.snapshot_threshold =
-            threshold < 8192 ? threshold : 1'000'000;  // large snapshots are slow
+        wanted.snapshot_threshold = threshold < 8192 ? threshold : 1'000'000;  // large snapshots are slow
         DROVER_TRY(auto log, EtcdLog::open(std::move(wanted), system_runtime(), machine));
         return std::unique_ptr<raft::Consensus>(std::move(log));
     }

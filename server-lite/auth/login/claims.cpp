@@ -124,7 +124,7 @@ Status check_placeholders(std::string_view text, bool of_name) {
     });
     if (unknown.empty()) return {};
     return make_error(Code::InvalidArgument,
-                      "\"{}\": ${{{}}} means nothing here: ${{value.NAME}}{} is expected", text, unknown,
+                      "\"{}\": unknown placeholder ${{{}}}: ${{value.NAME}}{} is expected", text, unknown,
                       of_name ? ", ${auth_method_name} or ${auth_method_type}" : "");
 }
 

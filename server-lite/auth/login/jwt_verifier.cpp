@@ -19,7 +19,7 @@ struct Trusted {
 Result<OidcDiscovery> read_discovery(const std::string& url, const std::string& text) {
     const auto said = jwt::Claims::parse(text, nullptr, false);
     if (!said.is_object())
-        return make_error(Code::Aborted, "{}: the provider's answer is no JSON object", url);
+        return make_error(Code::Aborted, "{}: the discovery document is not a JSON object", url);
     OidcDiscovery out{string_claim(said, "issuer"), string_claim(said, "jwks_uri"),
                       string_claim(said, "authorization_endpoint"), string_claim(said, "token_endpoint"),
                       string_claim(said, "userinfo_endpoint")};
@@ -27,8 +27,9 @@ Result<OidcDiscovery> read_discovery(const std::string& url, const std::string& 
         return address.ends_with('/') ? address.substr(0, address.size() - 1) : address;
     };
     if (without_slash(out.issuer) != without_slash(url))
-        return make_error(Code::Aborted, "{}: the provider calls itself \"{}\"", url, out.issuer);
-    if (out.keys.empty()) return make_error(Code::Aborted, "{}: the provider names no jwks_uri", url);
+        return make_error(Code::Aborted, "{}: the provider reports a different issuer, \"{}\"", url,
+                          out.issuer);
+    if (out.keys.empty()) return make_error(Code::Aborted, "{}: the discovery document has no jwks_uri", url);
     const auto ways = said.find("token_endpoint_auth_methods_supported");
     if (ways != said.end() && ways->is_array())
         out.secret_in_body = std::find(ways->begin(), ways->end(), "client_secret_basic") == ways->end() &&

@@ -19,7 +19,7 @@ struct OidcDiscovery {
     // the provider supports client_secret_post but not client_secret_basic
     bool secret_in_body = false;
 };
-std::string discovery_ca(const model::ACLAuthMethodConfig& config);  // CAs for the provider, as PEM
+std::string discovery_ca(const model::ACLAuthMethodConfig& config);     // CAs for the provider, as PEM
 std::string string_claim(const jwt::Claims& object, const char* name);  // empty if missing
 void discover(IdentityProviders& providers, const AuthMethodPtr& method, ResultCallback<OidcDiscovery> done);
 

@@ -48,7 +48,7 @@ Result<http::Response> IdentityProviders::call(http::Request request, const std:
     const auto url = request.url;
     auto answer = http::Client(std::move(options)).call(std::move(request), kProviderNs, kDocumentBytesMax);
     if (answer) return answer;
-    return make_error(Code::Aborted, "{} cannot be asked: {}", url, answer.error().message());
+    return make_error(Code::Aborted, "request to {} failed: {}", url, answer.error().message());
 }
 
 void IdentityProviders::read(const std::string& url, const std::string& ca, int64_t age_ns, Done done) {
@@ -85,7 +85,7 @@ void IdentityProviders::fetch(const Key& key) {
     auto answer = call(std::move(request), key.second);
     Result<std::string> text = answer ? Result<std::string>(std::move(answer->body)) : answer.error();
     if (answer && (answer->status != 200 || text->empty()))
-        text = make_error(Code::Aborted, "{} answers {}", key.first, answer->status);
+        text = make_error(Code::Aborted, "{} returned status {}", key.first, answer->status);
     std::vector<Done> waiting;
     {
         std::lock_guard lock(mutex_);

@@ -69,8 +69,7 @@ Result<std::unique_ptr<Client>> Client::open(ClientOptions options) {
         return Error(Code::InvalidArgument,
                      "etcd has no endpoints: expected http://host:port or https://host:port");
     if (o.cert_file.empty() != o.key_file.empty())
-        return Error(Code::InvalidArgument,
-                     "etcd: cert_file and key_file belong together: one of them is missing");
+        return Error(Code::InvalidArgument, "etcd: cert_file and key_file must be set together");
     bool secure = false;
     for (const auto& endpoint : o.endpoints) {
         DROVER_TRY(const auto parsed, parse_endpoint(endpoint));
@@ -153,7 +152,7 @@ Error Client::error(const Connection& connection, const grpc::Status& status) co
     for (const char* closed :
          {"Endpoint read failed", "Socket closed", "Connection reset by peer", "Broken pipe"})
         if (text.find(closed) != std::string::npos && text.find("failed to connect") != std::string::npos)
-            text += "; it may expect https, or a certificate that it knows";
+            text += "; it may require https or a trusted client certificate";
     switch (status.error_code()) {
         case grpc::StatusCode::RESOURCE_EXHAUSTED:
         case grpc::StatusCode::INVALID_ARGUMENT:

@@ -79,7 +79,7 @@ TEST(EtcdFaults, WithoutEtcdNobodyLeadsAndTheStateCanBeRead) {
     ASSERT_TRUE(eventually([&] { return writer.leads(); }));
     ASSERT_TRUE(propose(*writer.log, "a"));
     etcd.signal(SIGSTOP);
-    EXPECT_EQ(propose(*writer.log, "b").error().code(), Code::Cancelled) << "it may come to be";
+    EXPECT_EQ(propose(*writer.log, "b").error().code(), Code::Cancelled) << "the write may still commit";
     EXPECT_FALSE(writer.leads());
     EXPECT_FALSE(writer.log->standing().leader);
     EXPECT_EQ(propose(*writer.log, "c").error().code(), Code::Unavailable);
@@ -112,7 +112,7 @@ TEST(EtcdFaults, AFullEtcdRefusesUntilThereIsRoomAgain) {
     const auto result = propose(*writer.log, "b");
     ASSERT_FALSE(result);
     EXPECT_EQ(result.error().code(), Code::ResourceExhausted) << result.error().message();
-    EXPECT_TRUE(has(result.error().message(), "there is room in etcd again")) << result.error().message();
+    EXPECT_TRUE(has(result.error().message(), "until etcd has free space")) << result.error().message();
     etcd.control({"del", "--prefix", "files/"});
     // Follow the recovery steps in docs/operating/etcd.md.
     const auto status = etcd.control({"get", "x", "-w", "fields"});
@@ -172,7 +172,7 @@ TEST(EtcdFaults, AServerBelongsToOneCluster) {
         options.dir = a.dir.path;
         return Writer(prefix, std::move(options)).error;
     };
-    EXPECT_TRUE(has(of_a(two.path), "is another cluster than that of this server")) << of_a(two.path);
+    EXPECT_TRUE(has(of_a(two.path), "belongs to another cluster")) << of_a(two.path);
     EXPECT_EQ(of_a(one.path), "");
     EtcdEngine::etcd().control({"del", "--prefix", one.path});
     EXPECT_TRUE(has(of_a(one.path), "restore etcd from its backup")) << of_a(one.path);
@@ -226,10 +226,10 @@ TEST(EtcdFaults, WhatCannotBeReadIsNotPassedOver) {
     ASSERT_TRUE(read_index(*reader.log));
     etcd.control({"put", prefix.path + "/log/0000000000000003", "garbage"});
     ASSERT_TRUE(eventually(
-        [&] { return has(read_index(*reader.log).error().message(), "is no record of drover's log"); }));
+        [&] { return has(read_index(*reader.log).error().message(), "is not a drover log record"); }));
     EXPECT_EQ(reader.commands(), std::vector<std::string>{"a"});
     etcd.control({"put", prefix.path + "/snapshot", "garbage"});
-    EXPECT_TRUE(has(Writer(prefix.path).error, "is no snapshot of drover's"));
+    EXPECT_TRUE(has(Writer(prefix.path).error, "is not a drover snapshot"));
 }
 
 TEST(EtcdFaults, OnlyTheRightCertificatesOpenIt) {
@@ -270,8 +270,9 @@ TEST(EtcdFaults, OnlyTheRightCertificatesOpenIt) {
                               refused([&](auto& o) {
                                   o = {{"http" + etcd.endpoint().substr(5)}, "", "", ""};
                               })})
-        EXPECT_TRUE(has(error, "it may expect https, or a certificate that it knows")) << error;
-    EXPECT_TRUE(has(refused([&](auto& o) { o.key_file = ""; }), "cert_file and key_file belong together"));
+        EXPECT_TRUE(has(error, "it may require https or a trusted client certificate")) << error;
+    EXPECT_TRUE(
+        has(refused([&](auto& o) { o.key_file = ""; }), "cert_file and key_file must be set together"));
     EXPECT_TRUE(has(refused([&](auto& o) { o.ca_file = "/nowhere/ca.pem"; }), "/nowhere/ca.pem"));
     EXPECT_TRUE(
         has(refused([&](auto& o) { o.endpoints = {"127.0.0.1:2379"}; }), "expected http://host:port"));

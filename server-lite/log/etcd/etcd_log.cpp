@@ -94,11 +94,11 @@ void EtcdLog::work() {
         if (status && fence_ == 0) status = campaign();
         if (status) status = answer_reads();
         if (status && fence_ != 0) status = write();
-        if (status && said_) log::info(kEtcdComponent, "etcd answers again");
+        if (status && said_) log::info(kEtcdComponent, "etcd is available again");
         if (status) said_ = false;
         if (!status) failed(status.error());
     }
-    for (auto& done : std::exchange(reads_, {})) done(Error(Code::Unavailable, "etcd does not answer"));
+    for (auto& done : std::exchange(reads_, {})) done(Error(Code::Unavailable, "etcd is not responding"));
     store_applied_index(true);
     if (status) maybe_snapshot();
 }
@@ -110,7 +110,7 @@ void EtcdLog::failed(const Error& why) {
     if (why.code() == Code::NotFound) return lease_->drop();  // the lease has expired
     const bool fatal = why.code() == Code::DataLoss || why.code() == Code::Unimplemented;
     if (fatal) {
-        log::error(kEtcdComponent, "this server takes no part in its cluster until a restart",
+        log::error(kEtcdComponent, "the log has failed: this server is out of service until it is restarted",
                    {{"error", why.message()}});
         thread_.give_up(make_error(Code::Unavailable,
                                    "the server's log failed and takes no writes until a restart: {}",
@@ -120,7 +120,7 @@ void EtcdLog::failed(const Error& why) {
         lease_->give_back();
         for (auto& done : std::exchange(reads_, {})) done(*thread_.gave_up());
     } else if (!std::exchange(said_, true)) {
-        log::warn(kEtcdComponent, "etcd does not do what it is asked for", {{"error", why.message()}});
+        log::warn(kEtcdComponent, "etcd request failed", {{"error", why.message()}});
     }
     rests_until_ = runtime_.mono_now() + kRestNs;
 }
@@ -153,7 +153,8 @@ Status EtcdLog::register_server() {
     self.revision = registered.header().revision();
     if (!registered.succeeded()) {
         const auto& there = registered.responses(0).response_range();
-        if (there.kvs_size() == 0) return Error(Code::Unavailable, "this server was being forgotten");
+        if (there.kvs_size() == 0)
+            return Error(Code::Unavailable, "this server's previous registration is expiring");
         self = held(there.kvs(0));
         if (self.run != run_) return copied(self);
     }
@@ -210,24 +211,23 @@ void EtcdLog::barrier(Done done) {
 }
 
 void EtcdLog::bootstrap(std::vector<raft::Peer> /*peers*/, Done done) {
-    done(Error(Code::FailedPrecondition, "a cluster with its log in etcd is founded by its first server"));
+    done(Error(Code::FailedPrecondition, "with etcd, the first server bootstraps the cluster"));
 }
 
 void EtcdLog::set_peer(raft::Peer peer, Done done) {
     for (const auto& known : peers())
         if (known == peer) return barrier(std::move(done));
     done(make_error(Code::FailedPrecondition,
-                    "{} takes part when it is started with the same etcd: nobody else can bring it in",
-                    peer.id));
+                    "cannot add {}: a server joins by starting with the same etcd configuration", peer.id));
 }
 
 void EtcdLog::remove_peer(std::string id, Done done) {
     for (const auto& known : peers())
         if (known.id == id)
-            return done(make_error(
-                Code::FailedPrecondition,
-                "{} at {} takes part as long as it runs, and is forgotten some seconds later: stop it", id,
-                known.address));
+            return done(
+                make_error(Code::FailedPrecondition,
+                           "{} at {} is a member while it runs: stop it, and it is removed within seconds",
+                           id, known.address));
     done(make_error(Code::NotFound, "{} is not a server of this cluster", id));
 }
 

@@ -34,8 +34,7 @@ Result<EtcdLog::Known> EtcdLog::recall() const {
     DROVER_TRY(const auto text, read_file(name_file(options_.dir), 4096));
     const size_t space = text.find(' '), end = text.find('\n');
     if (space == std::string::npos || end == std::string::npos || space > end)
-        return make_error(Code::DataLoss,
-                          "{}: expected the id of this server and that of its cluster, found \"{}\"",
+        return make_error(Code::DataLoss, "{}: expected a server ID and a cluster ID, found \"{}\"",
                           name_file(options_.dir), text);
     return Known{text.substr(0, space), text.substr(space + 1, end - space - 1)};
 }
@@ -78,7 +77,7 @@ Status EtcdLog::found() {
     put(txn, keys_.snapshot(), first.SerializeAsString());
     DROVER_TRY(const auto founded, client_->call(txn));
     if (founded.succeeded())
-        log::info(kEtcdComponent, "the cluster is founded", {{"prefix", options_.prefix}});
+        log::info(kEtcdComponent, "bootstrapped the cluster", {{"prefix", options_.prefix}});
     return {};
 }
 
@@ -92,25 +91,23 @@ Status EtcdLog::catch_up() {
     DROVER_TRY(const auto seen, client_->call(look));
     const auto found = [&](int what) -> const auto& { return seen.responses(what).response_range().kvs(); };
     if (found(0).empty())
-        return make_error(
-            Code::FailedPrecondition,
-            "etcd has nothing below {}, where the cluster {} of this server was: restore etcd from its "
-            "backup, or delete {} to found another one",
-            keys_.prefix, cluster_, name_file(options_.dir));
+        return make_error(Code::FailedPrecondition,
+                          "etcd has no data under {} for this server's cluster {}: restore etcd from its "
+                          "backup, or delete {} to create a new cluster",
+                          keys_.prefix, cluster_, name_file(options_.dir));
     etcdlog::Snapshot snapshot;
     if (!snapshot.ParseFromString(found(0)[0].value()))
-        return make_error(Code::DataLoss, "{} in etcd is no snapshot of drover's", keys_.snapshot());
+        return make_error(Code::DataLoss, "{} in etcd is not a drover snapshot", keys_.snapshot());
     if (snapshot.format() > kSnapshotFormat)
         return make_error(Code::Unimplemented,
                           "{} in etcd has format {}, this version reads up to {}: use a newer drover",
                           keys_.snapshot(), snapshot.format(), kSnapshotFormat);
     const auto& expected = cluster_.empty() ? options_.id : cluster_;
     if (!expected.empty() && snapshot.cluster() != expected)
-        return make_error(
-            Code::FailedPrecondition,
-            "below {} in etcd is another cluster than that of this server ({}, expected {}): give it "
-            "another prefix, or an empty data_dir",
-            keys_.prefix, snapshot.cluster(), expected);
+        return make_error(Code::FailedPrecondition,
+                          "etcd prefix {} belongs to another cluster ({}, expected {}): give it "
+                          "another prefix, or an empty data_dir",
+                          keys_.prefix, snapshot.cluster(), expected);
     cluster_ = snapshot.cluster();
 
     const auto& last = found(3);
@@ -180,7 +177,7 @@ Status EtcdLog::take(const rpc::KeyValue& key) {
     }
     etcdlog::Record record;
     if (!record.ParseFromString(key.value()))
-        return make_error(Code::DataLoss, "{} in etcd is no record of drover's log", key.key());
+        return make_error(Code::DataLoss, "{} in etcd is not a drover log record", key.key());
     const bool own = pending_ && pending_->record == key.value();
     if (fence_ != 0 && !own) end_term(leadership_lost());
     if (record.index() != index_ + 1 || record.commands_size() == 0)

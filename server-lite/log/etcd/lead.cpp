@@ -143,9 +143,9 @@ Status EtcdLog::write() {
 void EtcdLog::refuse(Error why) {
     if (is_quota_error(why) && !reclaim_at_) reclaim_at_ = runtime_.mono_now();
     if (is_quota_error(why))
-        why = make_error(Code::ResourceExhausted,
-                         "{}: no writes until there is room in etcd again and its alarm is disarmed",
-                         why.message());
+        why =
+            make_error(Code::ResourceExhausted,
+                       "{}: writes fail until etcd has free space and its alarm is disarmed", why.message());
     else if (why.code() == Code::InvalidArgument)  // the request is too large
         why = Error(Code::ResourceExhausted, why.message());
     if (!std::exchange(refused_, true))
@@ -274,7 +274,7 @@ Result<int64_t> EtcdLog::write_snapshot(etcdlog::Snapshot& snapshot, int64_t fen
     compaction.set_revision(forget.value_or(done.header().revision()));
     const auto forgotten = client_->call(compaction);
     if (!forgotten && forgotten.error().code() != Code::OutOfRange)  // already compacted
-        log::warn(kEtcdComponent, "etcd's history is not compacted",
+        log::warn(kEtcdComponent, "failed to compact etcd's history",
                   {{"error", forgotten.error().message()}});
     return done.header().revision();
 }

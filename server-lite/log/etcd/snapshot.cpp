@@ -37,7 +37,7 @@ class PieceWriter final : public io::CopyingOutputStream {
         put(txn, keys_.piece(snapshot_.folder(), snapshot_.pieces()), std::move(piece_));
         DROVER_TRY(const auto done, client_.call(txn));
         if (!done.succeeded())
-            return Error(Code::Cancelled, "another server leads, or has founded the cluster");
+            return Error(Code::Cancelled, "another server leads, or has bootstrapped the cluster");
         snapshot_.set_pieces(snapshot_.pieces() + 1);
         return {};
     }

@@ -77,7 +77,7 @@ struct ReadAnswer {
 struct Ready {
     std::vector<Message> at_once;
 
-    std::optional<SnapshotMeta> install;   // the received snapshot replaces the state and the log
+    std::optional<SnapshotMeta> install;  // the received snapshot replaces the state and the log
     // written first, so that no stored entry is newer than the stored term
     std::optional<HardState> state;
     std::vector<LogEntry> entries;         // replace the stored log from their first index on

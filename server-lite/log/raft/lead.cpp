@@ -57,7 +57,7 @@ Result<uint64_t> Core::propose(std::string command) {
     if (role_ != Role::Leader) return make_error(Code::Unavailable, "this server is not the leader");
     if (!transfer_to_.empty()) return make_error(Code::Unavailable, "leadership is being transferred");
     if (uncommitted_bytes_ >= options_.uncommitted_bytes_max)
-        return make_error(Code::ResourceExhausted, "too much waits for a majority of the servers");
+        return make_error(Code::ResourceExhausted, "too many writes are waiting to commit");
     auto shared = std::make_shared<const std::string>(std::move(command));
     const auto index = append({0, 0, LogEntry::Kind::Command, std::move(shared), {}});
     uncommitted_bytes_ += log_.at(index).bytes();

@@ -117,7 +117,7 @@ TYPED_TEST(Conformance, AppliesEachProposalOnceAndTellsWhere) {
         });
     for (auto& thread : threads) thread.join();
     ASSERT_TRUE(propose(*this->log, "last"));
-    EXPECT_EQ(answers, kThreads * kEach) << "those that were proposed before have been answered";
+    EXPECT_EQ(answers, kThreads * kEach) << "earlier proposals complete first";
     auto commands = this->commands();
     std::sort(commands.begin(), commands.end());
     EXPECT_EQ(std::unique(commands.begin(), commands.end()), commands.end());
@@ -155,7 +155,7 @@ TYPED_TEST(Conformance, AnswersEverythingOnceWhenItStops) {
     ten_written.get_future().wait();
     this->log->stop();
     proposes.join();
-    EXPECT_EQ(this->terms.term, 0u) << "who stops does not lead";
+    EXPECT_EQ(this->terms.term, 0u) << "a stopped server must not lead";
     for (const auto& count : answers) ASSERT_EQ(count, 1);
     EXPECT_EQ(written + refused, kCount);
     EXPECT_GE(this->commands().size(), static_cast<size_t>(written));
@@ -280,8 +280,7 @@ TYPED_TEST(DurableConformance, LosesNothingThatWasAcknowledgedWhenKilledAnywhere
         ASSERT_GE(pid, 0);
         if (pid == 0) {
             ::close(pipe[0]);
-            write_until_killed<TypeParam>(this->dir.path, pipe[1],
-                                          40);
+            write_until_killed<TypeParam>(this->dir.path, pipe[1], 40);
         }
         ::close(pipe[1]);
         const int64_t end = mono_now() + static_cast<int64_t>(random() % 60) * kMillisecond;
@@ -321,7 +320,7 @@ TYPED_TEST(LocalDiskConformance, GoesOnWhenThereIsRoomAgain) {
     EXPECT_FALSE(result);
     if (!result) {
         EXPECT_EQ(result.error().code(), Code::Internal)
-            << "no fault of who asked: " << result.error().message();
+            << "not the caller's fault: " << result.error().message();
         EXPECT_NE(result.error().message().find(path), std::string::npos) << result.error().message();
     }
     const auto stored = this->machine->read().size();

@@ -56,7 +56,7 @@ class GrpcNetwork::Inbox final : public raftwire::Peers::CallbackService {
             void OnReadDone(bool ok) override {
                 if (!ok) return Finish(grpc::Status::OK);
                 if (!inbox_.take(envelope_))
-                    return Finish({grpc::StatusCode::UNAVAILABLE, "this server takes no part in a cluster"});
+                    return Finish({grpc::StatusCode::UNAVAILABLE, "Raft is not running on this server"});
                 envelope_.Clear();
                 StartRead(&envelope_);
             }

@@ -8,7 +8,7 @@
 namespace drover::server::raft {
 namespace {
 
-constexpr int64_t kSilentNs = 2'000'000'000;       // after this silence, a server may change its address
+constexpr int64_t kSilentNs = 2'000'000'000;  // after this silence, a server may change its address
 // largest plausible term jump: one per second for 136 years
 constexpr uint64_t kTermsMax = 1ull << 32;
 constexpr int64_t kFirstReportNs = 5'000'000'000;  // time without a leader before the first warning
@@ -22,7 +22,8 @@ Status RaftLog::believe(const std::string& address, const Message& message) {
         return Error(Code::FailedPrecondition,
                      "it has this server's id: its data_dir is a copy of this one's");
     if (message.term > core_->term() && message.term - core_->term() > kTermsMax)
-        return make_error(Code::InvalidArgument, "it speaks of term {}, and this is {}", message.term,
+        return make_error(Code::InvalidArgument,
+                          "its term {} is implausibly far ahead of this server's term {}", message.term,
                           core_->term());
     if (speakers_.size() >= kSpeakersMax) speakers_.clear();
     auto& speaker = speakers_[message.from];

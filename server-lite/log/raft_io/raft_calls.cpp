@@ -24,7 +24,8 @@ void RaftLog::propose(std::string command, uint64_t term, Done done) {
         if (todo_) work();  // retry the write that found the disk full
         if (const auto& why = thread_.gave_up()) return answer(*why);
         if (todo_)
-            return answer(make_error(Code::Internal, "there is no room for the log in {}", options_.dir));
+            return answer(
+                make_error(Code::Internal, "cannot write the Raft log in {}: disk full", options_.dir));
         wait_for(core_->propose(std::move(*shared)), std::move(answer));
     });
 }

@@ -225,7 +225,8 @@ bool RaftLog::write() {
         return false;
     }
     if (!std::exchange(full_, true))
-        log::warn(kRaftComponent, "there is no room for the log", {{"error", status.error().message()}});
+        log::warn(kRaftComponent, "cannot write the Raft log: disk full",
+                  {{"error", status.error().message()}});
     const Error no_room(Code::Internal, status.error().message());
     for (auto& [index, waiting] : std::exchange(waiting_, {})) waiting.done(no_room);
     for (auto& [ticket, done] : std::exchange(reads_, {})) done(no_room);
@@ -236,7 +237,7 @@ bool RaftLog::write() {
 // Takes this server out of the cluster. After a failed write the disk's contents are unknown, and skipping an
 // entry that cannot be applied would make the state diverge.
 void RaftLog::give_up(const Error& error) {
-    log::error(kRaftComponent, "this server takes no part in its cluster until a restart",
+    log::error(kRaftComponent, "the log has failed: this server is out of service until it is restarted",
                {{"error", error.message()}});
     thread_.give_up(make_error(Code::Unavailable,
                                "the server's log failed and takes no writes until a restart: {}",
@@ -251,7 +252,7 @@ void RaftLog::receive(const std::string& address, Message message) {
     if (auto believed = believe(address, message); !believed) {
         if (refused_.size() >= kSpeakersMax) refused_.clear();
         if (refused_.insert(address + believed.error().message()).second)
-            log::warn(kRaftComponent, "a server is not listened to",
+            log::warn(kRaftComponent, "ignoring Raft messages from a server",
                       {{"address", address}, {"reason", believed.error().message()}});
         return;
     }
@@ -302,7 +303,7 @@ Status RaftLog::apply() {
         if (auto found = reads_.extract(read.ticket); found && read.index)
             ready_reads_.emplace(*read.index, std::move(found.mapped()));
         else if (found)  // otherwise a full disk has already failed the read
-            found.mapped()(Error(Code::Unavailable, "this server cannot prove that it leads"));
+            found.mapped()(Error(Code::Unavailable, "this server cannot confirm its leadership"));
     }
     answer_reads();
     return {};
@@ -340,7 +341,7 @@ void RaftLog::follow_leadership() {
     if (transfer_ && (!leads || !core_->transfers())) {
         auto [to, done] = *std::exchange(transfer_, std::nullopt);
         if (leads)
-            done(make_error(Code::Unavailable, "{} did not take over; this server leads on", to));
+            done(make_error(Code::Unavailable, "{} did not take over; this server remains the leader", to));
         else if (core_->leader().empty())
             transfer_ = {to, std::move(done)};  // the election is not over
         else if (to.empty() || core_->leader() == to)

@@ -281,7 +281,7 @@ TEST_F(Three, DoNotListenToWhoCannotBeOneOfThem) {
         stranger.say(other.log->standing().id, id, term + 1);
         logged("has the same id");
         stranger.say("somebody", id, UINT64_MAX);
-        logged("speaks of term 18446744073709551615");
+        logged("term 18446744073709551615 is implausibly");
         stranger.say("somebody", "who was here before", term + 1);
         raftwire::Envelope large;
         large.set_from(std::string(80u << 20, 'x'));

@@ -274,7 +274,7 @@ Status RaftStore::load_entries() {
         entries.push_back(std::move(entry));
     }
     if (entries.empty() && snapshot.index == 0 && stored_.state.commit > 0)
-        return make_error(Code::DataLoss, "log {} goes on from a snapshot that is missing in {}", file, dir_);
+        return make_error(Code::DataLoss, "log {} starts after a snapshot that is missing in {}", file, dir_);
     if (!entries.empty()) last_index_ = entries.back().index;
     written_ = stored_.state;
     if (entries.empty() || entries.front().index > snapshot.index) return {};

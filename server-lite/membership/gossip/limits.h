@@ -10,10 +10,9 @@ namespace drover::server::gossip {
 constexpr size_t kMembersMax = 4096;
 constexpr size_t kNameBytesMax = 255;
 constexpr size_t kTagsMax = 32;
-constexpr size_t kTagBytesMax = 768;  // total of names and values, so that a member fits one datagram
-constexpr size_t kDatagramBytes =
-    1300;                           // fits common MTUs after encryption and IP headers
-constexpr size_t kRelaysMax = 256;  // concurrent indirect probes on behalf of other members
+constexpr size_t kTagBytesMax = 768;     // total of names and values, so that a member fits one datagram
+constexpr size_t kDatagramBytes = 1300;  // fits common MTUs after encryption and IP headers
+constexpr size_t kRelaysMax = 256;       // concurrent indirect probes on behalf of other members
 constexpr size_t kWholeBytesMax = 8u << 20;
 static_assert(kTagBytesMax + 2 * kNameBytesMax < kDatagramBytes);
 static_assert(kMembersMax * (kTagBytesMax + 2 * kNameBytesMax) < kWholeBytesMax);

@@ -105,7 +105,7 @@ Packet Pool::answer(int64_t now, const Packet& request) {
         return out;
     }
     if (!request.has_whole()) {
-        out.set_refusal("a ping or a whole view is expected");
+        out.set_refusal("expected a ping or a full state exchange");
         return out;
     }
     const auto sender = std::find_if(request.whole().members().begin(), request.whole().members().end(),
@@ -129,9 +129,8 @@ std::string Pool::why_not(const Member& member) {
         if (!is_up(known)) continue;
         if (name == member.name() && address_of(known) != address_of(member)) {
             twin(member);
-            return fmt::format(
-                "the name {} is that of a living server at {}:{}: give each server a name of its own", name,
-                known.host(), known.port());
+            return fmt::format("the name {} is in use by a live server at {}:{}: server names must be unique",
+                               name, known.host(), known.port());
         }
         if (strangers(known, member))
             return fmt::format(
@@ -300,7 +299,8 @@ Status Pool::force_leave(int64_t now, const std::string& name, bool prune) {
     Member member = found->second.member;
     if (is_up(member))
         return make_error(Code::FailedPrecondition,
-                          "{} is alive: stop it first, and have it found failed (`server members`)", name);
+                          "{} is alive: stop it first, and wait until `server members` shows it as failed",
+                          name);
     if (member.state() == LEFT && !prune) return {};
     member.set_state(prune ? PRUNED : LEFT);
     member.set_age_s(0);

@@ -65,7 +65,7 @@ TEST(GossipPool, ASecondServerOfANameIsRefused) {
     const Packet answer = world.servers[0].pool->answer(world.now, other.whole(world.now));
     const auto refused = other.step(world.now, {}, answer);
     ASSERT_FALSE(refused);
-    EXPECT_NE(refused.error().message().find("living server at 10.0.0.2:4648"), std::string::npos);
+    EXPECT_NE(refused.error().message().find("live server at 10.0.0.2:4648"), std::string::npos);
     EXPECT_EQ(other.members().size(), 1u);
     world.run(kMinute);
     EXPECT_TRUE(world.agree());

@@ -25,26 +25,28 @@ std::string refusal(const Error& error) {
 
 Result<Packet> decode(std::string_view frame, const Keys& keys) {
     if (frame.size() < kPlain.size() || !frame.starts_with(kPlain.substr(0, kMagicBytes)))
-        return make_error(Code::InvalidArgument, "it is no message of drover's servers");
+        return make_error(Code::InvalidArgument, "not a drover gossip message");
     const auto head = frame.substr(0, kPlain.size());
     const auto body = frame.substr(kPlain.size());
     if (head[kMagicBytes] != kPlain[kMagicBytes])
-        return make_error(Code::Unimplemented, "it is of gossip version {}, this server speaks {}",
+        return make_error(Code::Unimplemented, "the message has gossip version {}, but this server uses {}",
                           static_cast<int>(static_cast<unsigned char>(head[kMagicBytes])),
                           static_cast<int>(kPlain[kMagicBytes]));
     std::string opened;
     if (head == kSealed) {
         if (!keys.any())
-            return make_error(Code::PermissionDenied, "it is encrypted, and this server has no gossip key");
+            return make_error(Code::PermissionDenied,
+                              "the message is encrypted, but this server has no gossip key");
         DROVER_TRY(opened, keys.decrypt(body, kSealed));
     }
     Packet packet;
     const std::string_view plain = head == kSealed ? std::string_view(opened) : body;
     if (!packet.ParseFromArray(plain.data(), static_cast<int>(plain.size())))
-        return make_error(Code::InvalidArgument, "it cannot be read");
+        return make_error(Code::InvalidArgument, "the message is malformed");
     if (head == kSealed || !keys.any()) return packet;
     if (packet.body_case() != Packet::kRefusal)
-        return make_error(Code::PermissionDenied, "it is not encrypted, and this server has a gossip key");
+        return make_error(Code::PermissionDenied,
+                          "the message is not encrypted, but this server has a gossip key");
     Packet only;
     only.set_refusal(packet.refusal());
     return only;

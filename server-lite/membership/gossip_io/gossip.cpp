@@ -140,8 +140,9 @@ void Gossip::Impl::accept() {
 Result<Pool*> Gossip::Impl::pool(const Packet& packet) {
     if (packet.has_refusal() || packet.pool() == wan->id()) return wan.get();
     if (packet.pool() == lan->id()) return lan.get();
-    return make_error(Code::FailedPrecondition, "it is for the pool \"{}\", this server is of region \"{}\"",
-                      packet.pool(), o.region);
+    return make_error(Code::FailedPrecondition,
+                      "the message is for pool \"{}\", but this server is in region \"{}\"", packet.pool(),
+                      o.region);
 }
 
 std::string Gossip::Impl::answer(const std::string& from, Result<std::string> frame) {
@@ -211,8 +212,7 @@ void Gossip::Impl::note(const Pool& pool, const Event& event) {
     if (event.change == Change::Twin)
         return complaints_.note(
             fmt::format(
-                "another server has the name {}, or this one has moved and is not yet found gone from "
-                "its old address",
+                "another server has the name {}, or it has moved and its old address has not failed yet",
                 member.name()),
             address);
     if (&pool == wan.get() && in_region(member)) {  // the LAN pool reports this member, and sooner
@@ -222,10 +222,10 @@ void Gossip::Impl::note(const Pool& pool, const Event& event) {
                 wan->force_leave(mono_now(), member.name(), here->state() == PRUNED).has_value());
         return;
     }
-    const char* what = event.change == Change::Alive    ? "a server is there"
+    const char* what = event.change == Change::Alive    ? "a server has joined"
                        : event.change == Change::Failed ? "a server has failed"
                        : event.change == Change::Left   ? "a server has left"
-                       : event.change == Change::Gone   ? "a server is forgotten"
+                       : event.change == Change::Gone   ? "a server was removed from the member list"
                                                         : nullptr;
     if (what) log::info("server.gossip", what, {{"name", member.name()}, {"address", address}});
 }

@@ -22,8 +22,8 @@ struct Options {
     // Polled every few seconds. Servers with the same "region" tag but different "cluster" tags reject each
     // other.
     std::function<std::map<std::string, std::string>()> tags;
-    std::string dir;      // stores the keys and the peers to rejoin; empty: nothing is stored
-    std::string encrypt;  // the gossip key, in base64
+    std::string dir;                      // stores the keys and the peers to rejoin; empty: nothing is stored
+    std::string encrypt;                  // the gossip key, in base64
     std::vector<std::string> start_join;  // tried once; start() fails if no join succeeds
     std::vector<std::string> retry_join;  // tried until a join succeeds
     int64_t retry_interval_ns = 0;

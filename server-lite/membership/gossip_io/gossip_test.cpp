@@ -97,7 +97,7 @@ TEST(Gossip, ASecondServerOfANameIsToldSo) {
     EXPECT_EQ(b->join({address(*a)}).value_or(-1), 1);
     const auto refused = twin->join({address(*a)});
     ASSERT_FALSE(refused);
-    EXPECT_NE(refused.error().message().find("the name b.global is that of a living server"),
+    EXPECT_NE(refused.error().message().find("the name b.global is in use by a live server"),
               std::string::npos)
         << refused.error().message();
     EXPECT_EQ(seen(*a), "a.global=ALIVE b.global=ALIVE");
@@ -135,7 +135,8 @@ TEST(Gossip, OnlyThoseWithTheKeyComeIn) {
     EXPECT_EQ(b->join({address(*a)}).value_or(-1), 1);
     EXPECT_NE(other->join({address(*a)}).error().message().find("a key that this server does not have"),
               std::string::npos);
-    EXPECT_NE(none->join({address(*a)}).error().message().find("it is not encrypted"), std::string::npos);
+    EXPECT_NE(none->join({address(*a)}).error().message().find("the message is not encrypted"),
+              std::string::npos);
     EXPECT_NE(a->join({address(*none)}).error().message().find("this server has no gossip key"),
               std::string::npos);
     EXPECT_EQ(seen(*a), "a.global=ALIVE b.global=ALIVE");
@@ -231,7 +232,7 @@ TEST(Gossip, GarbageHarmsNobody) {
     boost::system::error_code end;
     std::string answer;
     asio::read(web, asio::dynamic_buffer(answer), end);
-    EXPECT_NE(answer.find("too long, or no message of drover's servers"), std::string::npos);
+    EXPECT_NE(answer.find("too long, or not a drover gossip message"), std::string::npos);
     EXPECT_EQ(b->join({address(*a)}).value_or(-1), 1);
     EXPECT_TRUE(eventually([&] { return seen(*a) == "a.global=ALIVE b.global=ALIVE"; }));
     log::remove_tap(tap);

@@ -15,7 +15,7 @@ void Gossip::Impl::greet(Pool& pool, const Address& whom,
                          std::function<void(Result<std::string> sender)> done) {
     error_code error;
     const auto ip = asio::ip::make_address(whom.host, error);
-    if (error) return done(make_error(Code::InvalidArgument, "{} is no address", whom.host));
+    if (error) return done(make_error(Code::InvalidArgument, "{} is not an IP address", whom.host));
     pool.set_tags(o.tags());
     auto bytes = encode(pool.whole(mono_now()), keys_);
     if (!bytes) return done(std::move(bytes).error());
@@ -69,7 +69,7 @@ void Gossip::Impl::join(const std::vector<std::string>& addresses, std::function
     for (const std::string& text : addresses) {
         const auto address = parse_host_port(text);
         if (!address || text.starts_with("provider=")) {
-            const Error what = address ? make_error(Code::Unimplemented, "this version knows no providers")
+            const Error what = address ? make_error(Code::Unimplemented, "cloud auto-join is not supported")
                                        : address.error();
             asio::post(io, [=] { finish(text, what); });
             continue;
@@ -160,7 +160,7 @@ void Gossip::Impl::ask_all(const std::string& action, const std::string& key,
         error_code error;
         const auto ip = asio::ip::make_address(member.host(), error);
         if (error || !bytes) {
-            finish(member.name(), make_error(Code::Internal, "it cannot be asked"));
+            finish(member.name(), make_error(Code::Internal, "cannot send the request"));
             continue;
         }
         Stream::ask(io, {ip, static_cast<uint16_t>(member.port())}, *bytes,

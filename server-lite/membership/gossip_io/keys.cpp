@@ -56,9 +56,7 @@ Result<Keys> Keys::open(std::string file, const std::string& encrypt) {
     }
     wipe(text);
     if (!configured.empty() && (keys.keys_.empty() || !same(keys.keys_[0], configured[0])))
-        log::warn("server.gossip",
-                  "server { encrypt } is not used: the keys of an earlier start are there, and may have been "
-                  "rotated",
+        log::warn("server.gossip", "server { encrypt } is ignored: the stored keyring takes precedence",
                   {{"file", keys.file_}});
     return keys;
 }
@@ -115,7 +113,8 @@ Result<std::string> Keys::encrypt(std::string_view plain, std::string_view about
 Result<std::string> Keys::decrypt(std::string_view sealed, std::string_view about) const {
     for (const Key& key : keys_)
         if (auto plain = server::decrypt(key, sealed, about)) return plain;
-    return make_error(Code::PermissionDenied, "it is encrypted with a key that this server does not have");
+    return make_error(Code::PermissionDenied,
+                      "the message is encrypted with a key that this server does not have");
 }
 
 }  // namespace drover::server::gossip

@@ -41,8 +41,8 @@ void Stream::read(Done done) {
             size_t bytes = 0;
             for (const unsigned char part : self->length_) bytes = bytes << 8 | part;
             if (bytes > kWholeBytesMax)
-                return done(
-                    make_error(Code::ResourceExhausted, "it is too long, or no message of drover's servers"));
+                return done(make_error(Code::ResourceExhausted,
+                                       "the message is too long, or not a drover gossip message"));
             self->in_.resize(bytes);
             asio::async_read(self->socket_, asio::buffer(self->in_),
                              [self, done](const error_code& failure, size_t) {

@@ -16,7 +16,9 @@ class ThrottledLog {
         constexpr size_t kReasonsMax = 10;
         constexpr int64_t kEveryNs = 10 * kSecond;
         if (const int64_t now = mono_now(); now - since_ >= kEveryNs) {
-            if (unsaid_ > 0) log::warn("server.gossip", "refused more of the kind", {{"count", unsaid_}});
+            if (unsaid_ > 0)
+                log::warn("server.gossip", "suppressed warnings about refused messages",
+                          {{"count", unsaid_}});
             since_ = now;
             unsaid_ = 0;
             said_.clear();

@@ -70,7 +70,7 @@ static bool majority(const server::raft::Members& members, const Predicate& pred
 void Cluster::check_promise(const server::raft::Message& message) {
     const auto& disk = at(message.from).disk;
     if (message.term > disk.state.term)
-        violation("{} speaks in term {}, which its disk does not know", message.from, message.term);
+        violation("{} sent a message in term {} before storing that term", message.from, message.term);
     const bool current = message.term == disk.state.term;
     const auto* vote = std::get_if<server::raft::VoteReply>(&message.body);
     if (vote && vote->granted && !vote->pre) {
@@ -113,8 +113,7 @@ void Cluster::crash(Server& server, size_t parts) {
     server.crash(parts);
     const uint64_t index = server.disk.state.commit;
     if (index >= commits_.size() || !has(server.disk, index, commits_[index].term))
-        violation("{} crashes, and its disk takes entry {} for committed, which it does not have",
-                  server.id(), index);
+        violation("{} crashed with stored commit index {}, but without that entry", server.id(), index);
 }
 
 void Cluster::roll_back(Server& server, Disk copy) {
@@ -141,10 +140,9 @@ void Cluster::check(Server& server) {
     const auto before = std::exchange(server.checked, seen);
     if (before == seen) return;
     if (core.commit() < before[1])
-        violation("{} knew that entry {} is committed, and then only {}", server.id(), before[1],
-                  core.commit());
+        violation("{} lowered its commit index from {} to {}", server.id(), before[1], core.commit());
     if (named > log.last_index() || (named > core.snapshot_index() && log.at(named).members != log.members()))
-        violation("{} believes in members that entry {} does not name", server.id(), named);
+        violation("{} uses a configuration that differs from entry {}", server.id(), named);
     const bool leads = core.role() == Role::Leader;
     if (leads && named <= core.commit() &&
         std::none_of(log.members().begin(), log.members().end(),
@@ -164,10 +162,10 @@ void Cluster::check(Server& server) {
     }
     const uint64_t index = core.commit();
     if (index >= commits_.size())
-        violation("{} takes entry {} for committed, which no leader committed", server.id(), index);
+        violation("{} treats entry {} as committed, but no leader committed it", server.id(), index);
     if (index >= log.first_index() && log.term_at(index) != commits_[index].term)
-        violation("{} takes entry {} of term {} for committed, but that of term {} was", server.id(), index,
-                  log.at(index).term, commits_[index].term);
+        violation("{} treats entry {} of term {} as committed, but the committed entry has term {}",
+                  server.id(), index, log.at(index).term, commits_[index].term);
 }
 
 void Cluster::check_elected(const Server& server) {

@@ -49,7 +49,7 @@ class Story {
         for (const auto& line : split(script, '\n')) {
             if (line.empty()) continue;
             const auto words = split(line, ' ');
-            if (!happens(words)) told_ += fmt::format("'{}' is no line of a story\n", line);
+            if (!happens(words)) told_ += fmt::format("'{}' is not a scenario command\n", line);
             flow();
         }
         return told_;

@@ -56,7 +56,7 @@ class Simulation {
             pass();
             if (trace_ && cluster_.describe() != told_) say("{}", told_ = cluster_.describe());
         }
-        say("the trouble ends");
+        say("fault injection ends");
         heal();
         if (rollbacks_.needs_operator()) return outcome_;
         read_without_writing();
@@ -164,7 +164,8 @@ class Simulation {
             }
             if (!server.up()) continue;
             if (leads_unheard(host))
-                throw Violation(fmt::format("{} leads on, though it has heard nobody for long", host.id()));
+                throw Violation(
+                    fmt::format("{} still leads long after losing contact with all peers", host.id()));
             if (chance(snapshots_)) server.take_snapshot();
         }
     }
@@ -385,7 +386,7 @@ class Simulation {
             pass();
         }
         throw Violation(
-            fmt::format("{}: no progress after the trouble ended: {}", what, cluster_.describe()));
+            fmt::format("{}: no progress after fault injection ended: {}", what, cluster_.describe()));
     }
 
     Server* only_leader() {
