@@ -7,14 +7,14 @@
 
 #include "sqlite/disk_reserve.h"
 
-namespace drover::agent {
+namespace drover {
 namespace {
 
 Error sqlite_error(sqlite3* db, int rc) {
     const int primary = rc & 0xff;
     Code code = Code::Internal;
     if (primary == SQLITE_CORRUPT || primary == SQLITE_NOTADB) code = Code::DataLoss;
-    if (primary == SQLITE_FULL) code = Code::ResourceExhausted;
+    if (primary == SQLITE_FULL || primary == SQLITE_NOMEM) code = Code::ResourceExhausted;
     if (primary == SQLITE_BUSY || primary == SQLITE_LOCKED) code = Code::Unavailable;
     if (primary == SQLITE_CANTOPEN || primary == SQLITE_PERM || primary == SQLITE_READONLY)
         code = Code::PermissionDenied;
@@ -42,6 +42,17 @@ void SqliteStatement::bind(int index, std::string_view bytes) {
     DROVER_ASSERT(rc == SQLITE_OK);
 }
 
+void SqliteStatement::bind_text(int index, std::string_view text) {
+    const int rc = sqlite3_bind_text64(statement_, index, text.empty() ? "" : text.data(), text.size(),
+                                       SQLITE_STATIC, SQLITE_UTF8);
+    DROVER_ASSERT(rc == SQLITE_OK);
+}
+
+void SqliteStatement::bind_integer(int index, uint64_t value) {
+    const int rc = sqlite3_bind_int64(statement_, index, static_cast<int64_t>(value));
+    DROVER_ASSERT(rc == SQLITE_OK);
+}
+
 Result<bool> SqliteStatement::row() {
     const int rc = sqlite3_step(statement_);
     if (rc == SQLITE_ROW) return true;
@@ -54,6 +65,16 @@ std::string SqliteStatement::column(int index) const {
     const int size = sqlite3_column_bytes(statement_, index);
     if (data == nullptr || size <= 0) return {};
     return std::string(static_cast<const char*>(data), static_cast<size_t>(size));
+}
+
+uint64_t SqliteStatement::integer(int index) const {
+    return static_cast<uint64_t>(sqlite3_column_int64(statement_, index));
+}
+
+Status SqliteStatement::run() {
+    auto stepped = row();
+    reset();
+    return stepped ? Status() : Status(std::move(stepped).error());
 }
 
 void SqliteStatement::reset() {
@@ -74,6 +95,10 @@ Result<Sqlite> Sqlite::open(const std::string& path) {
 void Sqlite::hold_reserve(const std::string& path) {
     hold_disk_reserve(db_, path);
     reserve_ = path;
+}
+
+void Sqlite::skip_checkpoint_on_close() {
+    sqlite3_db_config(db_, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, nullptr);
 }
 
 Sqlite::Sqlite(Sqlite&& other) noexcept
@@ -111,4 +136,4 @@ Result<std::string> Sqlite::text(const char* sql) {
     return row ? statement.column(0) : std::string();
 }
 
-}  // namespace drover::agent
+}  // namespace drover

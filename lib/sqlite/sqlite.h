@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The little of SQLite that the store needs, with Result instead of return codes. Only store.cpp includes
-// this.
+// A minimal SQLite wrapper that returns Result instead of result codes.
 #pragma once
 #include <cstdint>
 #include <string>
@@ -11,7 +10,7 @@
 struct sqlite3;
 struct sqlite3_stmt;
 
-namespace drover::agent {
+namespace drover {
 
 class SqliteStatement {
  public:
@@ -20,10 +19,15 @@ class SqliteStatement {
     SqliteStatement& operator=(SqliteStatement&& other) noexcept;
     ~SqliteStatement();
 
-    void bind(int index,
-              std::string_view bytes);    // 1-based; as BLOB; the bytes must live until the next reset()
+    // Parameters count from 1. The bytes must live until the next reset().
+    void bind(int index, std::string_view bytes);  // as BLOB
+    void bind_text(int index, std::string_view text);
+    void bind_integer(int index, uint64_t value);
+
     Result<bool> row();                   // steps: true when there is a row
     std::string column(int index) const;  // 0-based
+    uint64_t integer(int index) const;
+    Status run();  // executes a statement that returns no rows, and resets it
     void reset();
 
  private:
@@ -35,6 +39,7 @@ class Sqlite {
  public:
     static Result<Sqlite> open(const std::string& path);
     void hold_reserve(const std::string& path);  // sqlite/disk_reserve.h; once it has its tables
+    void skip_checkpoint_on_close();
     Sqlite(Sqlite&& other) noexcept;
     Sqlite& operator=(Sqlite&& other) noexcept;
     ~Sqlite();
@@ -49,4 +54,4 @@ class Sqlite {
     std::string reserve_;  // of which path
 };
 
-}  // namespace drover::agent
+}  // namespace drover

@@ -3,7 +3,6 @@
 // calls.
 #pragma once
 #include <gtest/gtest.h>
-#include <sqlite3.h>
 #include <stdlib.h>
 
 #include <future>
@@ -14,6 +13,7 @@
 #include "base/files.h"
 #include "server-lite/log/consensus.h"
 #include "server-lite/log/raft_io/snapshot_file.h"
+#include "sqlite/sqlite.h"
 #include "tests/support/eventually.h"
 
 namespace drover::server::raft {
@@ -95,6 +95,11 @@ struct LogDir {
     std::string path;
 };
 
+inline void run_sql(const std::string& dir, const std::string& sql) {
+    const auto done = Sqlite::open(dir + "/raft.db").value().exec(sql.c_str());
+    EXPECT_TRUE(done) << done.error().message();
+}
+
 // Writes these values as a log in the first release's format. The first `in_snapshot` go into its snapshot.
 inline void write_first_release(const std::string& dir, const std::vector<std::string>& values,
                                 size_t in_snapshot) {
@@ -109,10 +114,7 @@ inline void write_first_release(const std::string& dir, const std::vector<std::s
     for (size_t i = in_snapshot - 1; i < values.size(); ++i)
         sql += fmt::format("INSERT INTO entries VALUES({}, 3, {}, CAST('{}' AS BLOB));", i + 1,
                            crc32(values[i]), values[i]);
-    sqlite3* db = nullptr;
-    ASSERT_EQ(sqlite3_open((dir + "/raft.db").c_str(), &db), SQLITE_OK);
-    EXPECT_EQ(sqlite3_exec(db, sql.c_str(), nullptr, nullptr, nullptr), SQLITE_OK) << sqlite3_errmsg(db);
-    sqlite3_close(db);
+    run_sql(dir, sql);
 }
 
 inline Result<uint64_t> propose(Consensus& log, std::string command, uint64_t term = 0) {

@@ -2,14 +2,12 @@
 #include "server-lite/log/raft_io/raft_store.h"
 
 #include <fcntl.h>
-#include <sqlite3.h>
 #include <unistd.h>
 
 #include "base/files.h"
 #include "base/strings.h"
 #include "server-lite/log/raft_io/snapshot_file.h"
 #include "server-lite/log/raft_io/wire.h"
-#include "sqlite/disk_reserve.h"
 
 namespace drover::server::raft {
 namespace {
@@ -19,28 +17,13 @@ constexpr int64_t kRaftFormat = 2;
 constexpr size_t kChunkBytes = 1u << 20;
 constexpr uint64_t kCommitEvery = 256;  // entries between two writes of the commit index
 
-struct Query {
-    Query(sqlite3* db, const std::string& sql) { sqlite3_prepare_v2(db, sql.c_str(), -1, &stmt, nullptr); }
-    ~Query() { sqlite3_finalize(stmt); }
-    Query(const Query&) = delete;
-    Query& operator=(const Query&) = delete;
-    std::string text(int column) const {
-        const auto* bytes = static_cast<const char*>(sqlite3_column_blob(stmt, column));
-        return bytes ? std::string(bytes, static_cast<size_t>(sqlite3_column_bytes(stmt, column)))
-                     : std::string();
-    }
-    bool next() { return sqlite3_step(stmt) == SQLITE_ROW; }
-    uint64_t number(int column) const { return static_cast<uint64_t>(sqlite3_column_int64(stmt, column)); }
-    sqlite3_stmt* stmt = nullptr;
-};
-
 // A stored kind of 0 marks an entry from format 1.
-int64_t stored_kind(LogEntry::Kind kind) {
-    return static_cast<int64_t>(kind) + 1;
+uint64_t stored_kind(LogEntry::Kind kind) {
+    return static_cast<uint64_t>(kind) + 1;
 }
 
 // Also covers the index and term, to detect a misdirected write.
-uint32_t checksum(uint64_t index, uint64_t term, int64_t kind, std::string_view bytes) {
+uint32_t checksum(uint64_t index, uint64_t term, uint64_t kind, std::string_view bytes) {
     return kind == 0 ? crc32(bytes) : crc32(bytes, crc32(fmt::format("{} {} {} ", index, term, kind)));
 }
 
@@ -65,10 +48,6 @@ Error with_repair_advice(Error error) {
                       error.message());
 }
 
-void RaftStore::CloseDb::operator()(sqlite3* db) const {
-    sqlite3_close_v2(db);
-}
-
 Result<std::unique_ptr<RaftStore>> RaftStore::open(std::string dir, const std::string& new_id) {
     std::unique_ptr<RaftStore> store(new RaftStore(std::move(dir)));
     store->id_ = new_id;
@@ -78,46 +57,29 @@ Result<std::unique_ptr<RaftStore>> RaftStore::open(std::string dir, const std::s
     if (opened) opened = store->load();
     if (opened) return store;
     // A checkpoint would discard everything behind a damaged WAL frame.
-    if (store->db_) sqlite3_db_config(store->db_.get(), SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, nullptr);
+    if (store->db_) store->db_->skip_checkpoint_on_close();
     return with_repair_advice(std::move(opened).error());
-}
-
-RaftStore::~RaftStore() {
-    sqlite3_finalize(insert_);
-    sqlite3_finalize(put_commit_);
-    if (db_) close_with_disk_reserve(db_.release(), path("raft.db"));
 }
 
 std::string RaftStore::path(std::string_view name) const {
     return join_path(dir_, name);
 }
 
-Error RaftStore::db_error(std::string_view what) const {
+// Adds the file name and the failed action to a SQLite error.
+template <class T>
+Result<T> RaftStore::annotate(std::string_view action, Result<T> result) const {
+    if (result) return result;
     const auto file = path("raft.db");
-    const char* text = sqlite3_errmsg(db_.get());
-    switch (sqlite3_errcode(db_.get()) & 0xff) {
-        case SQLITE_CORRUPT:
-        case SQLITE_NOTADB:
-            return make_error(Code::DataLoss, "log {} is damaged: {}: {} (the file is kept)", file, what,
-                              text);
-        case SQLITE_BUSY:
-        case SQLITE_LOCKED:
-            return make_error(Code::Unavailable, "log {} is in use by another process", file);
-        case SQLITE_FULL:
-        case SQLITE_NOMEM:
-            return make_error(Code::ResourceExhausted, "log {}: {}: {}", file, what, text);
-        case SQLITE_CANTOPEN:
-        case SQLITE_PERM:
-        case SQLITE_READONLY:
-            return make_error(Code::PermissionDenied, "log {}: {}: {}", file, what, text);
-        default:
-            return make_error(Code::Internal, "log {}: {}: {}", file, what, text);
-    }
+    const Code code = result.error().code();
+    const auto& text = result.error().message();
+    if (code == Code::Unavailable) return make_error(code, "log {} is in use by another process", file);
+    if (code == Code::DataLoss)
+        return make_error(code, "log {} is damaged: {}: {} (the file is kept)", file, action, text);
+    return make_error(code, "log {}: {}: {}", file, action, text);
 }
 
 Status RaftStore::exec(const std::string& sql) {
-    if (sqlite3_exec(db_.get(), sql.c_str(), nullptr, nullptr, nullptr) != SQLITE_OK) return db_error(sql);
-    return {};
+    return annotate(sql, db_->exec(sql.c_str()));
 }
 
 Status RaftStore::open_db() {
@@ -125,24 +87,18 @@ Status RaftStore::open_db() {
     // Before SQLite opens it, which deletes the WAL of an empty database.
     if (file_bytes("raft.db") == 0) DROVER_CHECK(check_unused({"snapshot", kWatermarkName, "raft.db-wal"}));
     DROVER_CHECK(make_private_file(file));
-    sqlite3* raw = nullptr;
-    const int rc = sqlite3_open_v2(file.c_str(), &raw,
-                                   SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX, nullptr);
-    db_.reset(raw);
-    if (rc != SQLITE_OK) return db_error("open");
+    DROVER_TRY(db_, Sqlite::open(file).context("open the log"));
     // EXCLUSIVE allows one server per directory, and needs no shared-memory file. By default, Debian's SQLite
     // zeroes deleted rows (secure_delete), which would stall the log during compaction.
-    for (const char* sql :
-         {"PRAGMA locking_mode=EXCLUSIVE", "PRAGMA journal_mode=WAL", "PRAGMA synchronous=FULL",
-          "PRAGMA cache_size=-512", "PRAGMA wal_autocheckpoint=1000", "PRAGMA secure_delete=FAST"})
+    for (const char* sql : {"PRAGMA busy_timeout=0", "PRAGMA locking_mode=EXCLUSIVE",
+                            "PRAGMA journal_mode=WAL", "PRAGMA synchronous=FULL", "PRAGMA cache_size=-512",
+                            "PRAGMA wal_autocheckpoint=1000", "PRAGMA secure_delete=FAST"})
         DROVER_CHECK(exec(sql));
-    {
-        Query tables(db_.get(), "SELECT count(*) FROM sqlite_master WHERE name='meta'");
-        if (!tables.next()) return db_error("read");
-        if (tables.number(0) > 0) {
-            DROVER_TRY(const auto format, meta("format"));
-            format_ = std::strtoll(format.c_str(), nullptr, 10);
-        }
+    DROVER_TRY(const auto table,
+               annotate("read", db_->text("SELECT name FROM sqlite_master WHERE name='meta'")));
+    if (!table.empty()) {
+        DROVER_TRY(const auto format, meta("format"));
+        format_ = std::strtoll(format.c_str(), nullptr, 10);
     }
     if (format_ > kRaftFormat)
         return make_error(Code::FailedPrecondition,
@@ -152,16 +108,15 @@ Status RaftStore::open_db() {
         DROVER_CHECK(check_unused({"snapshot", kWatermarkName}));
         DROVER_CHECK(take_over());
     }
-    hold_disk_reserve(db_.get(), file);
+    db_->hold_reserve(file);
     return format_ == kRaftFormat ? prepare() : Status();
 }
 
 Status RaftStore::prepare() {
-    if (sqlite3_prepare_v3(db_.get(), "INSERT INTO entries(idx, term, crc, command, kind) VALUES(?,?,?,?,?)",
-                           -1, SQLITE_PREPARE_PERSISTENT, &insert_, nullptr) != SQLITE_OK ||
-        sqlite3_prepare_v3(db_.get(), "INSERT OR REPLACE INTO meta VALUES('commit', ?)", -1,
-                           SQLITE_PREPARE_PERSISTENT, &put_commit_, nullptr) != SQLITE_OK)
-        return db_error("prepare");
+    const char* insert = "INSERT INTO entries(idx, term, crc, command, kind) VALUES(?,?,?,?,?)";
+    const char* put_commit = "INSERT OR REPLACE INTO meta VALUES('commit', ?)";
+    DROVER_TRY(insert_, annotate("prepare", db_->prepare(insert)));
+    DROVER_TRY(put_commit_, annotate("prepare", db_->prepare(put_commit)));
     return {};
 }
 
@@ -179,27 +134,26 @@ Status RaftStore::take_over() {
     return {};
 }
 
-Result<std::string> RaftStore::meta(const char* key) const {
-    const Query read(db_.get(), fmt::format("SELECT CAST(value AS TEXT) FROM meta WHERE key='{}'", key));
-    const int step = sqlite3_step(read.stmt);
-    if (step != SQLITE_ROW && step != SQLITE_DONE) return db_error("read meta");
-    return step == SQLITE_ROW ? read.text(0) : std::string();
+Result<std::string> RaftStore::meta(const char* key) {
+    const auto sql = fmt::format("SELECT CAST(value AS TEXT) FROM meta WHERE key='{}'", key);
+    return annotate("read meta", db_->text(sql.c_str()));
 }
 
 Status RaftStore::put_meta(const char* key, std::string_view value) {
-    const Query put(db_.get(), "INSERT OR REPLACE INTO meta VALUES(?,?)");
-    sqlite3_bind_text(put.stmt, 1, key, -1, SQLITE_STATIC);
-    sqlite3_bind_text(put.stmt, 2, value.data(), static_cast<int>(value.size()), SQLITE_STATIC);
-    return sqlite3_step(put.stmt) == SQLITE_DONE ? Status() : db_error("write meta");
+    DROVER_TRY(auto put, annotate("write meta", db_->prepare("INSERT OR REPLACE INTO meta VALUES(?,?)")));
+    put.bind_text(1, key);
+    put.bind_text(2, value);
+    return annotate("write meta", put.run());
 }
 
 // Stores a snapshot's configuration in a table, because the snapshot file format has no place for it.
 Status RaftStore::put_members(const SnapshotMeta& snapshot) {
-    const Query put(db_.get(), "INSERT OR REPLACE INTO members VALUES(?,?)");
+    DROVER_TRY(auto put,
+               annotate("write members", db_->prepare("INSERT OR REPLACE INTO members VALUES(?,?)")));
     const auto members = encode_members(snapshot.members);
-    sqlite3_bind_int64(put.stmt, 1, static_cast<int64_t>(snapshot.index));
-    sqlite3_bind_blob(put.stmt, 2, members.data(), static_cast<int>(members.size()), SQLITE_STATIC);
-    return sqlite3_step(put.stmt) == SQLITE_DONE ? Status() : db_error("write members");
+    put.bind_integer(1, snapshot.index);
+    put.bind(2, members);
+    return annotate("write members", put.run());
 }
 
 Status RaftStore::load() {
@@ -232,10 +186,10 @@ Status RaftStore::load() {
 }
 
 Status RaftStore::load_members() {
-    Query read(db_.get(), fmt::format("SELECT members FROM members WHERE idx <= {} ORDER BY idx DESC LIMIT 1",
-                                      stored_.snapshot.index));
-    if (!read.next()) return {};
-    auto members = decode_members(read.text(0));
+    const auto sql = fmt::format("SELECT members FROM members WHERE idx <= {} ORDER BY idx DESC LIMIT 1",
+                                 stored_.snapshot.index);
+    DROVER_TRY(const auto bytes, annotate("read members", db_->text(sql.c_str())));
+    auto members = decode_members(bytes);
     if (!members) return make_error(Code::DataLoss, "log {}: its members cannot be read", path("raft.db"));
     stored_.snapshot.members = std::move(*members);
     return {};
@@ -244,21 +198,22 @@ Status RaftStore::load_members() {
 Status RaftStore::load_entries() {
     const auto file = path("raft.db");
     const auto& snapshot = stored_.snapshot;
-    const Query read(db_.get(), fmt::format("SELECT idx, term, crc, command, {} FROM entries ORDER BY idx",
-                                            format_ == kRaftFormat ? "kind" : "0"));
-    if (!read.stmt) return db_error("read entries");
+    const auto sql = fmt::format("SELECT idx, term, crc, command, {} FROM entries ORDER BY idx",
+                                 format_ == kRaftFormat ? "kind" : "0");
+    DROVER_TRY(auto read, annotate("read entries", db_->prepare(sql.c_str())));
     auto& entries = stored_.entries;
-    for (int step = sqlite3_step(read.stmt); step != SQLITE_DONE; step = sqlite3_step(read.stmt)) {
-        if (step != SQLITE_ROW) return db_error("read entries");
-        LogEntry entry{read.number(0), read.number(1), LogEntry::Kind::Command, nullptr, {}};
-        const auto kind = static_cast<int64_t>(read.number(4));
-        auto bytes = read.text(3);
+    for (;;) {
+        DROVER_TRY(const bool has_row, annotate("read entries", read.row()));
+        if (!has_row) break;
+        LogEntry entry{read.integer(0), read.integer(1), LogEntry::Kind::Command, nullptr, {}};
+        const auto kind = read.integer(4);
+        auto bytes = read.column(3);
         const uint64_t before =
             entries.empty() ? std::min(entry.index - 1, snapshot.index) : entries.back().index;
         if (entry.index != before + 1)
             return make_error(Code::DataLoss, "log {} has a gap: entry {} follows {} (the file is kept)",
                               file, entry.index, before);
-        if (checksum(entry.index, entry.term, kind, bytes) != static_cast<uint32_t>(read.number(2)))
+        if (checksum(entry.index, entry.term, kind, bytes) != static_cast<uint32_t>(read.integer(2)))
             return make_error(Code::DataLoss,
                               "log {} is damaged: entry {} does not match its checksum (the file is kept)",
                               file, entry.index);
@@ -288,18 +243,13 @@ Status RaftStore::write(const Ready& todo, bool outdated) {
     if (!db_) return {};
     DROVER_CHECK(lower_watermark(todo));
     if (todo.install || todo.state || !todo.entries.empty()) {
-        auto status = write_log(todo);
-        sqlite3_reset(insert_);
-        sqlite3_reset(put_commit_);
-        if (status) {
-            if (todo.install) last_index_ = 0;
-            if (!todo.entries.empty()) last_index_ = todo.entries.back().index;
-            if (todo.state && (todo.install || is_news(*todo.state))) written_ = *todo.state;
-        } else {
-            if (!sqlite3_get_autocommit(db_.get()))
-                sqlite3_exec(db_.get(), "ROLLBACK", nullptr, nullptr, nullptr);
+        if (auto status = write_log(todo); !status) {
+            (void)db_->exec("ROLLBACK");  // fails if no transaction is open
             return status;
         }
+        if (todo.install) last_index_ = 0;
+        if (!todo.entries.empty()) last_index_ = todo.entries.back().index;
+        if (todo.state && (todo.install || is_news(*todo.state))) written_ = *todo.state;
     }
     if (todo.install) {
         DROVER_CHECK(replace_file(dir_, path("snapshot.incoming"), path("snapshot")));
@@ -342,9 +292,8 @@ Status RaftStore::write_state(const HardState& state) {
         DROVER_CHECK(put_meta("term", std::to_string(state.term)));
         DROVER_CHECK(put_meta("vote", state.vote));
     }
-    sqlite3_reset(put_commit_);
-    sqlite3_bind_int64(put_commit_, 1, static_cast<int64_t>(state.commit));
-    return sqlite3_step(put_commit_) == SQLITE_DONE ? Status() : db_error("write meta");
+    put_commit_.bind_integer(1, state.commit);
+    return annotate("write meta", put_commit_.run());
 }
 
 Status RaftStore::write_entry(const LogEntry& entry) {
@@ -352,14 +301,12 @@ Status RaftStore::write_entry(const LogEntry& entry) {
         entry.kind == LogEntry::Kind::Members ? encode_members(entry.members) : std::string();
     const std::string_view bytes = entry.command ? std::string_view(*entry.command) : members;
     const auto kind = stored_kind(entry.kind);
-    sqlite3_reset(insert_);
-    sqlite3_bind_int64(insert_, 1, static_cast<int64_t>(entry.index));
-    sqlite3_bind_int64(insert_, 2, static_cast<int64_t>(entry.term));
-    sqlite3_bind_int64(insert_, 3, checksum(entry.index, entry.term, kind, bytes));
-    sqlite3_bind_blob(insert_, 4, bytes.empty() ? "" : bytes.data(), static_cast<int>(bytes.size()),
-                      SQLITE_STATIC);
-    sqlite3_bind_int64(insert_, 5, kind);
-    return sqlite3_step(insert_) == SQLITE_DONE ? Status() : db_error("append");
+    insert_.bind_integer(1, entry.index);
+    insert_.bind_integer(2, entry.term);
+    insert_.bind_integer(3, checksum(entry.index, entry.term, kind, bytes));
+    insert_.bind(4, bytes);
+    insert_.bind_integer(5, kind);
+    return annotate("append", insert_.run());
 }
 
 Status RaftStore::write_piece(const InstallSnapshot& piece) {

@@ -13,9 +13,7 @@
 
 #include "server-lite/log/raft/core.h"
 #include "server-lite/log/raft_io/watermark.h"
-
-struct sqlite3;
-struct sqlite3_stmt;
+#include "sqlite/sqlite.h"
 
 namespace drover::server::raft {
 
@@ -26,7 +24,6 @@ class RaftStore {
  public:
     // With an empty `dir`, nothing is stored (agent -dev). `new_id` is used if the server has no ID yet.
     static Result<std::unique_ptr<RaftStore>> open(std::string dir, const std::string& new_id);
-    ~RaftStore();
 
     const ServerId& id() const { return id_; }
     Stored take_stored() { return std::move(stored_); }  // what open() loaded; call once
@@ -51,13 +48,10 @@ class RaftStore {
     // Sets `data` and `last` of an outgoing chunk from the snapshot file.
     Status fill(InstallSnapshot& piece) const;
     uint64_t snapshot_bytes() const;  // 0 if there is no snapshot
-    bool stores() const { return db_ != nullptr; }
+    bool stores() const { return db_.has_value(); }
 
  private:
     static constexpr std::string_view kWatermarkName = "raft.watermark";
-    struct CloseDb {
-        void operator()(sqlite3* db) const;
-    };
     explicit RaftStore(std::string dir) : dir_(std::move(dir)), watermark_(path(kWatermarkName)) {}
     Status open_db();
     Status take_over();
@@ -72,9 +66,10 @@ class RaftStore {
     Status write_piece(const InstallSnapshot& piece);
     Status put_meta(const char* key, std::string_view value);
     Status put_members(const SnapshotMeta& snapshot);
-    Result<std::string> meta(const char* key) const;
+    Result<std::string> meta(const char* key);
     Status exec(const std::string& sql);
-    Error db_error(std::string_view what) const;
+    template <class T>
+    Result<T> annotate(std::string_view action, Result<T> result) const;
     std::string path(std::string_view name) const;
     // store_watermark.cpp
     uint64_t file_bytes(std::string_view name) const;
@@ -84,9 +79,8 @@ class RaftStore {
     Status raise_watermark(const Ready& todo, bool outdated);
 
     const std::string dir_;
-    std::unique_ptr<sqlite3, CloseDb> db_;
-    sqlite3_stmt* insert_ = nullptr;
-    sqlite3_stmt* put_commit_ = nullptr;
+    std::optional<Sqlite> db_;
+    SqliteStatement insert_, put_commit_;
     int64_t format_ = 0;       // 0 for a new database
     uint64_t last_index_ = 0;  // last index in the database
     HardState written_;        // the hard state in the database

@@ -3,7 +3,6 @@
 #include "server-lite/log/raft_io/raft_store.h"
 
 #include <gtest/gtest.h>
-#include <sqlite3.h>
 
 #include "server-lite/log/raft_io/snapshot_file.h"
 #include "server-lite/testing/log_fixture.h"
@@ -28,12 +27,7 @@ struct Stores : ::testing::Test {
         auto text = std::make_shared<const std::string>(fmt::format("command {} of {}", index, term));
         return {index, term, LogEntry::Kind::Command, std::move(text), {}};
     }
-    void damage(const std::string& sql) const {
-        sqlite3* db = nullptr;
-        ASSERT_EQ(sqlite3_open((dir.path + "/raft.db").c_str(), &db), SQLITE_OK);
-        EXPECT_EQ(sqlite3_exec(db, sql.c_str(), nullptr, nullptr, nullptr), SQLITE_OK) << sqlite3_errmsg(db);
-        sqlite3_close(db);
-    }
+    void damage(const std::string& sql) const { run_sql(dir.path, sql); }
     std::string refusal() const {
         auto store = RaftStore::open(dir.path, kId);
         if (store) return "opened";
@@ -82,6 +76,20 @@ TEST_F(Stores, FindWhatIsMissing) {
     EXPECT_NE(refusal().find("entry 4 follows 2"), std::string::npos);
     damage("DELETE FROM entries WHERE idx < 5");
     EXPECT_NE(refusal().find("entry 5 follows 0"), std::string::npos) << "the snapshot has gone";
+}
+
+TEST_F(Stores, RejectASecondOpen) {
+    const auto first = RaftStore::open(dir.path, kId).value();
+    const auto second = RaftStore::open(dir.path, kId);
+    ASSERT_FALSE(second);
+    EXPECT_EQ(second.error().code(), Code::Unavailable);
+}
+
+TEST_F(Stores, ReportUnreadableMembers) {
+    damage("DROP TABLE members");
+    const auto store = RaftStore::open(dir.path, kId);
+    ASSERT_FALSE(store);
+    EXPECT_NE(store.error().message().find("read members"), std::string::npos);
 }
 
 TEST_F(Stores, FindALostTail) {
