@@ -5,14 +5,15 @@
 #include <archive_entry.h>
 #include <google/protobuf/io/coded_stream.h>
 #include <google/protobuf/io/zero_copy_stream_impl_lite.h>
-#include <openssl/evp.h>
 
 #include <optional>
 
 #include "base/clock.h"
 #include "base/escape.h"
 #include "base/files.h"
+#include "base/hex.h"
 #include "base/strings.h"
+#include "crypto/digest.h"
 #include "model/json/json.h"
 
 namespace drover::server {
@@ -28,26 +29,6 @@ constexpr uint64_t kSmallFileBytesMax = 1u << 20;  // limit for every file excep
 constexpr uint32_t kStateRecordBytesMax = 256u << 20;
 constexpr size_t kArchiveBlockBytes = 128u << 10;
 
-class Sha256 {
- public:
-    Sha256() { EVP_DigestInit_ex(context_.get(), EVP_sha256(), nullptr); }
-    void add(std::string_view bytes) { EVP_DigestUpdate(context_.get(), bytes.data(), bytes.size()); }
-    std::string take() {
-        std::string out(32, '\0');
-        EVP_DigestFinal_ex(context_.get(), reinterpret_cast<unsigned char*>(out.data()), nullptr);
-        return out;
-    }
-
- private:
-    const std::unique_ptr<EVP_MD_CTX, void (*)(EVP_MD_CTX*)> context_{EVP_MD_CTX_new(), EVP_MD_CTX_free};
-};
-
-std::string hex(std::string_view bytes) {
-    std::string out;
-    for (const char byte : bytes) out += fmt::format("{:02x}", static_cast<uint8_t>(byte));
-    return out;
-}
-
 Error said_by(archive* by, std::string_view doing) {
     const char* const why = archive_error_string(by);
     return make_error(archive_errno(by) == ENOSPC ? Code::ResourceExhausted : Code::Internal, "{}: {}", doing,
@@ -57,7 +38,7 @@ Error said_by(archive* by, std::string_view doing) {
 // Receives libarchive's output, writes it to the file and hashes it.
 struct Output {
     int fd;
-    Sha256 sum;
+    crypto::Hasher sum = crypto::Hasher::sha256();
     uint64_t bytes = 0;
     static la_ssize_t write(archive* by, void* self, const void* data, size_t size) {
         auto& out = *static_cast<Output*>(self);
@@ -66,7 +47,7 @@ struct Output {
             archive_set_error(by, errno, "%s", status.error().message().c_str());
             return -1;
         }
-        out.sum.add(piece);
+        out.sum.update(piece);
         out.bytes += size;
         return static_cast<la_ssize_t>(size);
     }
@@ -139,7 +120,7 @@ class ArchiveReader final : public google::protobuf::io::CopyingInputStream {
         if (found == nullptr || found != name)
             return damaged(fmt::format("found the file \"{}\" where {} is expected: this is not a snapshot",
                                        visible(found ? found : ""), name));
-        sum_.emplace();
+        sum_ = crypto::Hasher::sha256();
         size_ = static_cast<uint64_t>(std::max<int64_t>(0, archive_entry_size(entry)));
         return {};
     }
@@ -152,7 +133,7 @@ class ArchiveReader final : public google::protobuf::io::CopyingInputStream {
                                           : "unexpected file after SHA256SUMS");
     }
     uint64_t size() const { return size_; }
-    std::string sum() { return hex(sum_->take()); }
+    std::string sum() { return hex(sum_->finish()); }
 
     Result<std::string> read_small(std::string_view name) {
         DROVER_CHECK(next(name));
@@ -174,7 +155,7 @@ class ArchiveReader final : public google::protobuf::io::CopyingInputStream {
             if (got == 0) break;
             done += static_cast<int>(got);
         }
-        sum_->add({static_cast<const char*>(to), static_cast<size_t>(done)});
+        sum_->update({static_cast<const char*>(to), static_cast<size_t>(done)});
         return done;
     }
     bool failed() const { return failed_; }
@@ -188,7 +169,7 @@ class ArchiveReader final : public google::protobuf::io::CopyingInputStream {
     const std::unique_ptr<archive, int (*)(archive*)> from_{archive_read_new(), archive_read_free};
     bool opened_ = false, failed_ = false;
     uint64_t size_ = 0;
-    std::optional<Sha256> sum_;
+    std::optional<crypto::Hasher> sum_;
 };
 
 Result<cmd::BackupMeta> read_meta(ArchiveReader& in, std::string& sum) {
@@ -251,16 +232,14 @@ Result<ArchiveInfo> write_archive(int fd, cmd::BackupMeta meta, const SnapshotWr
     meta.set_drover_format(keys ? kBackupFormatWithKeys : kBackupFormat);
     meta.set_id(fmt::format("{}-{}-{}", meta.term(), meta.index(), meta.created() / kMillisecond));
     meta.set_size(size);
-    Output out{fd, {}, 0};
-    Sha256 state_sum;
+    Output out{fd};
+    auto state_sum = crypto::Hasher::sha256();
     std::string sums;
     {
         ArchiveWriter to(out);
         const auto add_json = [&](const char* name, const google::protobuf::Message& message) -> Status {
             const auto text = model::json::encode(message) + "\n";
-            Sha256 sum;
-            sum.add(text);
-            sums += fmt::format("{}  {}\n", hex(sum.take()), name);
+            sums += fmt::format("{}  {}\n", hex(crypto::sha256(text)), name);
             DROVER_CHECK(to.begin(name, text.size(), meta.created()));
             return to.add(text);
         };
@@ -269,15 +248,15 @@ Result<ArchiveInfo> write_archive(int fd, cmd::BackupMeta meta, const SnapshotWr
         DROVER_CHECK(to.begin("state.bin", size, meta.created()));
         DROVER_CHECK(state([&](std::string_view record) -> Status {
             const auto bytes = framed(record);
-            state_sum.add(bytes);
+            state_sum.update(bytes);
             return to.add(bytes);
         }));
-        sums += fmt::format("{}  state.bin\n", hex(state_sum.take()));
+        sums += fmt::format("{}  state.bin\n", hex(state_sum.finish()));
         DROVER_CHECK(to.begin("SHA256SUMS", sums.size(), meta.created()));
         DROVER_CHECK(to.add(sums));
         DROVER_CHECK(to.end());
     }
-    return ArchiveInfo{out.bytes, out.sum.take()};
+    return ArchiveInfo{out.bytes, out.sum.finish()};
 }
 
 Result<cmd::BackupMeta> read_archive(int fd, const std::string& file, const raft::RecordSink& record,

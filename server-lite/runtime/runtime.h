@@ -29,7 +29,7 @@ class WorkPool {
     virtual ~WorkPool() = default;
     // Returns false, and drops `work`, if the pool is stopping.
     virtual bool post(std::function<void()> work) = 0;
-    virtual void stop() = 0;  // runs the queued work, then joins the threads
+    virtual void stop() = 0;  // runs the queued work, and waits for it
 };
 
 class Runtime {

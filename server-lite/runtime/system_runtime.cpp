@@ -3,12 +3,12 @@
 
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <condition_variable>
-#include <deque>
 #include <map>
 #include <mutex>
 #include <thread>
 
 #include "base/clock.h"
+#include "base/thread_pool.h"
 #include "base/uuid.h"
 #include "server-lite/runtime/runtime.h"
 
@@ -84,55 +84,15 @@ class TimerThread final : public TimerQueue {
     std::thread thread_;
 };
 
-class ThreadPool final : public WorkPool {
+class SystemWorkPool final : public WorkPool {
  public:
-    explicit ThreadPool(unsigned threads) {
-        for (unsigned i = 0; i < threads; ++i) threads_.emplace_back([this] { run(); });
-    }
-    ~ThreadPool() override { stop_threads(); }
+    explicit SystemWorkPool(unsigned threads) : pool_({.threads_max = threads, .idle_ns = 0}) {}
 
-    bool post(std::function<void()> work) override {
-        {
-            std::lock_guard lock(mutex_);
-            if (stopping_) return false;
-            queue_.push_back(std::move(work));
-        }
-        wake_.notify_one();
-        return true;
-    }
-
-    void stop() override { stop_threads(); }
+    bool post(std::function<void()> work) override { return pool_.post(std::move(work)); }
+    void stop() override { pool_.stop(); }
 
  private:
-    void run() {
-        std::unique_lock lock(mutex_);
-        for (;;) {
-            wake_.wait(lock, [&] { return stopping_ || !queue_.empty(); });
-            if (queue_.empty()) return;
-            auto work = std::move(queue_.front());
-            queue_.pop_front();
-            lock.unlock();
-            work();
-            work = nullptr;
-            lock.lock();
-        }
-    }
-
-    void stop_threads() {
-        {
-            std::lock_guard lock(mutex_);
-            stopping_ = true;
-        }
-        wake_.notify_all();
-        for (auto& thread : threads_)
-            if (thread.joinable()) thread.join();
-    }
-
-    std::mutex mutex_;
-    std::condition_variable wake_;
-    std::deque<std::function<void()>> queue_;
-    bool stopping_ = false;
-    std::vector<std::thread> threads_;
+    ThreadPool pool_;
 };
 
 class SystemRuntime final : public Runtime {
@@ -148,7 +108,7 @@ class SystemRuntime final : public Runtime {
     std::string new_uuid() override { return drover::new_uuid(); }
     std::unique_ptr<TimerQueue> timers() override { return std::make_unique<TimerThread>(); }
     std::unique_ptr<WorkPool> pool(unsigned threads) override {
-        return std::make_unique<ThreadPool>(threads);
+        return std::make_unique<SystemWorkPool>(threads);
     }
     unsigned cores() override { return std::max(1u, std::thread::hardware_concurrency()); }
 };

@@ -167,7 +167,7 @@ Error Client::error(const Connection& connection, const grpc::Status& status) co
     }
 }
 
-template <class Request, class Response, class Method>
+template <class Response, class Request, class Method>
 Result<Response> Client::unary(const Request& request, Method method, bool after_stop) {
     DROVER_TRY(auto connection, this->connection());
     Call call(*this, connection);
@@ -187,34 +187,31 @@ Result<Response> Client::unary(const Request& request, Method method, bool after
 }
 
 Result<rpc::RangeResponse> Client::call(const rpc::RangeRequest& request) {
-    return unary<rpc::RangeRequest, rpc::RangeResponse>(
-        request, [](auto& to, auto* context, auto& what, auto* answer) {
-            return to.kv->Range(context, what, answer);
-        });
+    return unary<rpc::RangeResponse>(request, [](auto& to, auto* context, auto& what, auto* answer) {
+        return to.kv->Range(context, what, answer);
+    });
 }
 
 Result<rpc::TxnResponse> Client::call(const rpc::TxnRequest& request) {
-    return unary<rpc::TxnRequest, rpc::TxnResponse>(
-        request,
-        [](auto& to, auto* context, auto& what, auto* answer) { return to.kv->Txn(context, what, answer); });
+    return unary<rpc::TxnResponse>(request, [](auto& to, auto* context, auto& what, auto* answer) {
+        return to.kv->Txn(context, what, answer);
+    });
 }
 
 Result<rpc::CompactionResponse> Client::call(const rpc::CompactionRequest& request) {
-    return unary<rpc::CompactionRequest, rpc::CompactionResponse>(
-        request, [](auto& to, auto* context, auto& what, auto* answer) {
-            return to.kv->Compact(context, what, answer);
-        });
+    return unary<rpc::CompactionResponse>(request, [](auto& to, auto* context, auto& what, auto* answer) {
+        return to.kv->Compact(context, what, answer);
+    });
 }
 
 Result<rpc::LeaseGrantResponse> Client::call(const rpc::LeaseGrantRequest& request) {
-    return unary<rpc::LeaseGrantRequest, rpc::LeaseGrantResponse>(
-        request, [](auto& to, auto* context, auto& what, auto* answer) {
-            return to.lease->LeaseGrant(context, what, answer);
-        });
+    return unary<rpc::LeaseGrantResponse>(request, [](auto& to, auto* context, auto& what, auto* answer) {
+        return to.lease->LeaseGrant(context, what, answer);
+    });
 }
 
 Result<rpc::LeaseRevokeResponse> Client::call(const rpc::LeaseRevokeRequest& request) {
-    return unary<rpc::LeaseRevokeRequest, rpc::LeaseRevokeResponse>(
+    return unary<rpc::LeaseRevokeResponse>(
         request,
         [](auto& to, auto* context, auto& what, auto* answer) {
             return to.lease->LeaseRevoke(context, what, answer);
@@ -224,14 +221,13 @@ Result<rpc::LeaseRevokeResponse> Client::call(const rpc::LeaseRevokeRequest& req
 
 // etcd offers keep-alive only as a stream. Each renewal uses a new one.
 Result<rpc::LeaseKeepAliveResponse> Client::call(const rpc::LeaseKeepAliveRequest& request) {
-    return unary<rpc::LeaseKeepAliveRequest, rpc::LeaseKeepAliveResponse>(
-        request, [](auto& to, auto* context, auto& what, auto* answer) {
-            const auto stream = to.lease->LeaseKeepAlive(context);
-            const bool answered = stream->Write(what) && stream->Read(answer);
-            if (answered) context->TryCancel();
-            const auto status = stream->Finish();
-            return answered ? grpc::Status::OK : status;
-        });
+    return unary<rpc::LeaseKeepAliveResponse>(request, [](auto& to, auto* context, auto& what, auto* answer) {
+        const auto stream = to.lease->LeaseKeepAlive(context);
+        const bool answered = stream->Write(what) && stream->Read(answer);
+        if (answered) context->TryCancel();
+        const auto status = stream->Finish();
+        return answered ? grpc::Status::OK : status;
+    });
 }
 
 Error Client::watch(const rpc::WatchCreateRequest& request,

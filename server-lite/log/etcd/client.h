@@ -63,7 +63,7 @@ class Client {
     Result<std::shared_ptr<Connection>> connect(const std::string& endpoint) const;
     Result<std::shared_ptr<Connection>> connection();
     void leave(const std::shared_ptr<Connection>& connection);
-    template <class Request, class Response, class Method>
+    template <class Response, class Request, class Method>
     Result<Response> unary(const Request& request, Method method, bool after_stop = false);
     Error error(const Connection& connection, const grpc::Status& status) const;
 

@@ -236,10 +236,7 @@ class Story {
     }
 
     static std::string names(const std::vector<server::raft::Peer>& members) {
-        std::string text;
-        for (const auto& member : members)
-            text += (text.empty() ? "" : " ") + member.id + (member.voter ? "" : "-");
-        return "{" + text + "}";
+        return "{" + sim::names(members) + "}";
     }
 
     std::string told_;
