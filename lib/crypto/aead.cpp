@@ -7,7 +7,7 @@
 
 #include <memory>
 
-namespace drover::server {
+namespace drover::crypto {
 namespace {
 
 // The output format is nonce, ciphertext, tag.
@@ -100,4 +100,4 @@ Result<std::string> decrypt(const Key& key, std::string_view sealed, std::string
     return make_error(Code::DataLoss, "the ciphertext is damaged, or belongs to another key or object");
 }
 
-}  // namespace drover::server
+}  // namespace drover::crypto

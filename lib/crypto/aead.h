@@ -7,7 +7,7 @@
 
 #include "base/result.h"
 
-namespace drover::server {
+namespace drover::crypto {
 
 // An AES key, wiped on destruction. It has 32 bytes; 16 and 24 are accepted for gossip keys taken over from
 // Nomad.
@@ -36,4 +36,4 @@ Result<std::string> encrypt(const Key& key, std::string_view plain, std::string_
 // Fails with DataLoss if the ciphertext was altered, or if the key or `aad` differs.
 Result<std::string> decrypt(const Key& key, std::string_view sealed, std::string_view about);
 
-}  // namespace drover::server
+}  // namespace drover::crypto

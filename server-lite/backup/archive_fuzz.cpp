@@ -24,10 +24,10 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     // An empty passphrase is rejected after the wrapped key is parsed, and before the slow derivation.
     if (unwrap_data_key(bundle.wrapped_key(), {.passphrase_file = "/dev/null"})) std::abort();
 
-    const auto key = Key::from(std::string(Key::kBytes, 'k')).value();
+    const auto key = crypto::Key::from(std::string(crypto::Key::kBytes, 'k')).value();
     const auto keys = Keyring::open("").value();
     if (decrypt_key_bundle(bundle, key, *keys)) std::abort();
-    bundle.set_root_keys(encrypt(key, bytes, bundle.wrapped_key()).value());
+    bundle.set_root_keys(crypto::encrypt(key, bytes, bundle.wrapped_key()).value());
     (void)decrypt_key_bundle(bundle, key, *keys);
     return 0;
 }

@@ -18,20 +18,20 @@ constexpr uint64_t kScryptBytesMax = 64u << 20;
 constexpr size_t kPassphraseBytesMin = 12;
 constexpr uint64_t kSecretFileBytesMax = 16u << 10;
 
-Result<Key> key_from_passphrase(const std::string& path, std::string_view salt) {
+Result<crypto::Key> key_from_passphrase(const std::string& path, std::string_view salt) {
     DROVER_TRY(auto passphrase, read_secret_file(path));
     if (passphrase.size() < kPassphraseBytesMin)
         return make_error(Code::InvalidArgument, "{}: the passphrase has {} bytes, expected at least {}",
                           path, passphrase.size(), kPassphraseBytesMin);
-    std::string bytes(Key::kBytes, '\0');
+    std::string bytes(crypto::Key::kBytes, '\0');
     const int derived = EVP_PBE_scrypt(passphrase.data(), passphrase.size(),
                                        reinterpret_cast<const unsigned char*>(salt.data()), salt.size(),
                                        kScryptCost, kScryptBlockSize, kScryptParallelism, kScryptBytesMax,
                                        reinterpret_cast<unsigned char*>(bytes.data()), bytes.size());
-    wipe(passphrase);
+    crypto::wipe(passphrase);
     if (derived != 1) return Error(Code::Internal, "OpenSSL failed to derive a key with scrypt");
-    auto key = Key::from(bytes);
-    wipe(bytes);
+    auto key = crypto::Key::from(bytes);
+    crypto::wipe(bytes);
     return key;
 }
 
@@ -53,7 +53,8 @@ Result<std::string> unwrap_bytes(const std::string& wrapped, const KeyProtection
     const auto [salt, ciphertext] = split_wrapped(wrapped, kScryptPrefix);
     DROVER_TRY(const auto key,
                key_from_passphrase(protection.passphrase_file, base64_decode(salt).value_or("")));
-    if (auto bytes = decrypt(key, base64_decode(ciphertext).value_or(""), kScryptPrefix)) return bytes;
+    if (auto bytes = crypto::decrypt(key, base64_decode(ciphertext).value_or(""), kScryptPrefix))
+        return bytes;
     return make_error(Code::InvalidArgument, "{}: wrong passphrase for this snapshot",
                       protection.passphrase_file);
 }
@@ -61,22 +62,22 @@ Result<std::string> unwrap_bytes(const std::string& wrapped, const KeyProtection
 }  // namespace
 
 Result<DataKey> new_data_key(const KeyProtection& protection) {
-    DROVER_TRY(const auto key, Key::random());
+    DROVER_TRY(const auto key, crypto::Key::random());
     if (!protection.transit_key.empty()) {
         DROVER_TRY(const auto text, transit_encrypt(protection.vault, protection.transit_key, key.bytes()));
         return DataKey{key, fmt::format("{}{}:{}", kTransitPrefix, protection.transit_key, text)};
     }
-    DROVER_TRY(const auto salt, Key::random());
+    DROVER_TRY(const auto salt, crypto::Key::random());
     DROVER_TRY(const auto derived, key_from_passphrase(protection.passphrase_file, salt.bytes()));
-    DROVER_TRY(const auto ciphertext, encrypt(derived, key.bytes(), kScryptPrefix));
+    DROVER_TRY(const auto ciphertext, crypto::encrypt(derived, key.bytes(), kScryptPrefix));
     return DataKey{
         key, fmt::format("{}{}:{}", kScryptPrefix, base64_encode(salt.bytes()), base64_encode(ciphertext))};
 }
 
-Result<Key> unwrap_data_key(const std::string& wrapped, const KeyProtection& protection) {
+Result<crypto::Key> unwrap_data_key(const std::string& wrapped, const KeyProtection& protection) {
     DROVER_TRY(auto bytes, unwrap_bytes(wrapped, protection));
-    auto key = Key::from(bytes);
-    wipe(bytes);
+    auto key = crypto::Key::from(bytes);
+    crypto::wipe(bytes);
     return key;
 }
 
@@ -93,7 +94,7 @@ Result<std::string> read_secret_file(const std::string& path) {
     DROVER_TRY(auto text, read_file(path, kSecretFileBytesMax));
     const size_t start = text.starts_with(kByteOrderMark) ? kByteOrderMark.size() : 0;
     std::string secret(trim(std::string_view(text).substr(start)));
-    wipe(text);
+    crypto::wipe(text);
     const auto invalid = [&](std::string_view found) {
         return make_error(Code::InvalidArgument, "{}: found {}, expected one line of UTF-8 text", path,
                           found);

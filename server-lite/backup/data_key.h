@@ -22,13 +22,13 @@ struct KeyProtection {
 };
 
 struct DataKey {
-    Key key;
+    crypto::Key key;
     std::string wrapped;
 };
 
 // Both block, for the key derivation or for Vault.
 Result<DataKey> new_data_key(const KeyProtection& protection);
-Result<Key> unwrap_data_key(const std::string& wrapped, const KeyProtection& protection);
+Result<crypto::Key> unwrap_data_key(const std::string& wrapped, const KeyProtection& protection);
 
 // Names what unwraps the key, for messages: "a passphrase (-passphrase-file)".
 std::string describe_wrapping(const std::string& wrapped);

@@ -3,14 +3,13 @@
 
 #include "base/strings.h"
 #include "proto/cluster/root_keys.pb.h"
-#include "server-lite/leader/signer.h"
 
 namespace drover::server {
 namespace {
 
 struct PlainRootKeys {
     ~PlainRootKeys() {
-        for (auto& key : *list.mutable_keys()) wipe(*key.mutable_key());
+        for (auto& key : *list.mutable_keys()) crypto::wipe(*key.mutable_key());
     }
     cluster::RootKeysFetched list;
 };
@@ -18,7 +17,7 @@ struct PlainRootKeys {
 Status check_key_decrypts(const State& state, const Keyring& keys, const std::string& id) {
     const auto decrypts = [&](std::string_view sealed, std::string_view about) {
         auto plain = keys.decrypt(id, sealed, about);
-        if (plain) wipe(*plain);
+        if (plain) crypto::wipe(*plain);
         return plain.has_value();
     };
     Status status;
@@ -29,7 +28,7 @@ Status check_key_decrypts(const State& state, const Keyring& keys, const std::st
         return false;
     });
     if (const auto signing = state.signing_keys.get(id);
-        signing && !decrypts(signing->secret(), signing_key_aad(id)))
+        signing && !decrypts(signing->secret(), SigningKeys::aad(id)))
         return make_error(Code::DataLoss, "root key {} does not decrypt its signing key", id);
     return status;
 }
@@ -67,8 +66,8 @@ Result<cmd::KeyBundle> encrypt_key_bundle(const State& state, const Keyring& key
     }
     DROVER_CHECK(check_root_keys(state, *included));
     auto bytes = plain.list.SerializeAsString();
-    auto sealed = encrypt(data_key.key, bytes, data_key.wrapped);
-    wipe(bytes);
+    auto sealed = crypto::encrypt(data_key.key, bytes, data_key.wrapped);
+    crypto::wipe(bytes);
     if (!sealed) return std::move(sealed).error();
     cmd::KeyBundle bundle;
     bundle.set_wrapped_key(data_key.wrapped);
@@ -76,12 +75,12 @@ Result<cmd::KeyBundle> encrypt_key_bundle(const State& state, const Keyring& key
     return bundle;
 }
 
-Status decrypt_key_bundle(const cmd::KeyBundle& bundle, const Key& data_key, Keyring& into) {
-    auto bytes = decrypt(data_key, bundle.root_keys(), bundle.wrapped_key());
+Status decrypt_key_bundle(const cmd::KeyBundle& bundle, const crypto::Key& data_key, Keyring& into) {
+    auto bytes = crypto::decrypt(data_key, bundle.root_keys(), bundle.wrapped_key());
     PlainRootKeys plain;
     if (!bytes || !plain.list.ParseFromString(*bytes))
         return Error(Code::InvalidArgument, "keys.json is damaged, or the data key is from another snapshot");
-    wipe(*bytes);
+    crypto::wipe(*bytes);
     for (const auto& key : plain.list.keys()) DROVER_CHECK(into.import_key(key).context("keys.json"));
     return {};
 }

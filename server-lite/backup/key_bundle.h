@@ -19,6 +19,6 @@ Status check_root_keys(const State& state, const Keyring& keys);
 
 // Encrypts the keys of `state`. Fails if check_root_keys() does.
 Result<cmd::KeyBundle> encrypt_key_bundle(const State& state, const Keyring& keys, const DataKey& data_key);
-Status decrypt_key_bundle(const cmd::KeyBundle& bundle, const Key& data_key, Keyring& into);
+Status decrypt_key_bundle(const cmd::KeyBundle& bundle, const crypto::Key& data_key, Keyring& into);
 
 }  // namespace drover::server

@@ -31,7 +31,7 @@ class KeyBundleTest : public ::testing::Test {
 
     State state_;
     const std::unique_ptr<Keyring> keys_ = Keyring::open("").value(), other_ = Keyring::open("").value();
-    const DataKey data_key_{Key::random().value(), "wrapped"};
+    const DataKey data_key_{crypto::Key::random().value(), "wrapped"};
 };
 
 TEST_F(KeyBundleTest, CarriesTheKeysOfTheStateAndNoOthers) {
@@ -39,7 +39,7 @@ TEST_F(KeyBundleTest, CarriesTheKeysOfTheStateAndNoOthers) {
     add_variable(add_key("inactive"));
     const auto unrelated = keys_->make(new_uuid()).value();
     const auto bundle = encrypt_key_bundle(state_, *keys_, data_key_).value();
-    EXPECT_FALSE(decrypt_key_bundle(bundle, Key::random().value(), *other_));
+    EXPECT_FALSE(decrypt_key_bundle(bundle, crypto::Key::random().value(), *other_));
     ASSERT_TRUE(decrypt_key_bundle(bundle, data_key_.key, *other_));
     EXPECT_TRUE(check_root_keys(state_, *other_));
     EXPECT_FALSE(other_->has(unrelated));

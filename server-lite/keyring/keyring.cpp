@@ -25,7 +25,7 @@ constexpr size_t kKeysHeldMax = 2000;  // twice the number that an operator can 
 constexpr std::string_view kFile = ".json";
 constexpr std::string_view kPending = ".json.pending";
 
-Status write_key(const std::string& path, const std::string& id, const Key& key,
+Status write_key(const std::string& path, const std::string& id, const crypto::Key& key,
                  const KeystoreCipher& cipher) {
     cmd::KeyFile file;
     file.set_format(cipher.encrypts() ? kEncryptedKeyFileFormat : kKeyFileFormat);
@@ -34,8 +34,8 @@ Status write_key(const std::string& path, const std::string& id, const Key& key,
     DROVER_CHECK(cipher.put_key(key, file));
     auto text = model::json::encode(file);
     auto written = write_file_durable(path, text, 0600);
-    wipe(text);
-    wipe(*file.mutable_key());
+    crypto::wipe(text);
+    crypto::wipe(*file.mutable_key());
     return written;
 }
 
@@ -43,7 +43,7 @@ Result<cmd::KeyFile> read_key_file(const std::string& path, const std::string& i
     DROVER_TRY(auto text, read_file(path, kFileBytesMax));
     cmd::KeyFile file;
     auto decoded = model::json::decode(text, file);
-    wipe(text);
+    crypto::wipe(text);
     if (!decoded) return make_error(Code::DataLoss, "{}: {}", path, decoded.error().message());
     if (file.format() != kKeyFileFormat && file.format() != kEncryptedKeyFileFormat)
         return make_error(Code::Unimplemented, "{}: format {}, this version reads {} and {}", path,
@@ -55,9 +55,9 @@ Result<cmd::KeyFile> read_key_file(const std::string& path, const std::string& i
 }
 
 // Wipes the key in `file`.
-Result<Key> extract_key(const std::string& path, cmd::KeyFile& file, const KeystoreCipher& cipher) {
+Result<crypto::Key> extract_key(const std::string& path, cmd::KeyFile& file, const KeystoreCipher& cipher) {
     auto key = cipher.get_key(file);
-    wipe(*file.mutable_key());
+    crypto::wipe(*file.mutable_key());
     return std::move(key).context(path);
 }
 
@@ -97,7 +97,7 @@ Result<std::unique_ptr<Keyring>> Keyring::open(std::string dir, std::shared_ptr<
         auto stored = read_key_file(path, id);
         // Not treated as damage: the server would replace an active key that is only locked.
         if (stored) DROVER_CHECK(cipher->unlock(*stored).context(path));
-        const auto key = stored ? extract_key(path, *stored, *cipher) : Result<Key>(stored.error());
+        const auto key = stored ? extract_key(path, *stored, *cipher) : Result<crypto::Key>(stored.error());
         if (!key) {
             log::error("server.keyring",
                        "a root key cannot be read: the variables that it encrypts are unavailable",
@@ -106,7 +106,7 @@ Result<std::unique_ptr<Keyring>> Keyring::open(std::string dir, std::shared_ptr<
         }
         if (cipher->encrypts() || !stored->wrapped_key().empty())
             DROVER_CHECK(write_key(path, id, *key, *cipher));
-        ring->keys_[id] = {std::make_shared<const Key>(*key), pending, true};
+        ring->keys_[id] = {std::make_shared<const crypto::Key>(*key), pending, true};
     }
     if (!cipher->encrypts()) ::unlink(marker.c_str());
     return ring;
@@ -116,28 +116,28 @@ std::string Keyring::file(const std::string& id, bool pending) const {
     return join_path(dir_, id + std::string(pending ? kPending : kFile));
 }
 
-Status Keyring::store(const std::string& id, const Key& key) {
+Status Keyring::store(const std::string& id, const crypto::Key& key) {
     if (!dir_.empty()) {
         DROVER_CHECK(make_dirs(dir_, 0700));
         DROVER_CHECK(write_key(file(id, true), id, key, *cipher_).context("store a root key"));
     }
     std::lock_guard lock(mutex_);
-    keys_.try_emplace(id, Held{std::make_shared<const Key>(key), true}).first->second.loaded = false;
+    keys_.try_emplace(id, Held{std::make_shared<const crypto::Key>(key), true}).first->second.loaded = false;
     return {};
 }
 
 Result<std::string> Keyring::make(std::string id) {
-    DROVER_TRY(const auto key, Key::random());
+    DROVER_TRY(const auto key, crypto::Key::random());
     DROVER_CHECK(store(id, key));
     return id;
 }
 
 Status Keyring::import_key(const cluster::RootKeyBytes& given) {
     const auto& id = given.key_id();
-    if (!is_uuid(id) || given.algorithm() != kKeyAlgorithm || given.key().size() != Key::kBytes)
+    if (!is_uuid(id) || given.algorithm() != kKeyAlgorithm || given.key().size() != crypto::Key::kBytes)
         return make_error(Code::InvalidArgument,
                           "root key \"{}\" for \"{}\" with {} bytes: a UUID, {} and {} are expected", id,
-                          given.algorithm(), given.key().size(), kKeyAlgorithm, Key::kBytes);
+                          given.algorithm(), given.key().size(), kKeyAlgorithm, crypto::Key::kBytes);
     {
         const std::lock_guard lock(mutex_);
         if (const auto here = keys_.find(id); here != keys_.end()) {
@@ -148,7 +148,7 @@ Status Keyring::import_key(const cluster::RootKeyBytes& given) {
             return make_error(Code::ResourceExhausted, "there are {} root keys: remove old ones first",
                               keys_.size());
     }
-    DROVER_TRY(const auto key, Key::from(given.key()));
+    DROVER_TRY(const auto key, crypto::Key::from(given.key()));
     return store(id, key);
 }
 
@@ -164,7 +164,7 @@ Status Keyring::copy_from(const Keyring& other, const std::string& id) {
     cluster::RootKeyBytes key;
     if (!other.export_key(id, key)) return {};
     auto taken = import_key(key);
-    wipe(*key.mutable_key());
+    crypto::wipe(*key.mutable_key());
     return taken;
 }
 
@@ -181,7 +181,7 @@ bool Keyring::load(const std::string& id) {
         if (const auto written = cipher_->encrypts() ? write_key(path, id, *key, *cipher_) : Status();
             !written)
             log::error("server.keyring", "cannot encrypt a key file", {{"error", written.error().message()}});
-        keys_[id] = {std::make_shared<const Key>(*key), pending, true};
+        keys_[id] = {std::make_shared<const crypto::Key>(*key), pending, true};
         return true;
     }
     return false;
@@ -242,7 +242,7 @@ bool Keyring::has(const std::string& id) const {
     return keys_.contains(id);
 }
 
-Result<std::shared_ptr<const Key>> Keyring::find(const std::string& id) const {
+Result<std::shared_ptr<const crypto::Key>> Keyring::find(const std::string& id) const {
     std::lock_guard lock(mutex_);
     const auto found = keys_.find(id);
     if (found == keys_.end())
@@ -254,13 +254,13 @@ Result<std::shared_ptr<const Key>> Keyring::find(const std::string& id) const {
 Result<std::string> Keyring::encrypt(const std::string& id, std::string_view plain,
                                      std::string_view about) const {
     DROVER_TRY(auto key, find(id));
-    return server::encrypt(*key, plain, about);
+    return crypto::encrypt(*key, plain, about);
 }
 
 Result<std::string> Keyring::decrypt(const std::string& id, std::string_view sealed,
                                      std::string_view about) const {
     DROVER_TRY(auto key, find(id));
-    return server::decrypt(*key, sealed, about);
+    return crypto::decrypt(*key, sealed, about);
 }
 
 }  // namespace drover::server

@@ -60,15 +60,15 @@ class Keyring {
 
  private:
     struct Held {
-        std::shared_ptr<const Key> key;
+        std::shared_ptr<const crypto::Key> key;
         bool pending = false;
         bool loaded = false;
     };
     explicit Keyring(std::string dir) : dir_(std::move(dir)) {}
-    Status store(const std::string& id, const Key& key);
+    Status store(const std::string& id, const crypto::Key& key);
     std::string file(const std::string& id, bool pending) const;
     Status move(const std::string& id, bool pending);
-    Result<std::shared_ptr<const Key>> find(const std::string& id) const;
+    Result<std::shared_ptr<const crypto::Key>> find(const std::string& id) const;
 
     const std::string dir_;
     std::shared_ptr<KeystoreCipher> cipher_;

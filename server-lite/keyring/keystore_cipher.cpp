@@ -7,9 +7,9 @@
 namespace drover::server {
 namespace {
 
-Result<Key> key_from_secret(std::string& bytes) {
-    auto key = Key::from(bytes);
-    wipe(bytes);
+Result<crypto::Key> key_from_secret(std::string& bytes) {
+    auto key = crypto::Key::from(bytes);
+    crypto::wipe(bytes);
     return key;
 }
 
@@ -35,7 +35,7 @@ Result<std::shared_ptr<KeystoreCipher>> KeystoreCipher::create(const agentconfig
 }
 
 Status KeystoreCipher::create_data_key(const TransitKey& transit) {
-    DROVER_TRY(const auto key, Key::random());
+    DROVER_TRY(const auto key, crypto::Key::random());
     DROVER_TRY(active_, transit_encrypt(transit.vault, transit.path, key.bytes()));
     // Uses the key as Vault returns it, so that a token that cannot decrypt fails now and not at the next
     // start.
@@ -63,23 +63,23 @@ Status KeystoreCipher::unlock(const cmd::KeyFile& file) {
                       failures);
 }
 
-Status KeystoreCipher::put_key(const Key& key, cmd::KeyFile& file) const {
+Status KeystoreCipher::put_key(const crypto::Key& key, cmd::KeyFile& file) const {
     file.set_wrapped_key(active_);
     if (encrypts()) {
-        DROVER_TRY(*file.mutable_key(), encrypt(data_keys_.at(active_), key.bytes(), file.key_id()));
+        DROVER_TRY(*file.mutable_key(), crypto::encrypt(data_keys_.at(active_), key.bytes(), file.key_id()));
     } else {
         file.set_key(std::string(key.bytes()));
     }
     return {};
 }
 
-Result<Key> KeystoreCipher::get_key(const cmd::KeyFile& file) const {
-    if (file.wrapped_key().empty()) return Key::from(file.key());
+Result<crypto::Key> KeystoreCipher::get_key(const cmd::KeyFile& file) const {
+    if (file.wrapped_key().empty()) return crypto::Key::from(file.key());
     const auto data_key = data_keys_.find(file.wrapped_key());
     if (data_key == data_keys_.end())
         return Error(Code::FailedPrecondition,
                      "the key is encrypted by Vault: restart the server to read it");
-    DROVER_TRY(auto bytes, decrypt(data_key->second, file.key(), file.key_id()));
+    DROVER_TRY(auto bytes, crypto::decrypt(data_key->second, file.key(), file.key_id()));
     return key_from_secret(bytes);
 }
 

@@ -31,15 +31,15 @@ class KeystoreCipher {
     // Has Vault decrypt the file's data key, if it has one. Call it before the server starts.
     Status unlock(const cmd::KeyFile& file);
     // `file` must have its key ID.
-    Status put_key(const Key& key, cmd::KeyFile& file) const;
-    Result<Key> get_key(const cmd::KeyFile& file) const;
+    Status put_key(const crypto::Key& key, cmd::KeyFile& file) const;
+    Result<crypto::Key> get_key(const cmd::KeyFile& file) const;
 
  private:
     Status create_data_key(const TransitKey& transit);
     Status add_data_key(const TransitKey& transit, const std::string& wrapped);
 
     std::vector<TransitKey> transit_keys_;
-    std::map<std::string, Key> data_keys_;  // by their wrapped form
+    std::map<std::string, crypto::Key> data_keys_;  // by their wrapped form
     std::string active_;                    // the wrapped data key for new files
     std::unique_ptr<TokenRenewer> renewer_;
 };

@@ -217,6 +217,8 @@ struct AccessBootstrap : TableOf<cmd::AccessBootstrap, TableId::AccessBootstrap>
 
 struct SigningKeys : TableOf<cmd::SigningKey, TableId::SigningKeys> {
     static std::string key(const Row& key) { return key.key_id(); }
+    // The associated data with which root key `id` encrypts its signing key.
+    static std::string aad(std::string_view id) { return pair_key("signing key", id); }
 };
 
 struct Namespaces : TableOf<model::Namespace, TableId::Namespaces, 22> {

@@ -13,22 +13,22 @@ namespace {
 constexpr size_t kKeysMax = 16;
 
 // Errors never include the key, which is secret.
-Result<Key> parse_key(const std::string& text) {
+Result<crypto::Key> parse_key(const std::string& text) {
     auto bytes = base64_decode(text);
     const bool fits = bytes && (bytes->size() == 16 || bytes->size() == 24 || bytes->size() == 32);
     if (!fits) {
-        if (bytes) wipe(*bytes);
+        if (bytes) crypto::wipe(*bytes);
         return make_error(
             Code::InvalidArgument,
             "the gossip key is not base64 of 16, 24 or 32 bytes: `drover operator gossip keyring "
             "generate` makes one");
     }
-    auto key = Key::from(*bytes);
-    wipe(*bytes);
+    auto key = crypto::Key::from(*bytes);
+    crypto::wipe(*bytes);
     return key;
 }
 
-bool same(const Key& a, const Key& b) {
+bool same(const crypto::Key& a, const crypto::Key& b) {
     return a.bytes() == b.bytes();
 }
 
@@ -37,7 +37,7 @@ bool same(const Key& a, const Key& b) {
 Result<Keys> Keys::open(std::string file, const std::string& encrypt) {
     Keys keys;
     keys.file_ = std::move(file);
-    std::vector<Key> configured;
+    std::vector<crypto::Key> configured;
     if (!encrypt.empty()) {
         DROVER_TRY(auto key, parse_key(encrypt));
         configured.push_back(std::move(key));
@@ -54,7 +54,7 @@ Result<Keys> Keys::open(std::string file, const std::string& encrypt) {
         if (!key) return std::move(key).error().context(keys.file_);
         keys.keys_.push_back(std::move(*key));
     }
-    wipe(text);
+    crypto::wipe(text);
     if (!configured.empty() && (keys.keys_.empty() || !same(keys.keys_[0], configured[0])))
         log::warn("server.gossip", "server { encrypt } is ignored: the stored keyring takes precedence",
                   {{"file", keys.file_}});
@@ -63,15 +63,16 @@ Result<Keys> Keys::open(std::string file, const std::string& encrypt) {
 
 std::vector<std::string> Keys::list() const {
     std::vector<std::string> texts;
-    for (const Key& key : keys_) texts.push_back(base64_encode(key.bytes()));
+    for (const crypto::Key& key : keys_) texts.push_back(base64_encode(key.bytes()));
     return texts;
 }
 
 Status Keys::act(const std::string& action, const std::string& text) {
     if (action == "list") return {};
     DROVER_TRY(auto key, parse_key(text));
-    std::vector<Key> next = keys_;
-    const auto found = std::find_if(next.begin(), next.end(), [&](const Key& one) { return same(one, key); });
+    std::vector<crypto::Key> next = keys_;
+    const auto found =
+        std::find_if(next.begin(), next.end(), [&](const crypto::Key& one) { return same(one, key); });
     if (action == "install") {
         if (found != next.end()) return {};
         if (next.size() >= kKeysMax)
@@ -94,12 +95,12 @@ Status Keys::act(const std::string& action, const std::string& text) {
     return keep(std::move(next));
 }
 
-Status Keys::keep(std::vector<Key> keys) {
+Status Keys::keep(std::vector<crypto::Key> keys) {
     if (!file_.empty()) {
         std::string text;
-        for (const Key& key : keys) text += base64_encode(key.bytes()) + "\n";
+        for (const crypto::Key& key : keys) text += base64_encode(key.bytes()) + "\n";
         auto written = write_file_durable(file_, text);
-        wipe(text);
+        crypto::wipe(text);
         DROVER_CHECK(std::move(written).context("store the gossip keys"));
     }
     keys_ = std::move(keys);
@@ -107,12 +108,12 @@ Status Keys::keep(std::vector<Key> keys) {
 }
 
 Result<std::string> Keys::encrypt(std::string_view plain, std::string_view about) const {
-    return server::encrypt(keys_.at(0), plain, about);
+    return crypto::encrypt(keys_.at(0), plain, about);
 }
 
 Result<std::string> Keys::decrypt(std::string_view sealed, std::string_view about) const {
-    for (const Key& key : keys_)
-        if (auto plain = server::decrypt(key, sealed, about)) return plain;
+    for (const crypto::Key& key : keys_)
+        if (auto plain = crypto::decrypt(key, sealed, about)) return plain;
     return make_error(Code::PermissionDenied,
                       "the message is encrypted with a key that this server does not have");
 }

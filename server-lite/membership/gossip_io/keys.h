@@ -27,9 +27,9 @@ class Keys {
     Result<std::string> decrypt(std::string_view sealed, std::string_view about) const;
 
  private:
-    Status keep(std::vector<Key> keys);
+    Status keep(std::vector<crypto::Key> keys);
     std::string file_;
-    std::vector<Key> keys_;
+    std::vector<crypto::Key> keys_;
 };
 
 }  // namespace drover::server::gossip
