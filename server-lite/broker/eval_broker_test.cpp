@@ -229,6 +229,7 @@ TEST_F(Blocked, WhatAnEntryDoesNotHelpIsNotLookedAt) {
              std::destroy_at(eval);
              ::munmap(eval, size);
          }});
+    GTEST_FLAG_SET(death_test_style, "threadsafe");  // re-executes, since earlier tests may have left threads
     EXPECT_EXIT(
         {
             ::mprotect(memory, size, PROT_NONE);

@@ -99,9 +99,12 @@ struct EtcdEngine {
         static EtcdProcess process;
         return process;
     }
+    // A child process finds its parent's etcd in this environment variable.
+    static constexpr char kEndpointVariable[] = "DROVER_TEST_PARENT_ETCD";
     static EtcdLogOptions options(const std::string& dir) {
         EtcdLogOptions out;
-        out.client.endpoints = {etcd().endpoint()};
+        const char* inherited = std::getenv(kEndpointVariable);
+        out.client.endpoints = {inherited ? inherited : etcd().endpoint()};
         out.prefix = out.dir = dir;
         return out;
     }

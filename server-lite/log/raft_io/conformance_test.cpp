@@ -9,7 +9,9 @@
 //                                  only for FailoverEngines
 //
 // Each engine's own tests cover what takes several servers: membership, transfer and snapshot installation.
+#include <fcntl.h>
 #include <gtest/gtest.h>
+#include <poll.h>
 #include <sys/mount.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -18,6 +20,7 @@
 #include <thread>
 
 #include "base/clock.h"
+#include "base/launch.h"
 #include "server-lite/log/raft_io/raft_log.h"
 #include "server-lite/testing/etcd_fixture.h"
 #include "server-lite/testing/faulty_log.h"
@@ -81,10 +84,77 @@ class Conformance : public ::testing::Test {
 };
 TYPED_TEST_SUITE(Conformance, Engines);
 
+constexpr char kWriterDirVariable[] = "DROVER_TEST_WRITER_DIR";
+constexpr int kWriterAckFd = 3;
+constexpr uint64_t kWriterSnapshotThreshold = 40;  // low, so that kills also hit snapshots and compaction
+
+[[noreturn]] void fail_writer(std::string_view reason) {
+    fmt::print(stderr, "log writer: {}\n", reason);
+    ::_exit(1);
+}
+
+// Proposes "1", "2", ... until killed, and reports each acknowledged number on kWriterAckFd.
+template <class Engine>
+[[noreturn]] void write_until_killed(const std::string& dir) {
+    RecordingFsm machine;
+    Terms terms;
+    auto log = Engine::open(dir, kWriterSnapshotThreshold, machine);
+    if (!log) fail_writer(log.error().message());
+    (*log)->start("", terms);
+    if (!eventually([&] { return terms.term != 0; })) fail_writer("not elected");
+    auto known = machine.read();
+    std::erase(known, "");
+    std::atomic<int> in_flight{0};
+    for (uint64_t next = known.size() + 1;; ++next) {
+        while (in_flight.load() > 20) std::this_thread::yield();
+        ++in_flight;
+        (*log)->propose(std::to_string(next), 0, [&, next](const Result<uint64_t>& index) {
+            if (!index) fail_writer(index.error().message());
+            if (::write(kWriterAckFd, &next, sizeof next) != sizeof next) fail_writer("cannot write an ack");
+            --in_flight;
+        });
+    }
+}
+
+// Runs write_until_killed() in a new instance of this program. After a plain fork(), the child could deadlock
+// on a lock that one of gRPC's threads held.
+template <class Engine>
+Result<Launched> launch_writer(const std::string& dir, int ack_fd) {
+    std::vector<std::string> environment = {fmt::format("{}={}", kWriterDirVariable, dir)};
+    if constexpr (std::is_same_v<Engine, etcd::EtcdEngine>)
+        environment.push_back(fmt::format("{}={}", Engine::kEndpointVariable, Engine::etcd().endpoint()));
+    for (char** variable = environ; *variable; ++variable)
+        if (!std::string_view(*variable).starts_with("GTEST_")) environment.emplace_back(*variable);
+    const auto* suite = ::testing::UnitTest::GetInstance()->current_test_suite();
+    Launch child;
+    child.argv = {"/proc/self/exe", fmt::format("--gtest_filter={}.*", suite->name())};
+    child.environment = &environment;
+    child.descriptors = {-1, -1, STDERR_FILENO, ack_fd};
+    child.death_signal = SIGKILL;
+    return launch(child);
+}
+
+// Raises `highest` to the next acknowledged number. Returns false if the writer has ended or hangs.
+bool read_writer_ack(int fd, uint64_t& highest) {
+    constexpr std::chrono::duration<int, std::milli> kDeadline = test_support::kEventuallyDeadline;
+    pollfd readable{fd, POLLIN, 0};
+    uint64_t number = 0;
+    if (::poll(&readable, 1, kDeadline.count()) != 1 || ::read(fd, &number, sizeof number) != sizeof number)
+        return false;
+    highest = std::max(highest, number);
+    return true;
+}
+
 // The log survives a restart.
 using DurableEngines = ::testing::Types<Raft, etcd::EtcdEngine>;
 template <class Engine>
-class DurableConformance : public Conformance<Engine> {};
+class DurableConformance : public Conformance<Engine> {
+ public:
+    // The entry point of the child that launch_writer() starts.
+    static void SetUpTestSuite() {
+        if (const char* path = std::getenv(kWriterDirVariable)) write_until_killed<Engine>(path);
+    }
+};
 TYPED_TEST_SUITE(DurableConformance, DurableEngines);
 
 // A single server can lose its leadership.
@@ -243,29 +313,6 @@ TYPED_TEST(Conformance, StopsAtAnEntryThatThisServerCannotRead) {
     EXPECT_NE(again.error().message().find("nobody can read this"), std::string::npos);
 }
 
-// Writes "1", "2", ... until killed; each acknowledged number goes into the pipe.
-template <class Engine>
-[[noreturn]] void write_until_killed(const std::string& dir, int pipe, uint64_t threshold) {
-    RecordingFsm machine;
-    Terms terms;
-    auto log = Engine::open(dir, threshold, machine);
-    if (!log) ::_exit(3);
-    (*log)->start("", terms);
-    while (terms.term == 0) std::this_thread::yield();
-    auto known = machine.read();
-    std::erase(known, "");
-    std::atomic<int> in_flight{0};
-    for (uint64_t next = known.size() + 1;; ++next) {
-        while (in_flight.load() > 20) std::this_thread::yield();
-        ++in_flight;
-        (*log)->propose(std::to_string(next), 0, [&, next](const Result<uint64_t>& index) {
-            if (!index) ::_exit(4);
-            if (::write(pipe, &next, sizeof next) != sizeof next) ::_exit(5);
-            --in_flight;
-        });
-    }
-}
-
 TYPED_TEST(DurableConformance, LosesNothingThatWasAcknowledgedWhenKilledAnywhere) {
     this->close();
     const int seed = ::testing::UnitTest::GetInstance()->random_seed();
@@ -275,29 +322,23 @@ TYPED_TEST(DurableConformance, LosesNothingThatWasAcknowledgedWhenKilledAnywhere
     // Run extra rounds on a machine so slow that few writes complete.
     for (int round = 0; round < 15 || (acknowledged <= 100 && round < 200); ++round) {
         int pipe[2];
-        ASSERT_EQ(::pipe(pipe), 0);
-        const pid_t pid = ::fork();
-        ASSERT_GE(pid, 0);
-        if (pid == 0) {
-            ::close(pipe[0]);
-            write_until_killed<TypeParam>(this->dir.path, pipe[1], 40);
-        }
+        ASSERT_EQ(::pipe2(pipe, O_CLOEXEC), 0);
+        const UniqueFd acks(pipe[0]);
+        const auto writer = launch_writer<TypeParam>(this->dir.path, pipe[1]);
         ::close(pipe[1]);
-        const int64_t end = mono_now() + static_cast<int64_t>(random() % 60) * kMillisecond;
-        uint64_t number = 0, last = 0;
-        while (::read(pipe[0], &number, sizeof number) == sizeof number) {
-            last = std::max(last, number);
-            if (mono_now() > end) break;
-        }
-        ::kill(pid, SIGKILL);
+        ASSERT_TRUE(writer) << writer.error().message();
+        const auto read_ack = [&] { return read_writer_ack(acks.get(), acknowledged); };
+        bool writing = read_ack();
+        const int64_t kill_at = mono_now() + static_cast<int64_t>(random() % 60) * kMillisecond;
+        while (writing && mono_now() < kill_at) writing = read_ack();
+        ::kill(writer->pid, SIGKILL);
         int status = 0;
-        ::waitpid(pid, &status, 0);
-        while (::read(pipe[0], &number, sizeof number) == sizeof number) last = std::max(last, number);
-        ::close(pipe[0]);
-        ASSERT_TRUE(WIFSIGNALED(status)) << "the child ended by itself: " << WEXITSTATUS(status);
-        acknowledged = std::max(acknowledged, last);
+        ::waitpid(writer->pid, &status, 0);
+        ASSERT_TRUE(writing) << "the writer stalled or exited; wait status " << status;
+        ASSERT_TRUE(WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL) << "wait status " << status;
+        while (read_ack()) continue;
 
-        ASSERT_NO_FATAL_FAILURE(this->open(40));
+        ASSERT_NO_FATAL_FAILURE(this->open(kWriterSnapshotThreshold));
         const auto commands = this->commands();
         ASSERT_GE(commands.size(), acknowledged);
         for (size_t i = 0; i < commands.size(); ++i) ASSERT_EQ(commands[i], std::to_string(i + 1));
