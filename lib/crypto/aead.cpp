@@ -29,7 +29,7 @@ const EVP_CIPHER* cipher_of(const Key& key) {
                                       : EVP_aes_256_gcm();
 }
 
-Error refused(std::string_view what) {
+Error aead_error(std::string_view what) {
     return make_error(Code::Internal, "OpenSSL failed to {}", what);
 }
 
@@ -37,7 +37,7 @@ Error refused(std::string_view what) {
 
 Result<Key> Key::random() {
     Key key;
-    if (RAND_priv_bytes(key.bytes_.data(), kBytes) != 1) return refused("generate random bytes");
+    if (RAND_priv_bytes(key.bytes_.data(), kBytes) != 1) return aead_error("generate random bytes");
     return key;
 }
 
@@ -59,41 +59,41 @@ void wipe(std::string& secret) {
     secret.clear();
 }
 
-Result<std::string> encrypt(const Key& key, std::string_view plain, std::string_view about) {
+Result<std::string> encrypt(const Key& key, std::string_view plain, std::string_view aad) {
     std::string out(kNonceBytes + plain.size() + kTagBytes, '\0');
     unsigned char* nonce = raw(out.data());
     unsigned char* text = nonce + kNonceBytes;
-    if (RAND_bytes(nonce, kNonceBytes) != 1) return refused("generate random bytes");
+    if (RAND_bytes(nonce, kNonceBytes) != 1) return aead_error("generate random bytes");
     const Cipher cipher(EVP_CIPHER_CTX_new(), EVP_CIPHER_CTX_free);
     int written = 0;
     const bool done =
         cipher && EVP_EncryptInit_ex(cipher.get(), cipher_of(key), nullptr, raw(key.bytes()), nonce) == 1 &&
-        EVP_EncryptUpdate(cipher.get(), nullptr, &written, raw(about), static_cast<int>(about.size())) == 1 &&
+        EVP_EncryptUpdate(cipher.get(), nullptr, &written, raw(aad), static_cast<int>(aad.size())) == 1 &&
         EVP_EncryptUpdate(cipher.get(), text, &written, raw(plain), static_cast<int>(plain.size())) == 1 &&
         EVP_EncryptFinal_ex(cipher.get(), text + plain.size(), &written) == 1 &&
         EVP_CIPHER_CTX_ctrl(cipher.get(), EVP_CTRL_GCM_GET_TAG, kTagBytes, text + plain.size()) == 1;
-    if (!done) return refused("encrypt with AES-GCM");
+    if (!done) return aead_error("encrypt with AES-GCM");
     return out;
 }
 
-Result<std::string> decrypt(const Key& key, std::string_view sealed, std::string_view about) {
-    if (sealed.size() < kNonceBytes + kTagBytes)
-        return make_error(Code::DataLoss, "the ciphertext is truncated: {} bytes", sealed.size());
-    const auto text = sealed.substr(kNonceBytes, sealed.size() - kNonceBytes - kTagBytes);
-    std::string tag(sealed.substr(sealed.size() - kTagBytes));
+Result<std::string> decrypt(const Key& key, std::string_view ciphertext, std::string_view aad) {
+    if (ciphertext.size() < kNonceBytes + kTagBytes)
+        return make_error(Code::DataLoss, "the ciphertext is truncated: {} bytes", ciphertext.size());
+    const auto text = ciphertext.substr(kNonceBytes, ciphertext.size() - kNonceBytes - kTagBytes);
+    std::string tag(ciphertext.substr(ciphertext.size() - kTagBytes));
     std::string out(text.size(), '\0');
     const Cipher cipher(EVP_CIPHER_CTX_new(), EVP_CIPHER_CTX_free);
     int written = 0;
     const bool ready =
         cipher &&
-        EVP_DecryptInit_ex(cipher.get(), cipher_of(key), nullptr, raw(key.bytes()), raw(sealed)) == 1 &&
-        EVP_DecryptUpdate(cipher.get(), nullptr, &written, raw(about), static_cast<int>(about.size())) == 1 &&
+        EVP_DecryptInit_ex(cipher.get(), cipher_of(key), nullptr, raw(key.bytes()), raw(ciphertext)) == 1 &&
+        EVP_DecryptUpdate(cipher.get(), nullptr, &written, raw(aad), static_cast<int>(aad.size())) == 1 &&
         EVP_DecryptUpdate(cipher.get(), raw(out.data()), &written, raw(text),
                           static_cast<int>(text.size())) == 1 &&
         EVP_CIPHER_CTX_ctrl(cipher.get(), EVP_CTRL_GCM_SET_TAG, kTagBytes, tag.data()) == 1;
     if (!ready) {
         wipe(out);
-        return refused("decrypt with AES-GCM");
+        return aead_error("decrypt with AES-GCM");
     }
     if (EVP_DecryptFinal_ex(cipher.get(), raw(out.data()) + out.size(), &written) == 1) return out;
     wipe(out);

@@ -32,8 +32,8 @@ void wipe(std::string& secret);
 
 // `aad` is authenticated but neither encrypted nor stored. Decryption needs the same value, which binds the
 // ciphertext to its context.
-Result<std::string> encrypt(const Key& key, std::string_view plain, std::string_view about);
+Result<std::string> encrypt(const Key& key, std::string_view plain, std::string_view aad);
 // Fails with DataLoss if the ciphertext was altered, or if the key or `aad` differs.
-Result<std::string> decrypt(const Key& key, std::string_view sealed, std::string_view about);
+Result<std::string> decrypt(const Key& key, std::string_view ciphertext, std::string_view aad);
 
 }  // namespace drover::crypto

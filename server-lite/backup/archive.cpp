@@ -29,7 +29,7 @@ constexpr uint64_t kSmallFileBytesMax = 1u << 20;  // limit for every file excep
 constexpr uint32_t kStateRecordBytesMax = 256u << 20;
 constexpr size_t kArchiveBlockBytes = 128u << 10;
 
-Error said_by(archive* by, std::string_view doing) {
+Error archive_failure(archive* by, std::string_view doing) {
     const char* const why = archive_error_string(by);
     return make_error(archive_errno(by) == ENOSPC ? Code::ResourceExhausted : Code::Internal, "{}: {}", doing,
                       why ? why : "unknown error");
@@ -42,12 +42,12 @@ struct Output {
     uint64_t bytes = 0;
     static la_ssize_t write(archive* by, void* self, const void* data, size_t size) {
         auto& out = *static_cast<Output*>(self);
-        const std::string_view piece(static_cast<const char*>(data), size);
-        if (auto status = write_all(out.fd, piece); !status) {
+        const std::string_view chunk(static_cast<const char*>(data), size);
+        if (auto status = write_all(out.fd, chunk); !status) {
             archive_set_error(by, errno, "%s", status.error().message().c_str());
             return -1;
         }
-        out.sum.update(piece);
+        out.sum.update(chunk);
         out.bytes += size;
         return static_cast<la_ssize_t>(size);
     }
@@ -70,17 +70,19 @@ class ArchiveWriter {
         archive_entry_set_filetype(entry.get(), AE_IFREG);
         archive_entry_set_perm(entry.get(), 0600);
         archive_entry_set_mtime(entry.get(), time / kSecond, 0);
-        if (archive_write_header(to_.get(), entry.get()) != ARCHIVE_OK) return said_by(to_.get(), name);
+        if (archive_write_header(to_.get(), entry.get()) != ARCHIVE_OK)
+            return archive_failure(to_.get(), name);
         return {};
     }
     Status add(std::string_view bytes) {
         if (archive_write_data(to_.get(), bytes.data(), bytes.size()) !=
             static_cast<la_ssize_t>(bytes.size()))
-            return said_by(to_.get(), "write");
+            return archive_failure(to_.get(), "write");
         return {};
     }
     Status end() {
-        return archive_write_close(to_.get()) == ARCHIVE_OK ? Status() : Status(said_by(to_.get(), "write"));
+        return archive_write_close(to_.get()) == ARCHIVE_OK ? Status()
+                                                            : Status(archive_failure(to_.get(), "write"));
     }
 
  private:
@@ -273,9 +275,9 @@ Result<cmd::BackupMeta> read_archive(int fd, const std::string& file, const raft
         return in.damaged(fmt::format("state.bin has {} bytes, meta.json says {}", in.size(), meta.size()));
     DROVER_CHECK(read_records(in, record));
     sums["state.bin"] = in.sum();
-    DROVER_TRY(const auto said, in.read_small("SHA256SUMS"));
+    DROVER_TRY(const auto checksums, in.read_small("SHA256SUMS"));
     for (const auto& [name, sum] : sums)
-        if (said.find(fmt::format("{}  {}\n", sum, name)) == std::string::npos)
+        if (checksums.find(fmt::format("{}  {}\n", sum, name)) == std::string::npos)
             return in.damaged(
                 fmt::format("{} is damaged: its SHA-256 is {}, which does not match SHA256SUMS", name, sum));
     DROVER_CHECK(in.end());

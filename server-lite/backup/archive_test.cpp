@@ -78,7 +78,7 @@ std::string refusal(std::string_view bytes) {
     return checked ? "" : checked.error().message();
 }
 
-TEST(Archive, IsReadBackAsItWas) {
+TEST(Archive, RoundTrips) {
     const auto bytes = saved();
     const auto fd = memory(bytes);
     StateReader reader;
@@ -92,7 +92,7 @@ TEST(Archive, IsReadBackAsItWas) {
     EXPECT_EQ(refusal(bytes), "");
 }
 
-TEST(Archive, DamageIsFoundWhereverItIs) {
+TEST(Archive, DetectsDamageAtAnyOffset) {
     const auto good = saved();
     for (size_t at = 0; at < good.size(); at += 97) {
         if (at + 8 <= good.size()) EXPECT_NE(refusal(good.substr(0, at)), "") << "cut at " << at;
@@ -104,29 +104,31 @@ TEST(Archive, DamageIsFoundWhereverItIs) {
     }
 }
 
-TEST(Archive, WhatIsNoneOfDroverIsNamed) {
-    const auto says = [](const std::string& bytes, std::string_view text) {
+TEST(Archive, ExplainsWhyAFileIsNotASnapshot) {
+    const auto expect_error = [](const std::string& bytes, std::string_view text) {
         const auto why = refusal(bytes);
         EXPECT_NE(why.find(text), std::string::npos) << why;
         EXPECT_EQ(why.find("backup.snap"), 0) << why;
     };
-    says("", "meta.json");
-    says("hello", "expected a gzip-compressed tar archive with meta.json");
-    says(tar({{"notes.txt", "x"}}), "found the file \"notes.txt\" where meta.json is expected");
-    says(tar({{"meta.json", R"({"Version":1,"ID":"2-266-1","Index":266,"Term":2,"Peers":"kQ==","Size":4})"},
-              {"state.bin", "abcd"}}),
-         "it is a snapshot of Nomad");
-    says(tar({{"meta.json", R"({"Version":1,"DroverFormat":3})"}}), "format 1.3, this version reads 1.2");
+    expect_error("", "meta.json");
+    expect_error("hello", "expected a gzip-compressed tar archive with meta.json");
+    expect_error(tar({{"notes.txt", "x"}}), "found the file \"notes.txt\" where meta.json is expected");
+    expect_error(
+        tar({{"meta.json", R"({"Version":1,"ID":"2-266-1","Index":266,"Term":2,"Peers":"kQ==","Size":4})"},
+             {"state.bin", "abcd"}}),
+        "it is a snapshot of Nomad");
+    expect_error(tar({{"meta.json", R"({"Version":1,"DroverFormat":3})"}}),
+                 "format 1.3, this version reads 1.2");
     const std::string with_keys = R"({"Version":1,"DroverFormat":2})";
-    says(tar({{"meta.json", with_keys}, {"state.bin", ""}}), "where keys.json is expected");
-    says(tar({{"meta.json", with_keys}, {"keys.json", "{}"}}), "keys.json has no WrappedKey");
-    says(tar({{"meta.json", R"({"Version":1,"DroverFormat":1,"Size":5})"}, {"state.bin", "abcd"}}),
-         "state.bin has 4 bytes, meta.json says 5");
-    says(tar({{"meta.json", R"({"Version":1,"DroverFormat":1,"Size":4})"},
-              {"state.bin",
-               "\x7f"
-               "bcd"}}),
-         "state.bin is damaged at record 0");
+    expect_error(tar({{"meta.json", with_keys}, {"state.bin", ""}}), "where keys.json is expected");
+    expect_error(tar({{"meta.json", with_keys}, {"keys.json", "{}"}}), "keys.json has no WrappedKey");
+    expect_error(tar({{"meta.json", R"({"Version":1,"DroverFormat":1,"Size":5})"}, {"state.bin", "abcd"}}),
+                 "state.bin has 4 bytes, meta.json says 5");
+    expect_error(tar({{"meta.json", R"({"Version":1,"DroverFormat":1,"Size":4})"},
+                      {"state.bin",
+                       "\x7f"
+                       "bcd"}}),
+                 "state.bin is damaged at record 0");
 }
 
 }  // namespace

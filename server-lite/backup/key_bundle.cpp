@@ -15,8 +15,8 @@ struct PlainRootKeys {
 };
 
 Status check_key_decrypts(const State& state, const Keyring& keys, const std::string& id) {
-    const auto decrypts = [&](std::string_view sealed, std::string_view about) {
-        auto plain = keys.decrypt(id, sealed, about);
+    const auto decrypts = [&](std::string_view ciphertext, std::string_view aad) {
+        auto plain = keys.decrypt(id, ciphertext, aad);
         if (plain) crypto::wipe(*plain);
         return plain.has_value();
     };
@@ -66,12 +66,12 @@ Result<cmd::KeyBundle> encrypt_key_bundle(const State& state, const Keyring& key
     }
     DROVER_CHECK(check_root_keys(state, *included));
     auto bytes = plain.list.SerializeAsString();
-    auto sealed = crypto::encrypt(data_key.key, bytes, data_key.wrapped);
+    auto ciphertext = crypto::encrypt(data_key.key, bytes, data_key.wrapped);
     crypto::wipe(bytes);
-    if (!sealed) return std::move(sealed).error();
+    if (!ciphertext) return std::move(ciphertext).error();
     cmd::KeyBundle bundle;
     bundle.set_wrapped_key(data_key.wrapped);
-    bundle.set_root_keys(std::move(*sealed));
+    bundle.set_root_keys(std::move(*ciphertext));
     return bundle;
 }
 

@@ -19,7 +19,7 @@ namespace {
 using raft::LogEntry;
 
 // Converts a field name to a record type name: "scheduler_config" becomes "SchedulerConfig".
-std::string shown_name(std::string_view field) {
+std::string record_type_name(std::string_view field) {
     std::string out;
     for (const auto& word : split(field, '_')) {
         out += word;
@@ -31,11 +31,11 @@ std::string shown_name(std::string_view field) {
 
 std::string name_of(TableId table) {
     const int number = static_cast<int>(table) + cmd::SnapshotRecord::kJobFieldNumber;
-    return shown_name(cmd::SnapshotRecord::descriptor()->FindFieldByNumber(number)->name());
+    return record_type_name(cmd::SnapshotRecord::descriptor()->FindFieldByNumber(number)->name());
 }
 
 template <class T>
-std::shared_ptr<const google::protobuf::Message> shown(const RowPtr<T>& row) {
+std::shared_ptr<const google::protobuf::Message> printable_row(const RowPtr<T>& row) {
     if constexpr (std::is_same_v<T, Allocs>) {
         return std::make_shared<model::Allocation>(spelled_alloc(*row));
     } else if constexpr (std::is_same_v<T, Nodes>) {
@@ -59,18 +59,18 @@ const google::protobuf::Descriptor* type_of() {
 Status write_json(const State& state, const std::string& filter, const std::string& meta,
                   const TextSink& text) {
     text("{\n");
-    std::optional<Error> misfit;
+    std::optional<Error> filter_error;
     bool any = false;
     Status complete;
     each_table([&]<class T>(T) {
         const model::Filter::View view{type_of<T>(), ""};
         auto fits = model::Filter::parse(filter, {&view, 1}, INT64_MAX);
-        if (!fits) return void(misfit = fits.error());
+        if (!fits) return void(filter_error = fits.error());
         any = true;
         text(fmt::format("  \"{}\": [", name_of(T::kId)));
         const char* before = "\n    ";
         state.of<T>().each([&](std::string_view, const RowPtr<T>& row) {
-            const auto message = shown<T>(row);
+            const auto message = printable_row<T>(row);
             if (!fits->matches([&](size_t) { return message; })) return;
             text(before + model::json::encode(*message));
             before = ",\n    ";
@@ -79,7 +79,7 @@ Status write_json(const State& state, const std::string& filter, const std::stri
         text(before[0] == ',' ? "\n  ],\n" : "],\n");
     });
     text(fmt::format("  \"Meta\": {}\n}}\n", meta));
-    return any ? complete : Status(std::move(*misfit));
+    return any ? complete : Status(std::move(*filter_error));
 }
 
 Result<std::unique_ptr<raft::RaftStore>> open_store(const std::string& data_dir, std::string& dir) {
@@ -169,7 +169,8 @@ Result<cmd::BackupMeta> count_records(int fd, const std::string& file,
         cmd::SnapshotRecord record;
         if (!record.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) || record.kind_case() == 0)
             return make_error(Code::InvalidArgument, "unknown record type: use a newer drover");
-        auto& kind = kinds[shown_name(record.GetDescriptor()->FindFieldByNumber(record.kind_case())->name())];
+        auto& kind =
+            kinds[record_type_name(record.GetDescriptor()->FindFieldByNumber(record.kind_case())->name())];
         ++kind.count;
         kind.bytes += bytes.size();
         return {};

@@ -14,7 +14,7 @@ namespace drover::server {
 namespace {
 
 constexpr size_t kTransfersMax = 8;
-constexpr int64_t kForgottenNs = 5 * kMinute;
+constexpr int64_t kTransferExpiryNs = 5 * kMinute;
 constexpr int64_t kTransferStalledNs = 30 * kSecond;  // idle time after which a new transfer may evict it
 constexpr uint64_t kTransferBytesMax = 1ull << 40;
 
@@ -105,7 +105,7 @@ std::optional<int64_t> Transfers::expire(const std::string& id, int64_t now) {
     const std::lock_guard lock(mutex_);
     const auto found = files_.find(id);
     if (found == files_.end()) return std::nullopt;
-    if (const auto deadline = found->second.used + kForgottenNs; now < deadline) return deadline;
+    if (const auto deadline = found->second.used + kTransferExpiryNs; now < deadline) return deadline;
     files_.erase(found);
     return std::nullopt;
 }

@@ -14,7 +14,7 @@ Status offer_bytes(Transfers& files, const std::string& id, const std::string& b
     return files.offer(id, std::move(file), bytes.size(), now);
 }
 
-TEST(Transfers, TheLastPieceEndsADownload) {
+TEST(Transfers, TheLastChunkEndsADownload) {
     Transfers files("");
     ASSERT_TRUE(offer_bytes(files, "a", std::string(Transfers::kChunkBytes, 'x') + "end"));
     EXPECT_EQ(files.read("a", 0, 0).value().size(), Transfers::kChunkBytes);
@@ -31,7 +31,7 @@ TEST(Transfers, AnIdleTransferExpires) {
     EXPECT_FALSE(files.take("a", 2));
 }
 
-TEST(Transfers, OnlyStalledTransfersGiveWay) {
+TEST(Transfers, EvictsOnlyStalledTransfers) {
     Transfers files("");
     for (int i = 0; i < 8; ++i) ASSERT_TRUE(files.write(std::to_string(i), 0, "x", 0));
     EXPECT_FALSE(offer_bytes(files, "new", "x", kSecond));

@@ -11,7 +11,7 @@
 namespace drover::server {
 namespace {
 // If more nodes than this gain capacity, running the scheduler is cheaper than checking each node.
-constexpr size_t kRoomsMax = 64;
+constexpr size_t kFreedNodesMax = 64;
 }  // namespace
 
 bool BatchQueue::takes(const model::Evaluation& eval) {
@@ -50,20 +50,20 @@ void BatchQueue::clear() {
     queue_.clear();
     ranks_.clear();
     arrivals_.clear();
-    in_turn_ = nullptr;
+    current_ = nullptr;
 }
 
 EvalPtr BatchQueue::wait(EvalPtr eval, const State& state) {
     auto needs = needs_of(*eval, state);
     const JobId job{eval->namespace_(), eval->job_id()};
     const std::lock_guard lock(mutex_);
-    if (in_turn_ && in_turn_->id() == eval->id()) in_turn_ = nullptr;
+    if (current_ && current_->id() == eval->id()) current_ = nullptr;
     EvalPtr other;
     if (const auto known = ranks_.find(job); known != ranks_.end()) other = queue_.at(known->second).eval;
     if (other && other->id() == eval->id()) other = nullptr;
     if (other && waits_since(*other) > waits_since(*eval)) return eval;
     drop(job);
-    look_ = look_ || eval->snapshot_index() < newest_;
+    needs_scan_ = needs_scan_ || eval->snapshot_index() < newest_;
     queue_[ranks_[job] = rank_of(*eval)] = {eval, eval->snapshot_index(), std::move(needs)};
     return other;
 }
@@ -79,34 +79,34 @@ void BatchQueue::remove(const JobId& job) {
 
 void BatchQueue::finished(const std::string& eval_id) {
     const std::lock_guard lock(mutex_);
-    if (in_turn_ && in_turn_->id() == eval_id) in_turn_ = nullptr;
+    if (current_ && current_->id() == eval_id) current_ = nullptr;
 }
 
 void BatchQueue::capacity_freed_on(const std::set<std::string>& nodes, uint64_t index) {
     const std::lock_guard lock(mutex_);
     newest_ = index;
-    look_ = true;
+    needs_scan_ = true;
     for (const auto& id : nodes) nodes_[id] = index;
-    if (nodes_.size() <= kRoomsMax) return;
+    if (nodes_.size() <= kFreedNodesMax) return;
     nodes_.clear();
-    vague_until_ = index;
+    untracked_until_ = index;
 }
 
 void BatchQueue::quota_freed(const std::string& quota, uint64_t index) {
     const std::lock_guard lock(mutex_);
     if (quota.empty()) return;
     quotas_[quota] = newest_ = index;
-    look_ = true;
+    needs_scan_ = true;
 }
 
 void BatchQueue::capacity_freed_anywhere(uint64_t index) {
     const std::lock_guard lock(mutex_);
-    vague_until_ = newest_ = index;
-    look_ = true;
+    untracked_until_ = newest_ = index;
+    needs_scan_ = true;
 }
 
-std::vector<BatchQueue::Room> BatchQueue::rooms(const State& state) const {
-    std::vector<Room> out;
+std::vector<BatchQueue::FreeCapacity> BatchQueue::free_capacity(const State& state) const {
+    std::vector<FreeCapacity> out;
     for (const auto& [id, index] : nodes_) {
         const auto node = state.node(id);
         if (!node) continue;
@@ -122,21 +122,22 @@ std::vector<BatchQueue::Room> BatchQueue::rooms(const State& state) const {
     return out;
 }
 
-bool BatchQueue::might_fit(const Waiting& waiting, const std::vector<Room>& rooms) const {
+bool BatchQueue::might_fit(const Waiting& waiting, const std::vector<FreeCapacity>& freed) const {
     const auto& eval = *waiting.eval;
-    if (waiting.looked_at < vague_until_) return true;
+    if (waiting.checked_index < untracked_until_) return true;
     if (!eval.quota_limit_reached().empty()) {
         const auto quota = quotas_.find(eval.quota_limit_reached());
-        if (quota != quotas_.end() && waiting.looked_at < quota->second) return true;
+        if (quota != quotas_.end() && waiting.checked_index < quota->second) return true;
         if (waits_for_quota_alone(eval)) return false;
     }
-    return std::ranges::any_of(rooms, [&](const Room& room) {
+    return std::ranges::any_of(freed, [&](const FreeCapacity& capacity) {
         const auto fits = [&](const Amounts& need) {
-            return room.free.plain.exhausted_by(need.plain).empty() && room.free.devices >= need.devices;
+            return capacity.free.plain.exhausted_by(need.plain).empty() &&
+                   capacity.free.devices >= need.devices;
         };
-        return waiting.looked_at < room.index &&
+        return waiting.checked_index < capacity.index &&
                (waiting.needs.empty() || std::ranges::any_of(waiting.needs, fits)) &&
-               may_help(eval, room.node->computed_class());
+               may_help(eval, capacity.node->computed_class());
     });
 }
 
@@ -145,7 +146,7 @@ bool BatchQueue::holds_back(const EvalPtr& arrival) {
     if (!takes(*arrival) || (trigger != model::kTriggerJobRegister && trigger != model::kTriggerPeriodicJob))
         return false;
     const std::lock_guard lock(mutex_);
-    if (!in_turn_ || arrival->priority() > in_turn_->priority()) return false;
+    if (!current_ || arrival->priority() > current_->priority()) return false;
     arrivals_.push_back(arrival);
     return true;
 }
@@ -153,22 +154,22 @@ bool BatchQueue::holds_back(const EvalPtr& arrival) {
 std::vector<EvalPtr> BatchQueue::next(const State& state) {
     const std::lock_guard lock(mutex_);
     // If this state predates the newest freed capacity, the thread that reported it calls next() afterwards.
-    if (in_turn_ || state.index < newest_) return {};
-    if (look_) {
-        const auto free = queue_.empty() ? std::vector<Room>() : rooms(state);
+    if (current_ || state.index < newest_) return {};
+    if (needs_scan_) {
+        const auto free = queue_.empty() ? std::vector<FreeCapacity>() : free_capacity(state);
         for (auto& [rank, waiting] : queue_) {
-            if (waiting.looked_at >= newest_) continue;
+            if (waiting.checked_index >= newest_) continue;
             if (!might_fit(waiting, free)) {
-                waiting.looked_at = newest_;
+                waiting.checked_index = newest_;
                 continue;
             }
-            in_turn_ = waiting.eval;
+            current_ = waiting.eval;
             ++turns_;
-            drop({in_turn_->namespace_(), in_turn_->job_id()});
-            return {in_turn_};
+            drop({current_->namespace_(), current_->job_id()});
+            return {current_};
         }
-        look_ = false;
-        if (!nodes_.empty()) vague_until_ = newest_;
+        needs_scan_ = false;
+        if (!nodes_.empty()) untracked_until_ = newest_;
         nodes_.clear();
     }
     return std::exchange(arrivals_, {});
@@ -176,12 +177,12 @@ std::vector<EvalPtr> BatchQueue::next(const State& state) {
 
 uint64_t BatchQueue::turn() const {
     const std::lock_guard lock(mutex_);
-    return in_turn_ ? turns_ : 0;
+    return current_ ? turns_ : 0;
 }
 
 std::vector<EvalPtr> BatchQueue::expire_turn(uint64_t turn) {
     const std::lock_guard lock(mutex_);
-    if (turn == turns_) in_turn_ = nullptr;
+    if (turn == turns_) current_ = nullptr;
     return std::exchange(arrivals_, {});
 }
 
@@ -208,7 +209,7 @@ void BatchQueue::set_queue_position(model::Evaluation& eval,
         ++length;
     };
     for (const auto& [other, waiting] : queue_) count_in(other, waiting.eval->namespace_());
-    if (in_turn_) count_in(rank_of(*in_turn_), in_turn_->namespace_());
+    if (current_) count_in(rank_of(*current_), current_->namespace_());
     eval.set_queue_place(place);
     eval.set_queue_length(length);
 }

@@ -54,18 +54,18 @@ class BatchQueue {
     };
     struct Waiting {
         EvalPtr eval;
-        uint64_t looked_at = 0;      // capacity freed up to this index was not enough
+        uint64_t checked_index = 0;  // capacity freed up to this index was not enough
         std::vector<Amounts> needs;  // per unplaced group; if empty, any freed capacity may help
     };
-    struct Room {
+    struct FreeCapacity {
         NodePtr node;
         Amounts free;
         uint64_t index = 0;
     };
     static Rank rank_of(const model::Evaluation& eval);
     static std::vector<Amounts> needs_of(const model::Evaluation& eval, const State& state);
-    std::vector<Room> rooms(const State& state) const;
-    bool might_fit(const Waiting& waiting, const std::vector<Room>& rooms) const;
+    std::vector<FreeCapacity> free_capacity(const State& state) const;
+    bool might_fit(const Waiting& waiting, const std::vector<FreeCapacity>& freed) const;
     void drop(const JobId& job);
 
     mutable std::mutex mutex_;
@@ -73,9 +73,9 @@ class BatchQueue {
     std::map<JobId, Rank> ranks_;
     std::map<std::string, uint64_t> nodes_, quotas_;  // the index at which each last gained capacity
     uint64_t newest_ = 0;                             // index at which capacity was last freed
-    uint64_t vague_until_ = 0;  // up to this index, the freed nodes are no longer tracked
-    bool look_ = false;         // some jobs have not been checked against the newest capacity
-    EvalPtr in_turn_;
+    uint64_t untracked_until_ = 0;  // up to this index, the freed nodes are no longer tracked
+    bool needs_scan_ = false;       // some jobs have not been checked against the newest capacity
+    EvalPtr current_;
     uint64_t turns_ = 0;
     std::vector<EvalPtr> arrivals_;
 };

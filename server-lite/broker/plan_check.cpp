@@ -50,8 +50,8 @@ std::string quota_refusal(const State& state, const cmd::Plan& plan) {
     QuotaHeadroom room(state, *job);
     if (room.name().empty()) return {};
     for (const auto& stop : plan.stops())
-        if (const auto record = state.alloc(stop.alloc_id())) room.leaves(*record);
-    for (const auto& alloc : plan.placements()) room.comes(alloc.allocated_resources());
+        if (const auto record = state.alloc(stop.alloc_id())) room.release(*record);
+    for (const auto& alloc : plan.placements()) room.add(alloc.allocated_resources());
     const auto lacks = room.lacks();
     return lacks.empty() ? "" : lacks.front();
 }

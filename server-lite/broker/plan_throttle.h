@@ -15,11 +15,11 @@ namespace drover::server {
 
 class PlanThrottle {
  public:
-    static constexpr int kLarge = 100;               // allocation count from which a job is throttled
-    static constexpr int64_t kLasts = 10 * kSecond;  // how long throttling lasts after a conflict
+    static constexpr int kLargeCount = 100;               // allocation count from which a job is throttled
+    static constexpr int64_t kDurationNs = 10 * kSecond;  // how long throttling lasts after a conflict
 
     struct End {
-        void operator()(PlanThrottle* turns) const;
+        void operator()(PlanThrottle* throttle) const;
     };
     using Turn = std::unique_ptr<PlanThrottle, End>;
 
@@ -34,7 +34,7 @@ class PlanThrottle {
     mutable std::mutex mutex_;
     std::condition_variable ended_;
     int64_t until_ = INT64_MIN;
-    uint64_t asked_ = 0, served_ = 0;
+    uint64_t issued_ = 0, served_ = 0;
 };
 
 }  // namespace drover::server

@@ -15,26 +15,26 @@ model::Job job_with_counts(std::initializer_list<int> counts) {
     return job;
 }
 
-TEST(PlanThrottle, AreForLargeJobsForAWhileAfterALargeCollision) {
+TEST(PlanThrottle, AppliesToLargeJobsAfterALargeConflict) {
     SimulatedRuntime runtime(1);
-    PlanThrottle turns(runtime);
-    const auto large = job_with_counts({PlanThrottle::kLarge - 1, 1});
-    turns.refused(PlanThrottle::kLarge - 1);
-    EXPECT_FALSE(turns.needed_for(large));
-    turns.refused(PlanThrottle::kLarge);
-    EXPECT_TRUE(turns.needed_for(large));
-    EXPECT_FALSE(turns.needed_for(job_with_counts({PlanThrottle::kLarge - 1})));
-    runtime.run_for(PlanThrottle::kLasts + 1);
-    EXPECT_FALSE(turns.needed_for(large));
+    PlanThrottle throttle(runtime);
+    const auto large = job_with_counts({PlanThrottle::kLargeCount - 1, 1});
+    throttle.refused(PlanThrottle::kLargeCount - 1);
+    EXPECT_FALSE(throttle.needed_for(large));
+    throttle.refused(PlanThrottle::kLargeCount);
+    EXPECT_TRUE(throttle.needed_for(large));
+    EXPECT_FALSE(throttle.needed_for(job_with_counts({PlanThrottle::kLargeCount - 1})));
+    runtime.run_for(PlanThrottle::kDurationNs + 1);
+    EXPECT_FALSE(throttle.needed_for(large));
 }
 
-TEST(PlanThrottle, ComeOneAtATimeInTheOrderAskedFor) {
+TEST(PlanThrottle, GrantsOneTurnAtATimeInOrder) {
     SimulatedRuntime runtime(1);
-    PlanThrottle turns(runtime);
+    PlanThrottle throttle(runtime);
     const auto workers = runtime.waiting_pool(3);
     std::vector<PlanThrottle::Turn> given(3);
     for (auto& turn : given) {
-        workers->post([&] { turn = turns.take(); });
+        workers->post([&] { turn = throttle.take(); });
         runtime.run_for(kSecond);
     }
     for (size_t next = 0; next < given.size(); ++next) {

@@ -11,7 +11,7 @@ namespace {
 constexpr size_t kMarkedMax = 10;
 constexpr int64_t kMarkedWithinNs = kHour;
 
-void forget_before(std::deque<int64_t>& times, int64_t oldest) {
+void drop_until(std::deque<int64_t>& times, int64_t oldest) {
     while (!times.empty() && times.front() <= oldest) times.pop_front();
 }
 
@@ -21,11 +21,11 @@ std::vector<cmd::Command> RejectionTracker::count(const State& state, const Chec
     std::vector<cmd::Command> out;
     if (plan.refused.empty() || plan.over_quota) return out;
     std::erase_if(times_, [&](const auto& of) { return of.second.back() <= now - window_ns_; });
-    forget_before(marked_, now - kMarkedWithinNs);
+    drop_until(marked_, now - kMarkedWithinNs);
     for (const auto& [id, reason] : plan.refused) {
         if (const auto node = state.node(id); !node || !node_ready(*node)) continue;
         auto& times = times_[id];
-        forget_before(times, now - window_ns_);
+        drop_until(times, now - window_ns_);
         times.push_back(now);
         if (std::ssize(times) < threshold_) continue;
         times.pop_front();

@@ -18,7 +18,7 @@ Status check_bootstrap(const State& state, uint64_t reset_index) {
     return {};
 }
 
-Status begin_access(StateWriter& w, uint64_t reset_index) {
+Status bootstrap_acls(StateWriter& w, uint64_t reset_index) {
     DROVER_CHECK(check_bootstrap(w.state(), reset_index));
     cmd::AccessBootstrap now;
     now.set_index(w.index());
@@ -54,7 +54,7 @@ Status check_token_change(const State& state, const cmd::AccessChange& change) {
 Status access_change(StateWriter& w, const cmd::AccessChange& change) {
     if (!change.copied() && state::feature_level(w.state()) >= kUniqueSecretsLevel)
         DROVER_CHECK(check_token_change(w.state(), change));
-    if (change.bootstrap()) DROVER_CHECK(begin_access(w, change.reset_index()));
+    if (change.bootstrap()) DROVER_CHECK(bootstrap_acls(w, change.reset_index()));
     if (!change.copied()) DROVER_CHECK(check_role_names(w.state(), change));
     for (const auto& policy : change.policies()) put_row<AccessPolicies>(w, policy);
     for (const auto& token : change.tokens()) put_row<AccessTokens>(w, token);

@@ -107,32 +107,32 @@ void disconnect_alloc(StateWriter& w, const AllocPtr& found) {
 
 // Client updates are the most frequent write, so this splices the changed fields into the serialized
 // allocation without parsing it. The caller reuses `patch`, which is expensive to construct.
-void take_report(StateWriter& w, const AllocRecord& found, model::Allocation& update,
-                 model::Allocation& news) {
+void apply_client_report(StateWriter& w, const AllocRecord& found, model::Allocation& update,
+                         model::Allocation& patch) {
     using model::Allocation;
     AllocFields replaced =
         alloc_fields({Allocation::kClientStatusFieldNumber, Allocation::kClientDescriptionFieldNumber,
                       Allocation::kTaskStatesFieldNumber, Allocation::kModifyIndexFieldNumber,
                       Allocation::kModifyTimeFieldNumber});
-    news.Clear();
-    news.set_client_status(update.client_status());
-    news.set_client_description(update.client_description());
-    news.mutable_task_states()->swap(*update.mutable_task_states());
-    news.set_modify_index(w.index());
-    news.set_modify_time(w.time());
+    patch.Clear();
+    patch.set_client_status(update.client_status());
+    patch.set_client_description(update.client_description());
+    patch.mutable_task_states()->swap(*update.mutable_task_states());
+    patch.set_modify_index(w.index());
+    patch.set_modify_time(w.time());
     if (update.has_network_status()) {
         replaced |= alloc_fields({Allocation::kNetworkStatusFieldNumber});
-        *news.mutable_network_status() = update.network_status();
+        *patch.mutable_network_status() = update.network_status();
     }
     // After an in-place update, a report that was in flight may refer to the previous deployment.
     if (update.deployment_id() == found.brief.deployment_id && update.deployment_status().has_healthy()) {
         replaced |= alloc_fields({Allocation::kDeploymentStatusFieldNumber});
         const auto old = found.alloc.deployment_status();
-        auto& status = *news.mutable_deployment_status() = update.deployment_status();
+        auto& status = *patch.mutable_deployment_status() = update.deployment_status();
         status.set_canary(old.canary());
         status.set_modify_index(found.brief.healthy == status.healthy() ? old.modify_index() : w.index());
     }
-    w.put_alloc(news, found.job, found.handed_over, found.alloc.bytes_without(replaced));
+    w.put_alloc(patch, found.job, found.handed_over, found.alloc.bytes_without(replaced));
 }
 
 }  // namespace
@@ -179,7 +179,7 @@ Status apply_plan(StateWriter& w, cmd::Plan& plan) {
 }
 
 Status client_update(StateWriter& w, cmd::AllocClientUpdate& command) {
-    model::Allocation news;
+    model::Allocation patch;
     w.state().allocs.each_near(*command.mutable_allocs(), &model::Allocation::id,
                                [&](model::Allocation& update) {
                                    auto found = w.state().alloc(update.id());
@@ -191,7 +191,7 @@ Status client_update(StateWriter& w, cmd::AllocClientUpdate& command) {
                                        });
                                        found = w.state().alloc(update.id());
                                    }
-                                   take_report(w, *found, update, news);
+                                   apply_client_report(w, *found, update, patch);
                                });
     put_evals(w, command.evals());
     return {};

@@ -31,7 +31,7 @@ Status check_csi_unused(const CSIVolume& volume) {
     return {};
 }
 
-Status describe_csi_volume(const State& state, const CSIVolume* before, CSIVolume& volume) {
+Status merge_csi_volume(const State& state, const CSIVolume* before, CSIVolume& volume) {
     if (!before && state.csi_volumes.size() >= kCsiVolumesMax)
         return make_error(Code::FailedPrecondition, "the limit of {} CSI volumes is reached", kCsiVolumesMax);
     if (!before) return {};
@@ -51,14 +51,15 @@ Status describe_csi_volume(const State& state, const CSIVolume* before, CSIVolum
     return {};
 }
 
-Status grant_csi_claim(const State& state, const cmd::CSIChange::Claim& asked, CSIVolume& volume) {
-    const auto& claim = asked.claim();
+Status grant_csi_claim(const State& state, const cmd::CSIChange::Claim& request, CSIVolume& volume) {
+    const auto& claim = request.claim();
     if (const auto record = state.alloc(claim.alloc_id()); !record || model::client_terminal(*record->alloc))
         return make_error(Code::FailedPrecondition, "allocation {} has ended", short_id(claim.alloc_id()));
     if (auto why = model::csi_claim_blocked_reason(volume, claim); !why.empty())
         return Error(Code::FailedPrecondition, std::move(why));
     if (!model::find_csi_claim(volume, claim.alloc_id())) *volume.add_claims() = claim;
-    if (!model::find_csi_attachment(volume, claim.node_id())) *volume.add_attachments() = asked.attachment();
+    if (!model::find_csi_attachment(volume, claim.node_id()))
+        *volume.add_attachments() = request.attachment();
     return {};
 }
 
@@ -78,7 +79,7 @@ void end_csi_claims(const cmd::CSIChange::Release& release, CSIVolume& volume) {
 }
 
 // Records the result of an attach or detach call, unless the attachment's state has changed since.
-void note_csi_try(const CSIAttachment& tried, CSIVolume& volume) {
+void record_attachment_result(const CSIAttachment& tried, CSIVolume& volume) {
     auto& all = *volume.mutable_attachments();
     const auto found = std::ranges::find(all, tried.node_id(), &CSIAttachment::node_id);
     if (found == all.end() || found->state() != tried.state()) return;
@@ -111,7 +112,7 @@ Status csi_change(StateWriter& w, const cmd::CSIChange& change) {
     CSIVolume volume = change.has_put() ? change.put() : *before;
     switch (change.kind_case()) {
         case CSIChange::kPut:
-            DROVER_CHECK(describe_csi_volume(w.state(), before.get(), volume));
+            DROVER_CHECK(merge_csi_volume(w.state(), before.get(), volume));
             break;
         case CSIChange::kDeleting:
             if (change.deleting()) DROVER_CHECK(check_csi_unused(volume));
@@ -126,7 +127,7 @@ Status csi_change(StateWriter& w, const cmd::CSIChange& change) {
             end_csi_claims(change.release(), volume);
             break;
         case CSIChange::kTried:
-            note_csi_try(change.tried(), volume);
+            record_attachment_result(change.tried(), volume);
             break;
         case CSIChange::KIND_NOT_SET:
             return make_error(Code::Unimplemented, "unknown CSI volume operation: use a newer drover");

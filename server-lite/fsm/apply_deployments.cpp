@@ -10,7 +10,7 @@ namespace drover::server {
 namespace {
 
 // Restarts the progress deadline, so that time spent waiting for an operator does not count.
-void restart_clock(const StateWriter& w, model::DeploymentState& group) {
+void restart_progress_deadline(const StateWriter& w, model::DeploymentState& group) {
     if (group.require_progress_by() > 0) group.set_require_progress_by(w.time() + group.progress_deadline());
 }
 
@@ -23,7 +23,7 @@ void deployment_status(StateWriter& w, const cmd::DeploymentStatusUpdate& update
     deployment.set_status(update.status());
     deployment.set_status_description(update.description());
     if (found->status() == model::kDeploymentPaused && update.status() == model::kDeploymentRunning)
-        for (auto& [name, group] : *deployment.mutable_task_groups()) restart_clock(w, group);
+        for (auto& [name, group] : *deployment.mutable_task_groups()) restart_progress_deadline(w, group);
     w.put_deployment(std::move(deployment));
     if (update.status() == model::kDeploymentSuccessful)
         w.set_job_stable(found->namespace_(), found->job_id(), found->job_version());
@@ -63,15 +63,15 @@ Status deployment_promotion(StateWriter& w, const cmd::DeploymentPromotion& comm
         return make_error(Code::FailedPrecondition,
                           "can't promote deployment of job version {}: there is a newer one",
                           found->job_version());
-    std::set<std::string> meant(command.groups().begin(), command.groups().end());
-    for (const auto& name : meant)
+    std::set<std::string> selected(command.groups().begin(), command.groups().end());
+    for (const auto& name : selected)
         if (!found->task_groups().contains(name))
             return make_error(Code::InvalidArgument, "deployment {:?} has no task group {:?}", found->id(),
                               name);
     std::set<std::string> promoted;
     std::vector<std::string> lacking;
     for (const auto& [name, group] : found->task_groups()) {
-        if (!awaits_promotion(group) || (!meant.empty() && !meant.contains(name))) continue;
+        if (!awaits_promotion(group) || (!selected.empty() && !selected.contains(name))) continue;
         promoted.insert(name);
         const int64_t healthy = healthy_canaries(w.state(), *found, name), wanted = group.desired_canaries();
         if (healthy < wanted)
@@ -85,7 +85,7 @@ Status deployment_promotion(StateWriter& w, const cmd::DeploymentPromotion& comm
     for (const auto& name : promoted) {
         auto& group = deployment.mutable_task_groups()->at(name);
         group.set_promoted(true);
-        restart_clock(w, group);
+        restart_progress_deadline(w, group);
     }
     if (deployment.status() == model::kDeploymentRunning)
         deployment.set_status_description(running_description(deployment));

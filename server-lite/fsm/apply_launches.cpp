@@ -16,7 +16,7 @@ void put_launch(StateWriter& w, const model::Job& job, int64_t at) {
     w.put<PeriodicLaunches>(std::move(launch));
 }
 
-bool has_run(const State& state, const model::Job& parent) {
+bool has_live_child(const State& state, const model::Job& parent) {
     const auto children = state.job_children(parent.namespace_(), parent.id());
     return std::any_of(children.begin(), children.end(),
                        [](const JobPtr& child) { return child->status() != model::kJobStatusDead; });
@@ -34,9 +34,9 @@ std::string periodic_id(const State& state, const model::Job& parent, int64_t at
 
 void keep_schedule(StateWriter& w, const model::Job* existing, const model::Job& job) {
     if (!model::is_periodic_active(job)) return;
-    const bool goes_on = existing && !existing->stop() && model::is_periodic_active(*existing) &&
-                         existing->periodic().SerializeAsString() == job.periodic().SerializeAsString();
-    if (!goes_on) put_launch(w, job, w.time());
+    const bool unchanged = existing && !existing->stop() && model::is_periodic_active(*existing) &&
+                           existing->periodic().SerializeAsString() == job.periodic().SerializeAsString();
+    if (!unchanged) put_launch(w, job, w.time());
 }
 
 Status periodic_begins(StateWriter& w, const cmd::PeriodicLaunch& launch) {
@@ -51,11 +51,11 @@ Status job_launch(StateWriter& w, cmd::JobLaunch& launch) {
     const auto parent = state.job(child.namespace_(), child.parent_id());
     if (launch.has_last()) {
         const auto last = state.periodic_launches.get(job_key(child.namespace_(), child.parent_id()));
-        const bool as_known = parent && !parent->stop() && last && last->at() == launch.last().at() &&
-                              parent->job_modify_index() == launch.parent_modify_index();
-        if (!as_known) return {};
+        const bool up_to_date = parent && !parent->stop() && last && last->at() == launch.last().at() &&
+                                parent->job_modify_index() == launch.parent_modify_index();
+        if (!up_to_date) return {};
         put_launch(w, *parent, launch.child_at());
-        if (parent->periodic().prohibit_overlap() && has_run(state, *parent)) return {};
+        if (parent->periodic().prohibit_overlap() && has_live_child(state, *parent)) return {};
     }
     if (!parent || parent->stop())
         return make_error(Code::FailedPrecondition, "job \"{}\" was stopped just now", child.parent_id());

@@ -28,14 +28,14 @@ Status service_update(StateWriter& w, const cmd::ServiceUpdate& command) {
     if (is_gone(w.state(), node_id)) return {};
     const auto node = w.state().node(node_id);
     std::set<std::string> given;
-    for (const auto& said : command.services()) {
-        const auto record = w.state().alloc(said.alloc_id());
+    for (const auto& reported : command.services()) {
+        const auto record = w.state().alloc(reported.alloc_id());
         if (!record || record->alloc->node_id() != node_id || model::client_terminal(*record->alloc))
             continue;
-        const auto before = services.get(said.id());
-        if (before && before->alloc_id() != said.alloc_id()) continue;
-        given.insert(said.id());
-        auto service = said;
+        const auto before = services.get(reported.id());
+        if (before && before->alloc_id() != reported.alloc_id()) continue;
+        given.insert(reported.id());
+        auto service = reported;
         service.set_namespace_(record->alloc->namespace_());
         service.set_job_id(record->alloc->job_id());
         service.set_node_id(node_id);

@@ -16,7 +16,7 @@ void put_volume(StateWriter& w, model::HostVolume volume) {
     put_row<Volumes>(w, std::move(volume));
 }
 
-Status want_volume(StateWriter& w, model::HostVolume volume) {
+Status upsert_volume(StateWriter& w, model::HostVolume volume) {
     if (const auto before = w.state().volumes.get(volume.id())) {
         if (before->state() == model::kVolumeDeleted)
             return make_error(Code::FailedPrecondition, "volume {} is being deleted", volume.id());
@@ -62,7 +62,7 @@ Status delete_volume(StateWriter& w, const cmd::VolumeChange& change) {
     return {};
 }
 
-void note_work(StateWriter& w, const model::HostVolume& done) {
+void record_volume_result(StateWriter& w, const model::HostVolume& done) {
     const auto found = w.state().volumes.get(done.id());
     if (!found || found->modify_index() != done.modify_index()) return;
     if (found->state() == model::kVolumeDeleted && done.error().empty()) return w.remove<Volumes>(done.id());
@@ -79,9 +79,9 @@ void note_work(StateWriter& w, const model::HostVolume& done) {
 }  // namespace
 
 Status volume_change(StateWriter& w, const cmd::VolumeChange& change) {
-    if (change.has_put()) return want_volume(w, change.put());
+    if (change.has_put()) return upsert_volume(w, change.put());
     if (!change.delete_id().empty()) return delete_volume(w, change);
-    for (const auto& done : change.done()) note_work(w, done);
+    for (const auto& done : change.done()) record_volume_result(w, done);
     return {};
 }
 

@@ -20,7 +20,7 @@ class Replica {
         return fsm_->apply({&entry, 1})[0];
     }
     // Simulates a crash and a restart from a snapshot.
-    void start_anew() {
+    void restart() {
         std::deque<std::string> records;
         ASSERT_TRUE(fsm_->capture()([&](std::string_view record) -> Status {
             records.emplace_back(record);
@@ -93,7 +93,7 @@ class FsmTest : public ::testing::Test {
         command.mutable_restore()->set_before(before);
         return command;
     }
-    cmd::Command piece(size_t at) const {
+    cmd::Command chunk(size_t at) const {
         auto command = step(cmd::Restore::RECORDS, at);
         command.mutable_restore()->add_records(records_[at]);
         return command;
@@ -104,11 +104,11 @@ class FsmTest : public ::testing::Test {
 };
 
 // For any earlier allocation list, the delta either produces the current list or is reported as unavailable.
-TEST_F(FsmTest, ChangesOfANodeLeadFromAnyListToTheNewest) {
+TEST_F(FsmTest, NodeDeltasBringAnyEarlierListUpToDate) {
     using List = std::map<std::string, uint64_t>;
     std::mt19937 random(1);
     std::map<uint64_t, List> lists;
-    int told = 0, unknown = 0;
+    int known = 0, unknown = 0;
     for (int turn = 0; turn < 300; ++turn) {
         const auto id = fmt::format("alloc{}", random() % 3);
         cmd::Command command;
@@ -122,7 +122,7 @@ TEST_F(FsmTest, ChangesOfANodeLeadFromAnyListToTheNewest) {
             command.mutable_reap()->add_allocs(id);
         }
         ASSERT_TRUE(new_.apply(command));
-        if (turn > 100 && random() % 5 == 0) new_.start_anew();
+        if (turn > 100 && random() % 5 == 0) new_.restart();
         const auto state = new_.state();
         List now;
         for (const auto& record : state->node_allocs("node"))
@@ -130,7 +130,7 @@ TEST_F(FsmTest, ChangesOfANodeLeadFromAnyListToTheNewest) {
         lists[state->index] = now;
         for (auto [index, list] : lists) {
             const auto changed = state->usage_of("node").placed_after(index);
-            ++(changed ? told : unknown);
+            ++(changed ? known : unknown);
             if (!changed) continue;
             for (const auto& one : *changed) {
                 list.erase(one);
@@ -139,15 +139,15 @@ TEST_F(FsmTest, ChangesOfANodeLeadFromAnyListToTheNewest) {
             ASSERT_EQ(list, now) << "from index " << index << " to " << state->index;
         }
     }
-    EXPECT_GT(told, 1000);
+    EXPECT_GT(known, 1000);
     EXPECT_GT(unknown, 1000);
 }
 
-TEST_F(FsmTest, AStateComesInPiecesAndCountsFromTheLastOn) {
+TEST_F(FsmTest, ARestoreTakesEffectAtItsLastChunk) {
     ASSERT_TRUE(new_.apply(step(cmd::Restore::BEGIN, 0)));
     for (size_t i = 0; i < records_.size(); ++i) {
-        ASSERT_TRUE(new_.apply(piece(i))) << i;
-        new_.start_anew();
+        ASSERT_TRUE(new_.apply(chunk(i))) << i;
+        new_.restart();
         ASSERT_TRUE(new_.state()->job("default", "other"));
         ASSERT_FALSE(new_.state()->alloc("a"));
     }
@@ -176,29 +176,29 @@ TEST_F(FsmTest, AStateComesInPiecesAndCountsFromTheLastOn) {
     // A retried request is not applied twice.
     EXPECT_EQ(new_.apply(last).error().code(), Code::AlreadyExists);
 
-    new_.start_anew();
+    new_.restart();
     ASSERT_TRUE(new_.apply(job("later")));
     EXPECT_EQ(new_.state()->job("default", "later")->create_index(), restored->index + 2);
     EXPECT_TRUE(new_.state()->alloc("a"));
 }
 
-TEST_F(FsmTest, OneWithAGapOrFromAnotherAttemptIsRefused) {
-    EXPECT_EQ(new_.apply(piece(0)).error().code(), Code::Aborted);
+TEST_F(FsmTest, RejectsChunksOutOfOrderOrFromAnotherRestore) {
+    EXPECT_EQ(new_.apply(chunk(0)).error().code(), Code::Aborted);
     ASSERT_TRUE(new_.apply(step(cmd::Restore::BEGIN, 0)));
-    ASSERT_TRUE(new_.apply(piece(0)));
-    EXPECT_EQ(new_.apply(piece(2)).error().code(), Code::Aborted);
-    EXPECT_EQ(new_.apply(piece(0)).error().code(), Code::Aborted);
+    ASSERT_TRUE(new_.apply(chunk(0)));
+    EXPECT_EQ(new_.apply(chunk(2)).error().code(), Code::Aborted);
+    EXPECT_EQ(new_.apply(chunk(0)).error().code(), Code::Aborted);
     EXPECT_EQ(new_.apply(step(cmd::Restore::END, 2)).error().code(), Code::Aborted);
     auto other = step(cmd::Restore::BEGIN, 0);
     other.mutable_restore()->set_id("another");
     ASSERT_TRUE(new_.apply(other));
-    EXPECT_EQ(new_.apply(piece(1)).error().code(), Code::Aborted);
+    EXPECT_EQ(new_.apply(chunk(1)).error().code(), Code::Aborted);
     EXPECT_TRUE(new_.state()->job("default", "other"));
 }
 
-TEST_F(FsmTest, WhatALeaderDecidedOnTheFormerStateDoesNotHappenToTheNew) {
+TEST_F(FsmTest, RejectsLeaderDecisionsFromBeforeARestore) {
     ASSERT_TRUE(new_.apply(step(cmd::Restore::BEGIN, 0)));
-    for (size_t i = 0; i < records_.size(); ++i) ASSERT_TRUE(new_.apply(piece(i)));
+    for (size_t i = 0; i < records_.size(); ++i) ASSERT_TRUE(new_.apply(chunk(i)));
     ASSERT_TRUE(new_.apply(step(cmd::Restore::END, records_.size())));
     auto decision = allocation("c", "job1");
     decision.set_decided_on(0);
@@ -231,7 +231,7 @@ TEST(Fsm, StopsAtAnEntryThatItCannotRead) {
 }
 
 // Each cached command differs from its bytes, to show which of the two was applied.
-TEST(Fsm, TakesWhatThisServerHasProposedOnceAndParsesAllElse) {
+TEST(Fsm, UsesEachCachedProposalOnce) {
     Replica replica;
     auto& proposals = replica.fsm().proposals();
     const auto keep = [&](const std::string& id) {

@@ -24,7 +24,7 @@ class Writer {
             SnapshotRecord record;
             *record.mutable_pool_job() = *job;
             DROVER_CHECK(sink_(record.SerializeAsString()));
-            places_.emplace(job.get(), next_place_++);
+            positions_.emplace(job.get(), next_position_++);
         }
         return {};
     }
@@ -46,8 +46,8 @@ class Writer {
     Status fill(SnapshotRecord& record, const RowPtr<T>& row) {
         auto& message = message_of(record, T::kRecord);
         if constexpr (std::is_same_v<typename T::Row, model::Job>) {
-            DROVER_TRY(auto place, place_of(row));
-            static_cast<cmd::JobAt&>(message).set_pool(place);
+            DROVER_TRY(auto position, position_of(row));
+            static_cast<cmd::JobAt&>(message).set_pool(position);
         } else if constexpr (std::is_same_v<T, Submissions>) {
             auto& of = static_cast<cmd::SubmissionOf&>(message);
             of.set_namespace_(row->namespace_());
@@ -55,10 +55,10 @@ class Writer {
             of.set_version(row->version());
             *of.mutable_submission() = *row;
         } else if constexpr (std::is_same_v<T, Allocs>) {
-            DROVER_TRY(auto place, place_of(row->job));
+            DROVER_TRY(auto position, position_of(row->job));
             auto& of = static_cast<cmd::AllocOf&>(message);
             of.set_alloc(row->alloc.bytes());
-            of.set_pool(place);
+            of.set_pool(position);
             of.set_handed_over(row->handed_over);
         } else {
             static_cast<typename T::Row&>(message) = *row;
@@ -66,14 +66,14 @@ class Writer {
         return {};
     }
 
-    Result<uint64_t> place_of(const JobPtr& job) {
-        if (!places_.contains(job.get())) DROVER_CHECK(write_pool({job}));
-        return places_.at(job.get());
+    Result<uint64_t> position_of(const JobPtr& job) {
+        if (!positions_.contains(job.get())) DROVER_CHECK(write_pool({job}));
+        return positions_.at(job.get());
     }
 
     const raft::RecordSink& sink_;
-    std::unordered_map<const model::Job*, uint64_t> places_;
-    uint64_t next_place_ = 0;
+    std::unordered_map<const model::Job*, uint64_t> positions_;
+    uint64_t next_position_ = 0;
 };
 
 }  // namespace
@@ -87,7 +87,8 @@ ParsedRecord::ParsedRecord(std::string_view bytes) : record(std::make_shared<Sna
         if (!alloc->brief.readable)
             status = make_error(Code::DataLoss, "an allocation cannot be read");
         else if (!alloc->brief.client_terminal)
-            given = std::make_unique<model::Allocation>(alloc->alloc.without(kAllocMetrics | kAllocTasks));
+            with_resources =
+                std::make_unique<model::Allocation>(alloc->alloc.without(kAllocMetrics | kAllocTasks));
     }
 }
 
@@ -112,12 +113,12 @@ Status StateReader::add(ParsedRecord parsed) {
                       "snapshot has a record that this version does not know: use a newer drover");
 }
 
-void StateReader::settle() {
+void StateReader::flush_rows() {
     each_table([&]<class T>(T) { state_.of<T>().put_all(std::exchange(rows_.of<T>(), {}), parallel_); });
 }
 
 State StateReader::take(uint64_t changed_at) {
-    settle();
+    flush_rows();
     if (changed_at > 0) {
         state_.table_index.fill(changed_at);
         std::vector<AllocPtr> live;
@@ -143,7 +144,7 @@ State StateReader::take(uint64_t changed_at) {
 }
 
 SnapshotWriter StateReader::capture() {
-    settle();
+    flush_rows();
     return [state = state_, pool = pool_](const raft::RecordSink& sink) {
         return write_state(state, sink, pool);
     };
@@ -180,9 +181,10 @@ Status StateReader::put(ParsedRecord& record) {
         auto& alloc = *record.alloc;
         DROVER_TRY(alloc.job, job_at(static_cast<cmd::AllocOf&>(message).pool()));
         auto& usage = usages_[std::string(alloc.brief.node_id)];
-        if (holds_resources(alloc)) add_usage(usage, *record.given);
+        if (holds_resources(alloc)) add_usage(usage, *record.with_resources);
         if (takes_quota(alloc))
-            quota_uses_[record.given->namespace_()].add(QuotaUse(record.given->allocated_resources()));
+            quota_uses_[record.with_resources->namespace_()].add(
+                QuotaUse(record.with_resources->allocated_resources()));
         rows_.of<T>().push_back(std::move(record.alloc));
     } else {
         using Row = typename T::Row;
@@ -191,11 +193,11 @@ Status StateReader::put(ParsedRecord& record) {
     return {};
 }
 
-Result<JobPtr> StateReader::job_at(uint64_t place) const {
-    if (place >= pool_.size())
-        return make_error(Code::DataLoss, "snapshot refers to job {}, but has only {} jobs", place,
+Result<JobPtr> StateReader::job_at(uint64_t position) const {
+    if (position >= pool_.size())
+        return make_error(Code::DataLoss, "snapshot refers to job {}, but has only {} jobs", position,
                           pool_.size());
-    return pool_[place];
+    return pool_[position];
 }
 
 Status write_state(const State& state, const raft::RecordSink& sink, const std::vector<JobPtr>& pool) {

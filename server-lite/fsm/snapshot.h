@@ -34,8 +34,9 @@ struct ParsedRecord {
     explicit ParsedRecord(std::string_view bytes);
     Status status;  // DataLoss if the record is malformed
     std::shared_ptr<cmd::SnapshotRecord> record;
-    std::shared_ptr<AllocRecord> alloc;        // set for an allocation record; its job is linked later
-    std::unique_ptr<model::Allocation> given;  // that allocation with its resources, unless it has ended
+    std::shared_ptr<AllocRecord> alloc;  // set for an allocation record; its job is linked later
+    std::unique_ptr<model::Allocation>
+        with_resources;  // that allocation with its resources, unless it has ended
 };
 
 // Builds a state from snapshot records, one at a time.
@@ -55,8 +56,8 @@ class StateReader {
     template <class T>
     Status put(ParsedRecord& record);
     Status head(const google::protobuf::Message& message);
-    Result<JobPtr> job_at(uint64_t place) const;
-    void settle();
+    Result<JobPtr> job_at(uint64_t position) const;
+    void flush_rows();
 
     Parallel parallel_;
     State state_;

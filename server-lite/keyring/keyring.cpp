@@ -122,7 +122,7 @@ Status Keyring::store(const std::string& id, const crypto::Key& key) {
         DROVER_CHECK(write_key(file(id, true), id, key, *cipher_).context("store a root key"));
     }
     std::lock_guard lock(mutex_);
-    keys_.try_emplace(id, Held{std::make_shared<const crypto::Key>(key), true}).first->second.loaded = false;
+    keys_.try_emplace(id, Entry{std::make_shared<const crypto::Key>(key), true}).first->second.loaded = false;
     return {};
 }
 
@@ -209,9 +209,9 @@ Status Keyring::retire(const std::string& id) {
     return dir_.empty() || !keys_.contains(id) ? Status() : sync_dir(dir_);
 }
 
-void Keyring::settle(const std::string& id, Resolution fate) {
+void Keyring::settle(const std::string& id, Resolution resolution) {
     std::lock_guard lock(mutex_);
-    if (fate == Resolution::Keep) {
+    if (resolution == Resolution::Keep) {
         // If the rename fails, the next start settles the key.
         if (auto moved = move(id, false); !moved)
             log::warn("server.keyring", "failed to rename a root key file",
@@ -252,15 +252,15 @@ Result<std::shared_ptr<const crypto::Key>> Keyring::find(const std::string& id) 
 }
 
 Result<std::string> Keyring::encrypt(const std::string& id, std::string_view plain,
-                                     std::string_view about) const {
+                                     std::string_view aad) const {
     DROVER_TRY(auto key, find(id));
-    return crypto::encrypt(*key, plain, about);
+    return crypto::encrypt(*key, plain, aad);
 }
 
-Result<std::string> Keyring::decrypt(const std::string& id, std::string_view sealed,
-                                     std::string_view about) const {
+Result<std::string> Keyring::decrypt(const std::string& id, std::string_view ciphertext,
+                                     std::string_view aad) const {
     DROVER_TRY(auto key, find(id));
-    return crypto::decrypt(*key, sealed, about);
+    return crypto::decrypt(*key, ciphertext, aad);
 }
 
 }  // namespace drover::server

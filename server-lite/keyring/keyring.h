@@ -49,17 +49,18 @@ class Keyring {
     bool was_loaded(const std::string& id) const;
     Status retire(const std::string& id);
     enum class Resolution { Keep, Discard };
-    void settle(const std::string& id, Resolution fate);
+    void settle(const std::string& id, Resolution resolution);
     // Settles all pending keys. Call it after startup, once the state is up to date.
     void settle_all(const std::function<bool(const std::string& id)>& known);
 
     bool has(const std::string& id) const;
     // A missing key is DataLoss, because callers take NotFound to mean that the variable does not exist.
-    Result<std::string> encrypt(const std::string& id, std::string_view plain, std::string_view about) const;
-    Result<std::string> decrypt(const std::string& id, std::string_view sealed, std::string_view about) const;
+    Result<std::string> encrypt(const std::string& id, std::string_view plain, std::string_view aad) const;
+    Result<std::string> decrypt(const std::string& id, std::string_view ciphertext,
+                                std::string_view aad) const;
 
  private:
-    struct Held {
+    struct Entry {
         std::shared_ptr<const crypto::Key> key;
         bool pending = false;
         bool loaded = false;
@@ -73,7 +74,7 @@ class Keyring {
     const std::string dir_;
     std::shared_ptr<KeystoreCipher> cipher_;
     mutable std::mutex mutex_;
-    std::map<std::string, Held> keys_;
+    std::map<std::string, Entry> keys_;
 };
 
 }  // namespace drover::server

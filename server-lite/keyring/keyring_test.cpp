@@ -19,25 +19,25 @@ std::unique_ptr<Keyring> ring(const std::string& dir) {
     return std::move(*opened);
 }
 
-TEST(Keyring, ASecretComesBackOnlyWithItsKeyAndForItsPlace) {
+TEST(Keyring, DecryptionNeedsTheSameKeyAndAssociatedData) {
     const auto keys = ring("");
     const auto id = *keys->make(new_uuid()), other = *keys->make(new_uuid());
-    const auto sealed = *keys->encrypt(id, "pass=s3cret", "web");
-    EXPECT_EQ(sealed.find("s3cret"), std::string::npos);
-    EXPECT_NE(sealed, *keys->encrypt(id, "pass=s3cret", "web")) << "equal secrets must not look alike";
-    EXPECT_EQ(*keys->decrypt(id, sealed, "web"), "pass=s3cret");
-    EXPECT_EQ(keys->decrypt(id, sealed, "db").error().code(), Code::DataLoss);
-    EXPECT_EQ(keys->decrypt(other, sealed, "web").error().code(), Code::DataLoss);
-    for (size_t i = 0; i < sealed.size(); ++i) {
-        auto damaged = sealed;
+    const auto ciphertext = *keys->encrypt(id, "pass=s3cret", "web");
+    EXPECT_EQ(ciphertext.find("s3cret"), std::string::npos);
+    EXPECT_NE(ciphertext, *keys->encrypt(id, "pass=s3cret", "web")) << "equal secrets must not look alike";
+    EXPECT_EQ(*keys->decrypt(id, ciphertext, "web"), "pass=s3cret");
+    EXPECT_EQ(keys->decrypt(id, ciphertext, "db").error().code(), Code::DataLoss);
+    EXPECT_EQ(keys->decrypt(other, ciphertext, "web").error().code(), Code::DataLoss);
+    for (size_t i = 0; i < ciphertext.size(); ++i) {
+        auto damaged = ciphertext;
         damaged[i] = static_cast<char>(damaged[i] ^ 1);
         EXPECT_FALSE(keys->decrypt(id, damaged, "web")) << i;
-        EXPECT_FALSE(keys->decrypt(id, sealed.substr(0, i), "web")) << i;
+        EXPECT_FALSE(keys->decrypt(id, ciphertext.substr(0, i), "web")) << i;
     }
     EXPECT_EQ(*keys->decrypt(id, *keys->encrypt(id, "", ""), ""), "");
 }
 
-TEST(Keyring, AKeyOfAnotherServerReplacesNone) {
+TEST(Keyring, AnImportNeverReplacesAKey) {
     TempDir dir;
     const auto theirs = ring(dir.path + "/a"), ours = ring(dir.path + "/b");
     const auto id = *theirs->make(new_uuid());
@@ -61,7 +61,7 @@ TEST(Keyring, AKeyOfAnotherServerReplacesNone) {
 TEST(Keyring, AfterACrashTheLogDecidesAboutAKey) {
     TempDir dir;
     const auto store = dir.path + "/keystore";
-    std::string made, lost, kept, removed, sealed;
+    std::string made, lost, kept, removed, ciphertext;
     {
         const auto keys = ring(store);
         made = *keys->make(new_uuid());
@@ -72,12 +72,12 @@ TEST(Keyring, AfterACrashTheLogDecidesAboutAKey) {
             keys->settle(id, Keyring::Resolution::Keep);
             ASSERT_TRUE(keys->retire(id));
         }
-        sealed = *keys->encrypt(kept, "x", "");
+        ciphertext = *keys->encrypt(kept, "x", "");
     }
     {
         const auto keys = ring(store);
         keys->settle_all([&](const std::string& id) { return id == made || id == kept; });
-        EXPECT_EQ(*keys->decrypt(kept, sealed, ""), "x");
+        EXPECT_EQ(*keys->decrypt(kept, ciphertext, ""), "x");
     }
     const auto keys = ring(store);
     // Keys that are already settled no longer depend on the state.

@@ -29,7 +29,7 @@ Result<std::shared_ptr<KeystoreCipher>> KeystoreCipher::create(const agentconfig
         DROVER_CHECK(cipher->create_data_key(transit).context("keyring \"transit\""));
         // Without a token, a Vault proxy authenticates the requests.
         if (transit.renew_token && !transit.vault.token.empty())
-            cipher->renewer_ = std::make_unique<TokenRenewer>(runtime, transit.vault);
+            cipher->renewer_ = std::make_unique<TransitTokenRenewer>(runtime, transit.vault);
     }
     return cipher;
 }

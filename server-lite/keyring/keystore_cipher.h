@@ -16,7 +16,7 @@ class KeyFile;
 namespace drover::server {
 
 class Runtime;
-class TokenRenewer;
+class TransitTokenRenewer;
 
 // The const methods are thread-safe and make no request.
 class KeystoreCipher {
@@ -41,7 +41,7 @@ class KeystoreCipher {
     std::vector<TransitKey> transit_keys_;
     std::map<std::string, crypto::Key> data_keys_;  // by their wrapped form
     std::string active_;                    // the wrapped data key for new files
-    std::unique_ptr<TokenRenewer> renewer_;
+    std::unique_ptr<TransitTokenRenewer> renewer_;
 };
 
 // A file in the keystore while it is encrypted, even if it has no key yet.

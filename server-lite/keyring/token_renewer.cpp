@@ -8,13 +8,13 @@
 
 namespace drover::server {
 
-TokenRenewer::TokenRenewer(Runtime& runtime, VaultAccess vault)
+TransitTokenRenewer::TransitTokenRenewer(Runtime& runtime, VaultAccess vault)
     : runtime_(runtime), vault_(std::move(vault)), thread_(runtime.waiting_pool(1)) {
     vault_.canceller = &canceller_;
     thread_->post([this] { run(); });
 }
 
-TokenRenewer::~TokenRenewer() {
+TransitTokenRenewer::~TransitTokenRenewer() {
     {
         const std::lock_guard lock(mutex_);
         canceller_.cancel();
@@ -23,7 +23,7 @@ TokenRenewer::~TokenRenewer() {
     thread_->stop();
 }
 
-void TokenRenewer::run() {
+void TransitTokenRenewer::run() {
     int64_t interval_ns = kMinute;
     while (!canceller_.cancelled()) {
         const auto ttl_seconds = renew_vault_token(vault_);

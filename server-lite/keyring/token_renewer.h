@@ -6,10 +6,10 @@
 
 namespace drover::server {
 
-class TokenRenewer {
+class TransitTokenRenewer {
  public:
-    TokenRenewer(Runtime& runtime, VaultAccess vault);
-    ~TokenRenewer();
+    TransitTokenRenewer(Runtime& runtime, VaultAccess vault);
+    ~TransitTokenRenewer();
 
  private:
     void run();

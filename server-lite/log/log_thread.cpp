@@ -10,7 +10,7 @@ namespace {
 
 constexpr int64_t kLogStallNs = 10 * kSecond;
 
-Error log_stops() {
+Error shutdown_error() {
     return {Code::Cancelled, "the server is shutting down"};
 }
 
@@ -29,7 +29,7 @@ bool LogThread::stop() {
         if (std::exchange(stopping_, true)) return false;
     }
     wake_.notify_all();
-    room_.notify_all();
+    not_full_.notify_all();
     thread_->stop();
     return true;
 }
@@ -39,10 +39,10 @@ void LogThread::run(const std::function<int64_t()>& turn) {
     while (!stopping_) {
         auto events = std::exchange(events_, {});
         lock.unlock();
-        room_.notify_all();
+        not_full_.notify_all();
         busy_since_ = runtime_.mono_now();
         for (auto& event : events) event();
-        const int64_t rest = gave_up_ ? kNoHurry : turn();
+        const int64_t rest = failure_ ? kNoDeadline : turn();
         events.clear();  // frees captured objects, whose release a caller may be waiting for
         busy_since_ = 0;
         lock.lock();
@@ -51,7 +51,7 @@ void LogThread::run(const std::function<int64_t()>& turn) {
     }
     auto events = std::exchange(events_, {});
     lock.unlock();
-    give_up(log_stops());
+    fail(shutdown_error());
     for (auto& event : events) event();
 }
 
@@ -63,16 +63,16 @@ void LogThread::report_stall(raft::Standing& standing) const {
             fmt::format("the server's log has been blocked for {}s: check its storage", busy / kSecond);
 }
 
-void LogThread::ask(Done done, std::function<void(Done done)> event) {
+void LogThread::request(Done done, std::function<void(Done done)> event) {
     std::unique_lock lock(mutex_);
     if (stopping_ || events_.size() >= kEventsMax) {
         const Error why =
-            stopping_ ? log_stops() : Error(Code::ResourceExhausted, "too many requests are waiting");
+            stopping_ ? shutdown_error() : Error(Code::ResourceExhausted, "too many requests are waiting");
         lock.unlock();
         return done(why);
     }
     events_.emplace_back([this, done = std::move(done), event = std::move(event)] {
-        gave_up_ ? done(*gave_up_) : event(done);
+        failure_ ? done(*failure_) : event(done);
     });
     lock.unlock();  // so that the woken thread does not block on the mutex
     wake_.notify_one();
@@ -88,9 +88,9 @@ bool LogThread::post(std::function<void()> event, size_t most) {
     return true;
 }
 
-bool LogThread::post_slowly(std::function<void()> event, size_t most) {
+bool LogThread::post_blocking(std::function<void()> event, size_t most) {
     std::unique_lock lock(mutex_);
-    room_.wait(lock, [&] { return stopping_ || events_.size() < most; });
+    not_full_.wait(lock, [&] { return stopping_ || events_.size() < most; });
     if (stopping_) return false;
     events_.push_back(std::move(event));
     wake_.notify_one();

@@ -18,7 +18,7 @@ class LogThread {
  public:
     using Done = raft::Consensus::Done;
     static constexpr size_t kEventsMax = 100'000;
-    static constexpr int64_t kNoHurry = Runtime::kNoLimit;
+    static constexpr int64_t kNoDeadline = Runtime::kNoLimit;
 
     explicit LogThread(Runtime& runtime) : runtime_(runtime), thread_(runtime.waiting_pool(1)) {}
     ~LogThread() { stop(); }
@@ -30,19 +30,19 @@ class LogThread {
 
     // Queues `event`, which must call `done`. If the queue is full or the log has failed or stopped, `done`
     // gets an error instead. Thread-safe.
-    void ask(Done done, std::function<void(Done done)> event);
+    void request(Done done, std::function<void(Done done)> event);
     // Returns false if `most` events are already queued, or the thread has stopped.
     bool post(std::function<void()> event, size_t most = SIZE_MAX);
     // Like post(), but blocks until fewer than `most` events are queued.
-    bool post_slowly(std::function<void()> event, size_t most);
+    bool post_blocking(std::function<void()> event, size_t most);
     // Sets `standing.failure` if the thread is stuck, for example on a disk that does not respond.
     void report_stall(raft::Standing& standing) const;
 
     // Call the following only on the log thread, or before it starts.
 
     // Fails all further requests with this error, and stops calling `turn`.
-    void give_up(Error why) { gave_up_ = std::move(why); }
-    const std::optional<Error>& gave_up() const { return gave_up_; }
+    void fail(Error why) { failure_ = std::move(why); }
+    const std::optional<Error>& failure() const { return failure_; }
 
  private:
     void run(const std::function<int64_t()>& turn);
@@ -50,11 +50,11 @@ class LogThread {
     Runtime& runtime_;
     const std::unique_ptr<WorkPool> thread_;
     std::mutex mutex_;
-    std::condition_variable wake_, room_;
+    std::condition_variable wake_, not_full_;
     std::deque<std::function<void()>> events_;
     bool stopping_ = false;
     std::atomic<int64_t> busy_since_ = 0;  // 0 while the thread waits for events
-    std::optional<Error> gave_up_;
+    std::optional<Error> failure_;
 };
 
 }  // namespace drover::server

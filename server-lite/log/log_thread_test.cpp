@@ -16,7 +16,7 @@ TEST(LogThread, ReportsAStallOnlyWhileAnEventBlocks) {
         thread.report_stall(standing);
         return !standing.failure.empty();
     };
-    thread.start([] { return LogThread::kNoHurry; }, [] {});
+    thread.start([] { return LogThread::kNoDeadline; }, [] {});
     EXPECT_FALSE(stalled_after(kMinute));
     thread.post([&] {
         std::mutex mutex;

@@ -19,12 +19,12 @@ namespace {
 constexpr int64_t kSimulatedEpoch = 1'767'225'600 * kSecond;  // 2026-01-01T00:00:00Z
 
 // A semaphore by which one thread hands control to another.
-class Baton {
+class Handoff {
  public:
-    Baton() { ::sem_init(&semaphore_, 0, 0); }
-    Baton(const Baton&) = delete;
-    Baton& operator=(const Baton&) = delete;
-    ~Baton() { ::sem_destroy(&semaphore_); }
+    Handoff() { ::sem_init(&semaphore_, 0, 0); }
+    Handoff(const Handoff&) = delete;
+    Handoff& operator=(const Handoff&) = delete;
+    ~Handoff() { ::sem_destroy(&semaphore_); }
     void give() { ::sem_post(&semaphore_); }
     void take() {
         while (::sem_wait(&semaphore_) != 0) continue;  // interrupted by a signal
@@ -39,7 +39,7 @@ class Baton {
 struct SimulatedRuntime::Waiter {
     const WorkPool* pool = nullptr;
     std::thread thread;
-    Baton there, back;
+    Handoff resume_signal, back;
     std::function<bool()> ready;  // null while it is running or after it has ended
     bool ended = false;
 };
@@ -113,7 +113,7 @@ class SimulatedRuntime::WaitingPool final : public WorkPool {
         waiter.pool = this;
         waiter.ready = [] { return true; };
         waiter.thread = std::thread([&waiter, work = std::move(work)]() mutable {
-            waiter.there.take();
+            waiter.resume_signal.take();
             std::exchange(work, nullptr)();
             waiter.ended = true;
             waiter.back.give();
@@ -210,7 +210,7 @@ bool SimulatedRuntime::resume_waiter() {
     if (next == waiters_.end()) return false;
     next->ready = nullptr;
     auto* before = std::exchange(running_, &*next);
-    next->there.give();
+    next->resume_signal.give();
     next->back.take();
     running_ = before;
     if (next->ended) {
@@ -228,7 +228,7 @@ void SimulatedRuntime::yield_until(std::function<bool()> ready) {
     auto& self = *running_;
     self.ready = std::move(ready);
     self.back.give();
-    self.there.take();
+    self.resume_signal.take();
 }
 
 void SimulatedRuntime::wait(std::condition_variable& /*changed*/, std::unique_lock<std::mutex>& lock,

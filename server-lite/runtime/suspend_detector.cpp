@@ -8,7 +8,7 @@
 namespace drover::server {
 namespace {
 // Shorter gaps are normal on a busy machine, and the heartbeat grace period covers them.
-constexpr int64_t kSleepMin = 5 * kSecond;
+constexpr int64_t kSuspensionMinNs = 5 * kSecond;
 }  // namespace
 
 int64_t SuspendDetector::since() {
@@ -17,13 +17,13 @@ int64_t SuspendDetector::since() {
 
 int64_t SuspendDetector::since(int64_t running, int64_t unix_time) {
     std::lock_guard lock(mutex_);
-    const int64_t silent = running - looked_;
-    if (looked_ != 0 && silent >= kSleepMin)
+    const int64_t silent = running - last_check_;
+    if (last_check_ != 0 && silent >= kSuspensionMinNs)
         log::warn("server",
                   "this server was suspended: heartbeat, deployment and drain deadlines restart now",
                   {{"slept", format_duration(silent / kSecond * kSecond)}});
-    if (looked_ == 0 || silent >= kSleepMin) since_ = unix_time;
-    looked_ = running;
+    if (last_check_ == 0 || silent >= kSuspensionMinNs) since_ = unix_time;
+    last_check_ = running;
     return since_;
 }
 

@@ -20,7 +20,7 @@ class SuspendDetector {
  private:
     Runtime& runtime_;
     std::mutex mutex_;
-    int64_t looked_ = 0, since_ = 0;
+    int64_t last_check_ = 0, since_ = 0;
 };
 
 }  // namespace drover::server

@@ -7,7 +7,7 @@
 namespace drover::server {
 namespace {
 
-TEST(AwakeTest, CountsAnewAfterALongSilence) {
+TEST(SuspendDetectorTest, DetectsALongGap) {
     SuspendDetector awake(system_runtime());
     EXPECT_EQ(awake.since(kHour, 1), 1);
     EXPECT_EQ(awake.since(kHour + 4 * kSecond, 2), 1);
@@ -16,7 +16,7 @@ TEST(AwakeTest, CountsAnewAfterALongSilence) {
     EXPECT_EQ(awake.since(kHour + 14 * kSecond, 5), 4);
 }
 
-TEST_F(CoreTest, GivesNodesTimeAfterItSlept) {
+TEST_F(CoreTest, ExtendsHeartbeatsAfterASuspension) {
     start();
     put(register_node_command());
     testing::advance(kMillisecond);  // the wake-up time must differ from the start time
@@ -28,7 +28,7 @@ TEST_F(CoreTest, GivesNodesTimeAfterItSlept) {
     EXPECT_EQ(core_->term()->heartbeats.active(), 1u);
 }
 
-TEST_F(CoreTest, GivesADrainTimeAfterItSlept) {
+TEST_F(CoreTest, ExtendsADrainAfterASuspension) {
     job_.set_type("batch");  // batch allocations migrate only at the deadline
     start();
     put(register_job_command());
@@ -45,7 +45,7 @@ TEST_F(CoreTest, GivesADrainTimeAfterItSlept) {
     EXPECT_FALSE(alloc()->alloc->desired_transition().migrate());
 }
 
-TEST_F(CoreTest, GivesADeploymentTimeAfterItSlept) {
+TEST_F(CoreTest, ExtendsADeploymentAfterASuspension) {
     start();
     put(register_job_command());
     put(register_node_command());

@@ -28,23 +28,23 @@ void AllocNames::free(const std::string& name) {
 
 std::string AllocNames::next() {
     for (; free_from_ < count_; ++free_from_)
-        if (!used_.contains(free_from_)) return give(free_from_);
-    return give(wrapped_++ % std::max<int64_t>(1, count_));
+        if (!used_.contains(free_from_)) return assign(free_from_);
+    return assign(wrapped_++ % std::max<int64_t>(1, count_));
 }
 
-std::vector<std::string> AllocNames::for_canaries(size_t wanted, const AllocSet& there,
-                                                  const std::vector<AllocPtr>& beside) const {
+std::vector<std::string> AllocNames::for_canaries(size_t wanted, const AllocSet& existing,
+                                                  const std::vector<AllocPtr>& replaced) const {
     std::set<int64_t> taken, updated;
-    for (const auto& [id, record] : there) taken.insert(model::alloc_index(record->alloc->name()));
-    for (const auto& record : beside) updated.insert(model::alloc_index(record->alloc->name()));
+    for (const auto& [id, record] : existing) taken.insert(model::alloc_index(record->alloc->name()));
+    for (const auto& record : replaced) updated.insert(model::alloc_index(record->alloc->name()));
     std::vector<std::string> out;
-    const auto give = [&](int64_t index) {
+    const auto assign = [&](int64_t index) {
         if (out.size() < wanted && taken.insert(index).second) out.push_back(name(index));
     };
-    for (const int64_t index : updated) give(index);
+    for (const int64_t index : updated) assign(index);
     for (int64_t index = 0; index < count_; ++index)
-        if (!used_.contains(index)) give(index);
-    for (int64_t index = count_; out.size() < wanted; ++index) give(index);
+        if (!used_.contains(index)) assign(index);
+    for (int64_t index = count_; out.size() < wanted; ++index) assign(index);
     return out;
 }
 
@@ -52,7 +52,7 @@ std::string AllocNames::name(int64_t index) const {
     return fmt::format("{}[{}]", prefix_, index);
 }
 
-std::string AllocNames::give(int64_t index) {
+std::string AllocNames::assign(int64_t index) {
     ++used_[index];
     return name(index);
 }

@@ -19,12 +19,12 @@ class AllocNames {
     std::string next();  // wraps around to index 0 when all are taken
     // Names canaries without reserving the names. It first reuses the names of the allocations that they will
     // replace, so that each name is unique after promotion, then free indexes, then indexes beyond the count.
-    std::vector<std::string> for_canaries(size_t wanted, const AllocSet& there,
-                                          const std::vector<AllocPtr>& beside) const;
+    std::vector<std::string> for_canaries(size_t wanted, const AllocSet& existing,
+                                          const std::vector<AllocPtr>& replaced) const;
 
  private:
     std::string name(int64_t index) const;
-    std::string give(int64_t index);
+    std::string assign(int64_t index);
 
     std::string prefix_;
     int64_t count_;

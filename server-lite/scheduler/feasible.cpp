@@ -234,7 +234,7 @@ bool GroupFeasibility::same_for_a_kind() const {
         for (const auto* ports : {&network.reserved_ports(), &network.dynamic_ports()})
             for (const auto& port : *ports)
                 if (!port.host_network().empty() && port.host_network() != "default") return false;
-    for (const auto& wish : devices_.wishes)
+    for (const auto& wish : devices_.device_requests)
         for (const auto& option : wish.options)
             for (const auto& c : option.request->constraints())
                 if (picks_instances(*option.request) ||
@@ -270,7 +270,7 @@ std::string GroupFeasibility::node_reason(const model::Node& node) const {
     }
     for (const auto* c : by_node_constraints_)
         if (!check_constraint(*c, node)) return constraint_text(*c);
-    if (!devices_.wishes.empty() && !offer_hardware(devices_, hardware_of(node), {}))
+    if (!devices_.device_requests.empty() && !offer_hardware(devices_, hardware_of(node), {}))
         return "missing devices";
     return network_or_volume_reason(node);
 }

@@ -20,7 +20,7 @@
 namespace drover::server {
 namespace {
 
-using namespace story;
+using namespace scenario;
 
 // A cluster of one thread: state, and a clock that only the story moves.
 class Story {

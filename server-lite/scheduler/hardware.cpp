@@ -32,9 +32,9 @@ Hardware hardware_of(const model::Node& node) {
     for (const uint32_t id : free_cores(node, {})) {
         auto& core = out.cores.emplace_back(Hardware::Core{id, id, only, Hardware::kUnknown, true});
         if (!known.contains(id)) continue;
-        const auto& about = *known[id];
-        core = {id, about.has_physical() ? about.physical() : id, static_cast<int>(about.node_id()),
-                about.has_l3() ? static_cast<int>(about.l3()) : Hardware::kUnknown, about.grade()};
+        const auto& info = *known[id];
+        core = {id, info.has_physical() ? info.physical() : id, static_cast<int>(info.node_id()),
+                info.has_l3() ? static_cast<int>(info.l3()) : Hardware::kUnknown, info.grade()};
     }
 
     std::map<std::string_view, int> numbers, on_card;
@@ -54,7 +54,7 @@ Hardware hardware_of(const model::Node& node) {
         out.groups.push_back({&group, first, out.devices.size(), device_memory_mb(group), true});
     }
     for (auto& group : out.groups)
-        for (const auto& device : group.about->instances())
+        for (const auto& device : group.info->instances())
             group.whole_cards &= on_card[device.locality().pci_bus_id()] < 2;
     return out;
 }
@@ -62,14 +62,14 @@ Hardware hardware_of(const model::Node& node) {
 std::vector<int64_t> Hardware::free_parts(const NodeUsage& usage) const {
     std::vector<int64_t> out;
     out.reserve(devices.size());
-    for (const auto& device : devices) out.push_back(device.about->healthy() ? kDeviceParts : 0);
+    for (const auto& device : devices) out.push_back(device.info->healthy() ? kDeviceParts : 0);
     for (const auto& [key, held] : usage.devices) {
         if (const auto found = std::ranges::find(devices, key, &Device::key); found != devices.end()) {
             auto& left = out[static_cast<size_t>(found - devices.begin())];
             left = std::max<int64_t>(0, left - held.parts);
         } else if (!held.card.empty()) {
             for (size_t i = 0; i < devices.size(); ++i)
-                if (devices[i].about->locality().pci_bus_id() == held.card) out[i] = 0;
+                if (devices[i].info->locality().pci_bus_id() == held.card) out[i] = 0;
         }
     }
     return out;

@@ -18,11 +18,11 @@ struct Hardware {
     };
     struct Device {
         std::string key;  // key in NodeUsage::devices
-        const model::NodeDevice* about;
+        const model::NodeDevice* info;
         int link, numa, pci_switch;  // equal for devices that share that link group, NUMA node or switch
     };
     struct Group {
-        const model::NodeDeviceResource* about;
+        const model::NodeDeviceResource* info;
         size_t first, end;  // index range in `devices`
         int64_t memory_mb;  // per device; 0 if unknown
         bool whole_cards;   // false for MIG instances

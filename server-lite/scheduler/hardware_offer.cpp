@@ -23,28 +23,29 @@ class HardwareSearch {
           usage_(usage),
           before_(hardware.free_parts(usage)),
           parts_(before_) {
-        offer_.homes.resize(ask.tasks.size());
-        offer_.devices.resize(ask.wishes.size());
-        for (size_t at = 0; at < ask.wishes.size(); ++at) turns_.push_back(turn_of(at));
-        if (turns_.size() > 1)
-            std::ranges::stable_sort(turns_, {}, [&ask](const Turn& turn) {
-                return std::pair(!picks_instances(*ask.wishes[turn.wish].options[0].request),
-                                 turn.choices.size());
+        offer_.bindings.resize(ask.tasks.size());
+        offer_.devices.resize(ask.device_requests.size());
+        for (size_t at = 0; at < ask.device_requests.size(); ++at) order_.push_back(step_for(at));
+        if (order_.size() > 1)
+            std::ranges::stable_sort(order_, {}, [&ask](const Step& step) {
+                return std::pair(
+                    !picks_instances(*ask.device_requests[step.device_request].options[0].request),
+                    step.choices.size());
             });
-        for (const auto& task : ask.tasks) cores_asked_ += task.cores;
-        if (cores_asked_ > 0)
+        for (const auto& task : ask.tasks) cores_needed_ += task.cores;
+        if (cores_needed_ > 0)
             for (const auto& core : hardware.cores)
                 if (!usage.cores.contains(core.id)) cores_.push_back(core);
     }
 
     std::optional<HardwareOffer> run(std::string* lacks) {
-        if (cores_asked_ <= cores_.size()) house(0);
+        if (cores_needed_ <= cores_.size()) bind_numa(0);
         if (best_) return finished(std::move(*best_));
         if (!lacks) return std::nullopt;
         steps_ = 0;
-        *lacks = cores_asked_ == 0 || !serve(0) ? kNoDevices
-                 : cores_asked_ > cores_.size() ? "cores"
-                                                : kNoNumaNode;
+        *lacks = cores_needed_ == 0 || !assign_devices(0) ? kNoDevices
+                 : cores_needed_ > cores_.size()          ? "cores"
+                                                          : kNoNumaNode;
         return std::nullopt;
     }
 
@@ -54,101 +55,102 @@ class HardwareSearch {
         size_t option, group;
         double share, affinity;
     };
-    struct Turn {
-        size_t wish;
+    struct Step {
+        size_t device_request;
         std::vector<Choice> choices;  // best first
     };
 
-    Turn turn_of(size_t wish) const {
-        Turn turn{wish, {}};
-        const auto& options = ask_.wishes[wish].options;
+    Step step_for(size_t device_request) const {
+        Step step{device_request, {}};
+        const auto& options = ask_.device_requests[device_request].options;
         for (size_t option = 0; option < options.size(); ++option)
             for (size_t at = 0; at < hardware_.groups.size(); ++at) {
                 const auto& group = hardware_.groups[at];
-                if (const auto share = share_of(options[option], *group.about, group.memory_mb))
-                    turn.choices.push_back(
-                        {option, at, *share, device_affinity(*options[option].request, *group.about)});
+                if (const auto share = share_of(options[option], *group.info, group.memory_mb))
+                    step.choices.push_back(
+                        {option, at, *share, device_affinity(*options[option].request, *group.info)});
             }
-        if (turn.choices.size() > 1)
-            std::ranges::stable_sort(turn.choices, {}, [&](const Choice& one) {
+        if (step.choices.size() > 1)
+            std::ranges::stable_sort(step.choices, {}, [&](const Choice& one) {
                 const auto& group = hardware_.groups[one.group];
                 return std::tuple(one.option, -one.affinity, is_last_resort(options[one.option], group),
                                   group.memory_mb);
             });
-        return turn;
+        return step;
     }
 
     // Whether the task fits on the NUMA node, together with the tasks already assigned to it.
-    bool has_room(int numa, size_t task) const {
+    bool fits_numa_node(int numa, size_t task) const {
         size_t cores = 0;
         int64_t memory_mb = 0;
         for (size_t i = 0; i <= task; ++i) {
-            if (i < task && offer_.homes[i].numa != numa) continue;
+            if (i < task && offer_.bindings[i].numa != numa) continue;
             cores += ask_.tasks[i].cores;
-            memory_mb += ask_.tasks[i].about->resources().memory_mb();
+            memory_mb += ask_.tasks[i].info->resources().memory_mb();
         }
         return cores <= static_cast<size_t>(std::ranges::count(cores_, numa, &Hardware::Core::numa)) &&
                hardware_.has_memory(numa, memory_mb, usage_);
     }
 
-    void house(size_t task) {
+    void bind_numa(size_t task) {
         if (++steps_ > kStepsMax || (best_ && best_->otherwise == 0 && best_->scattered == 0)) return;
         if (task == ask_.tasks.size()) return try_devices();
-        const auto wish = ask_.tasks[task].numa;
-        if (wish == HardwareRequest::Numa::None) return house(task + 1);
+        const auto device_request = ask_.tasks[task].numa;
+        if (device_request == HardwareRequest::Numa::None) return bind_numa(task + 1);
         auto nodes = hardware_.numa_nodes;  // tried fullest first
         std::ranges::stable_sort(nodes, {}, [this](const auto& node) {
             return std::ranges::count(cores_, node.id, &Hardware::Core::numa);
         });
         for (const auto& node : nodes) {
-            if (!has_room(node.id, task)) continue;
-            offer_.homes[task].numa = node.id;
-            house(task + 1);
+            if (!fits_numa_node(node.id, task)) continue;
+            offer_.bindings[task].numa = node.id;
+            bind_numa(task + 1);
         }
-        offer_.homes[task].numa = Hardware::kUnknown;
-        if (wish == HardwareRequest::Numa::Require) return;
+        offer_.bindings[task].numa = Hardware::kUnknown;
+        if (device_request == HardwareRequest::Numa::Require) return;
         ++offer_.scattered;
-        house(task + 1);
+        bind_numa(task + 1);
         --offer_.scattered;
     }
 
     void try_devices() {
         offer_.otherwise = 0;
         offer_.matched = offer_.locality = 0;
-        if (serve(0) && (!best_ || std::pair(offer_.otherwise, offer_.scattered) <
-                                       std::pair(best_->otherwise, best_->scattered)))
+        if (assign_devices(0) && (!best_ || std::pair(offer_.otherwise, offer_.scattered) <
+                                                std::pair(best_->otherwise, best_->scattered)))
             best_ = offer_;
         parts_ = before_;
     }
 
-    bool serve(size_t next) {
-        if (next == turns_.size()) return true;
-        const auto& wish = ask_.wishes[turns_[next].wish];
-        const int numa = wish.near_cores ? offer_.homes[wish.task].numa : Hardware::kUnknown;
-        for (const auto& choice : turns_[next].choices) {
+    bool assign_devices(size_t next) {
+        if (next == order_.size()) return true;
+        const auto& device_request = ask_.device_requests[order_[next].device_request];
+        const int numa =
+            device_request.near_cores ? offer_.bindings[device_request.task].numa : Hardware::kUnknown;
+        for (const auto& choice : order_[next].choices) {
             if (++steps_ > kStepsMax) return false;
-            const auto& request = *wish.options[choice.option].request;
+            const auto& request = *device_request.options[choice.option].request;
             const auto& group = hardware_.groups[choice.group];
             const int64_t parts = device_parts(choice.share);
-            std::vector<size_t> places;
+            std::vector<size_t> indexes;
             for (size_t at = group.first; at < group.end; ++at) {
                 const auto& device = hardware_.devices[at];
                 if (parts_[at] >= parts && (numa == Hardware::kUnknown || device.numa == numa) &&
-                    instance_matches(request, *group.about, device.about->id()))
-                    places.push_back(at);
+                    instance_matches(request, *group.info, device.info->id()))
+                    indexes.push_back(at);
             }
-            if (places.size() < device_count(request)) continue;
-            const double locality = choose_devices(hardware_, parts_, places, device_count(request));
-            for (const size_t at : places) parts_[at] -= parts;
-            if (serve(next + 1)) {
-                offer_.devices[turns_[next].wish] = {choice.option, choice.group, std::move(places),
-                                                     choice.share};
+            if (indexes.size() < device_count(request)) continue;
+            const double locality = choose_devices(hardware_, parts_, indexes, device_count(request));
+            for (const size_t at : indexes) parts_[at] -= parts;
+            if (assign_devices(next + 1)) {
+                offer_.devices[order_[next].device_request] = {choice.option, choice.group,
+                                                               std::move(indexes), choice.share};
                 offer_.otherwise += choice.option;
                 offer_.matched += choice.affinity;
-                offer_.locality += locality / static_cast<double>(turns_.size());
+                offer_.locality += locality / static_cast<double>(order_.size());
                 return true;
             }
-            for (const size_t at : places) parts_[at] += parts;
+            for (const size_t at : indexes) parts_[at] += parts;
         }
         return false;
     }
@@ -157,13 +159,13 @@ class HardwareSearch {
         const auto& group = hardware_.groups[given.group];
         int64_t all = 0, free = 0;
         for (size_t at = group.first; at < group.end; ++at) {
-            all += hardware_.devices[at].about->healthy() ? kDeviceParts : 0;
+            all += hardware_.devices[at].info->healthy() ? kDeviceParts : 0;
             free += before_[at];
         }
-        const int64_t left = free - device_parts(given.share) * std::ssize(given.places);
+        const int64_t left = free - device_parts(given.share) * std::ssize(given.indexes);
         double out = 0.5 * (1 - static_cast<double>(left) / static_cast<double>(std::max<int64_t>(1, all)));
         if (group.whole_cards && free == all && left >= kDeviceParts) out -= 1;
-        if (given.share > 0 && before_[given.places[0]] == kDeviceParts)
+        if (given.share > 0 && before_[given.indexes[0]] == kDeviceParts)
             out -= 0.5;  // sharing starts on an unused device
         if (is_last_resort(option, group)) out -= 5;
         // Wasting a large device outweighs the packing terms above. It does not apply if the job's affinities
@@ -177,10 +179,10 @@ class HardwareSearch {
     HardwareOffer finished(HardwareOffer offer) {
         for (size_t i = 0; i < offer.devices.size(); ++i) {
             const auto& given = offer.devices[i];
-            offer.packing += packing(ask_.wishes[i].options[given.option], given) /
+            offer.packing += packing(ask_.device_requests[i].options[given.option], given) /
                              static_cast<double>(offer.devices.size());
-            if (!given.places.empty())
-                offer.homes[ask_.wishes[i].task].near = hardware_.devices[given.places[0]].numa;
+            if (!given.indexes.empty())
+                offer.bindings[ask_.device_requests[i].task].near = hardware_.devices[given.indexes[0]].numa;
         }
         return offer;
     }
@@ -191,8 +193,8 @@ class HardwareSearch {
     const std::vector<int64_t> before_;
     std::vector<int64_t> parts_;
     std::vector<Hardware::Core> cores_;  // the free cores
-    size_t cores_asked_ = 0;
-    std::vector<Turn> turns_;
+    size_t cores_needed_ = 0;
+    std::vector<Step> order_;
     HardwareOffer offer_;
     std::optional<HardwareOffer> best_;
     int steps_ = 0;
@@ -210,9 +212,9 @@ HardwareRequest HardwareRequest::of(const model::TaskGroup& group) {
         if (resources.cores() <= 0 && resources.devices().empty()) continue;
         const auto& numa = resources.numa();
         for (const auto& request : resources.devices()) {
-            auto& wish = out.wishes.emplace_back(Wish{
+            auto& device_request = out.device_requests.emplace_back(DeviceRequest{
                 out.tasks.size(), std::ranges::count(numa.devices(), request.name()) > 0, {option(request)}});
-            for (const auto& other : request.otherwise()) wish.options.push_back(option(other));
+            for (const auto& other : request.otherwise()) device_request.options.push_back(option(other));
         }
         out.tasks.push_back({&task, static_cast<size_t>(std::max<int64_t>(0, resources.cores())),
                              numa.affinity() == "require"  ? Numa::Require
@@ -224,7 +226,7 @@ HardwareRequest HardwareRequest::of(const model::TaskGroup& group) {
 
 HardwareRequest HardwareRequest::devices_of(const model::TaskGroup& group) {
     auto out = of(group);
-    for (auto& task : out.tasks) task = {task.about, 0, Numa::None};
+    for (auto& task : out.tasks) task = {task.info, 0, Numa::None};
     return out;
 }
 
@@ -255,25 +257,26 @@ void HardwareOffer::put(const HardwareRequest& ask, const Hardware& hardware, co
     // Serve NUMA-bound tasks first, since the others can use any remaining cores.
     for (const bool bound : {true, false})
         for (size_t task = 0; task < ask.tasks.size(); ++task) {
-            const auto& home = homes[task];
-            if (ask.tasks[task].cores == 0 || (home.numa != Hardware::kUnknown) != bound) continue;
+            const auto& binding = bindings[task];
+            if (ask.tasks[task].cores == 0 || (binding.numa != Hardware::kUnknown) != bound) continue;
             const auto ids =
-                choose_cores(hardware, free, ask.tasks[task].cores, bound ? home.numa : home.near);
+                choose_cores(hardware, free, ask.tasks[task].cores, bound ? binding.numa : binding.near);
             std::erase_if(free,
                           [&ids](const auto& core) { return std::ranges::binary_search(ids, core.id); });
-            auto& cpu = *(*out.mutable_tasks())[ask.tasks[task].about->name()].mutable_cpu();
+            auto& cpu = *(*out.mutable_tasks())[ask.tasks[task].info->name()].mutable_cpu();
             cpu.mutable_reserved_cores()->Assign(ids.begin(), ids.end());
-            if (bound) cpu.set_memory_node(static_cast<uint32_t>(home.numa));
+            if (bound) cpu.set_memory_node(static_cast<uint32_t>(binding.numa));
         }
     for (size_t i = 0; i < devices.size(); ++i) {
-        const auto& group = *hardware.groups[devices[i].group].about;
-        auto& given = *(*out.mutable_tasks())[ask.tasks[ask.wishes[i].task].about->name()].add_devices();
+        const auto& group = *hardware.groups[devices[i].group].info;
+        auto& given =
+            *(*out.mutable_tasks())[ask.tasks[ask.device_requests[i].task].info->name()].add_devices();
         given.set_vendor(group.vendor());
         given.set_type(group.type());
         given.set_name(group.name());
-        for (const size_t at : devices[i].places) {
-            given.add_device_ids(hardware.devices[at].about->id());
-            given.add_cards(hardware.devices[at].about->locality().pci_bus_id());
+        for (const size_t at : devices[i].indexes) {
+            given.add_device_ids(hardware.devices[at].info->id());
+            given.add_cards(hardware.devices[at].info->locality().pci_bus_id());
         }
         if (devices[i].share == 0) continue;
         given.set_share(devices[i].share);

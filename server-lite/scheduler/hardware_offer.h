@@ -11,7 +11,7 @@ namespace drover::server {
 struct HardwareRequest {
     enum class Numa { None, Prefer, Require };
     struct Task {
-        const model::Task* about;
+        const model::Task* info;
         size_t cores;
         Numa numa;
     };
@@ -20,34 +20,34 @@ struct HardwareRequest {
         int64_t memory_mb;        // 0 if unspecified
         int64_t smallest_mb = 0;  // memory of the cluster's smallest matching device; 0 if unknown
     };
-    struct Wish {
+    struct DeviceRequest {
         size_t task;
         bool near_cores;  // the task's `numa` block lists this device
         std::vector<Option> options;
     };
     std::vector<Task> tasks;
-    std::vector<Wish> wishes;
+    std::vector<DeviceRequest> device_requests;
 
     static HardwareRequest of(const model::TaskGroup& group);
     static HardwareRequest devices_of(const model::TaskGroup& group);  // without the cores
 };
 
 struct HardwareOffer {
-    struct Home {
+    struct NumaBinding {
         int numa = Hardware::kUnknown;  // the NUMA node that the task is bound to
         int near = Hardware::kUnknown;  // the NUMA node of its devices
     };
     struct Devices {
         size_t option = 0, group = 0;
-        std::vector<size_t> places;  // indexes into Hardware::devices
+        std::vector<size_t> indexes;  // indexes into Hardware::devices
         double share = 0;
     };
-    std::vector<Home> homes;       // one per task
-    std::vector<Devices> devices;  // one per device request
-    size_t otherwise = 0;          // fallback steps taken, summed over all device requests
-    size_t scattered = 0;          // number of tasks that prefer one NUMA node but do not get it
-    double matched = 0;            // total weight of the matching device affinities
-    double locality = 0;           // 0 to 1, averaged over the device requests
+    std::vector<NumaBinding> bindings;  // one per task
+    std::vector<Devices> devices;       // one per device request
+    size_t otherwise = 0;               // fallback steps taken, summed over all device requests
+    size_t scattered = 0;               // number of tasks that prefer one NUMA node but do not get it
+    double matched = 0;                 // total weight of the matching device affinities
+    double locality = 0;                // 0 to 1, averaged over the device requests
     // Averaged over the device requests. Up to 0.5 for filling the node's devices; negative for partly
     // filling an unused machine, or for taking a larger device than needed.
     double packing = 0;

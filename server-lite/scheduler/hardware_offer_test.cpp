@@ -108,7 +108,7 @@ TEST_F(HardwareOffers, NumaBindsCoresMemoryAndDevices) {
     EXPECT_EQ(take(2, 1, "prefer"), "cores 1,17 gpus 1");
 }
 
-TEST_F(HardwareOffers, DevicesHangTogetherAndLeaveTheLargeSets) {
+TEST_F(HardwareOffers, PicksAdjacentDevicesAndPreservesLargeSets) {
     EXPECT_EQ(take(0, 1), "gpus 0");
     EXPECT_EQ(take(0, 2), "gpus 2,3");
     EXPECT_EQ(take(0, 1), "gpus 1");
@@ -131,7 +131,7 @@ TEST_F(HardwareOffers, SharesFillOneCardFirst) {
 }
 
 // Tasks start and stop while cards fail, are repartitioned, and change their sharing settings.
-TEST_F(HardwareOffers, NothingIsEverGivenTwice) {
+TEST_F(HardwareOffers, NeverAssignsHardwareTwice) {
     std::mt19937 random(25);
     size_t given = 0;
     for (int step = 0; step < 4000; ++step) {

@@ -33,7 +33,7 @@ TEST(Multiregion, RegionsTakeTurnsAndEndTogether) {
     EXPECT_EQ(next_in_regions(1, "", "blocked blocked blocked"), "successful successful successful");
 }
 
-TEST(Multiregion, AFailureReachesAsFarAsTheJobSays) {
+TEST(Multiregion, AFailurePropagatesAccordingToOnFailure) {
     EXPECT_EQ(next_in_regions(1, "", "blocked failed pending"), "- - failed");
     EXPECT_EQ(next_in_regions(1, "fail_all", "blocked failed pending"), "failed - failed");
     EXPECT_EQ(next_in_regions(1, "fail_local", "blocked failed pending"), "- - running");

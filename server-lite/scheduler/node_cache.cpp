@@ -29,7 +29,7 @@ std::string kind_key(const model::Node& node) {
 }
 
 // Stored nodes are immutable and the cache keeps them alive, so an equal pointer means an unchanged node.
-NodeCache next_roster(const NodeCache& last, const State& state) {
+NodeCache updated_cache(const NodeCache& last, const State& state) {
     NodeCache out;
     out.of = state.nodes;
     out.entries.reserve(state.nodes.size());
@@ -59,7 +59,7 @@ NodeCache next_roster(const NodeCache& last, const State& state) {
 
 std::shared_ptr<const NodeCache> node_cache_of(const State& state) {
     thread_local auto last = std::make_shared<const NodeCache>();
-    if (!last->of.same_as(state.nodes)) last = std::make_shared<const NodeCache>(next_roster(*last, state));
+    if (!last->of.same_as(state.nodes)) last = std::make_shared<const NodeCache>(updated_cache(*last, state));
     return last;
 }
 

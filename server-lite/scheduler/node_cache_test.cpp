@@ -13,11 +13,11 @@
 namespace drover::server {
 namespace {
 
-std::string roster_text(const State& state) {
-    const auto roster = node_cache_of(state);
+std::string cache_text(const State& state) {
+    const auto cache = node_cache_of(state);
     std::string out;
-    for (const auto& entry : roster->entries) {
-        const auto& kind = roster->kinds[entry.kind];
+    for (const auto& entry : cache->entries) {
+        const auto& kind = cache->kinds[entry.kind];
         EXPECT_EQ(entry.node, state.node(entry.id));
         EXPECT_EQ(kind.sample->drivers().at("exec").healthy(), entry.node->drivers().at("exec").healthy());
         out += fmt::format("{} {} like {} others\n", entry.id, entry.available.cpu, kind.nodes - 1);
@@ -25,7 +25,7 @@ std::string roster_text(const State& state) {
     return out;
 }
 
-TEST(NodeCache, FollowsTheNodes) {
+TEST(NodeCache, TracksNodeChanges) {
     std::mt19937 random(3);
     State state;
     for (int i = 0; i < 300; ++i) {
@@ -43,7 +43,7 @@ TEST(NodeCache, FollowsTheNodes) {
         Changes unused;
         (void)apply_command(state, state.index + 1, std::move(command), unused);
         if (random() % 2 == 0)
-            ASSERT_EQ(roster_text(state), std::async(std::launch::async, roster_text, state).get());
+            ASSERT_EQ(cache_text(state), std::async(std::launch::async, cache_text, state).get());
     }
     EXPECT_GT(state.nodes.size(), 3u);
 }

@@ -3,27 +3,27 @@
 
 namespace drover::server {
 
-void NodeRanking::put(size_t node, size_t shelf, double score) {
+void NodeRanking::put(size_t node, size_t bucket, double score) {
     remove(node);
-    if (shelf >= shelves_.size()) shelves_.resize(shelf + 1);
-    auto& heap = shelves_[shelf];
+    if (bucket >= buckets_.size()) buckets_.resize(bucket + 1);
+    auto& heap = buckets_[bucket];
     heap.emplace_back();
-    places_[node].shelf = static_cast<uint32_t>(shelf);
-    settle(heap, heap.size() - 1, {score, static_cast<uint32_t>(node)});
+    places_[node].bucket = static_cast<uint32_t>(bucket);
+    sift(heap, heap.size() - 1, {score, static_cast<uint32_t>(node)});
 }
 
 void NodeRanking::remove(size_t node) {
     auto& place = places_[node];
-    if (place.shelf == kNowhere) return;
-    auto& heap = shelves_[place.shelf];
+    if (place.bucket == kNowhere) return;
+    auto& heap = buckets_[place.bucket];
     const Item last = heap.back();
     heap.pop_back();
-    if (place.at < heap.size()) settle(heap, place.at, last);
-    place.shelf = kNowhere;
+    if (place.at < heap.size()) sift(heap, place.at, last);
+    place.bucket = kNowhere;
 }
 
 // Sifts `item` up or down from the hole at `at`.
-void NodeRanking::settle(std::vector<Item>& heap, size_t at, Item item) {
+void NodeRanking::sift(std::vector<Item>& heap, size_t at, Item item) {
     const auto move_in = [&](size_t from) {
         heap[at] = heap[from];
         places_[heap[at].node].at = static_cast<uint32_t>(at);

@@ -13,19 +13,19 @@ class NodeRanking {
  public:
     explicit NodeRanking(size_t nodes) : places_(nodes) {}
 
-    void put(size_t node, size_t shelf, double score);  // inserts or moves the node
+    void put(size_t node, size_t bucket, double score);  // inserts or moves the node
     void remove(size_t node);
-    size_t shelves() const { return shelves_.size(); }
-    bool empty(size_t shelf) const { return shelves_[shelf].empty(); }
+    size_t buckets() const { return buckets_.size(); }
+    bool empty(size_t bucket) const { return buckets_[bucket].empty(); }
 
     // Calls visit(node, score) from the top of the heap down; on equal scores, the lower index ranks higher.
     // If `visit` returns false, that node's subtree is skipped.
     template <class Visit>
-    void walk(size_t shelf, Visit&& visit, size_t at = 0) const {
-        const auto& heap = shelves_[shelf];
+    void walk(size_t bucket, Visit&& visit, size_t at = 0) const {
+        const auto& heap = buckets_[bucket];
         if (at >= heap.size() || !visit(size_t{heap[at].node}, heap[at].score)) return;
-        walk(shelf, visit, 2 * at + 1);
-        walk(shelf, visit, 2 * at + 2);
+        walk(bucket, visit, 2 * at + 1);
+        walk(bucket, visit, 2 * at + 2);
     }
 
  private:
@@ -38,11 +38,11 @@ class NodeRanking {
     };
     static constexpr uint32_t kNowhere = UINT32_MAX;
     struct Place {
-        uint32_t shelf = kNowhere, at = 0;
+        uint32_t bucket = kNowhere, at = 0;
     };
-    void settle(std::vector<Item>& heap, size_t at, Item item);
+    void sift(std::vector<Item>& heap, size_t at, Item item);
 
-    std::vector<std::vector<Item>> shelves_;
+    std::vector<std::vector<Item>> buckets_;
     std::vector<Place> places_;  // by node
 };
 

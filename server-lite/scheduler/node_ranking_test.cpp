@@ -8,29 +8,29 @@
 namespace drover::server {
 namespace {
 
-TEST(NodeRanking, HaveTheBestFirstWhateverChanges) {
-    constexpr size_t kNodes = 40, kShelves = 3;
+TEST(NodeRanking, StaysOrderedUnderRandomUpdates) {
+    constexpr size_t kNodes = 40, kBuckets = 3;
     Seeded seeded(7);
-    NodeRanking standings(kNodes);
+    NodeRanking order(kNodes);
     std::map<size_t, std::pair<size_t, double>> plain;  // node -> (bucket, score)
     for (int step = 0; step < 3000; ++step) {
         const size_t changed = seeded.below(kNodes);
         if (seeded.below(4) == 0) {
-            standings.remove(changed);
+            order.remove(changed);
             plain.erase(changed);
         } else {
-            plain[changed] = {seeded.below(kShelves), static_cast<double>(seeded.below(6))};
-            standings.put(changed, plain[changed].first, plain[changed].second);
+            plain[changed] = {seeded.below(kBuckets), static_cast<double>(seeded.below(6))};
+            order.put(changed, plain[changed].first, plain[changed].second);
         }
-        for (size_t shelf = 0; shelf < standings.shelves(); ++shelf) {
+        for (size_t bucket = 0; bucket < order.buckets(); ++bucket) {
             std::set<size_t> wanted, walked;
             std::optional<size_t> best, first;
             for (const auto& [node, place] : plain) {
-                if (place.first != shelf) continue;
+                if (place.first != bucket) continue;
                 if (place.second >= 3) wanted.insert(node);
                 if (!best || place.second > plain[*best].second) best = node;
             }
-            standings.walk(shelf, [&](size_t node, double score) {
+            order.walk(bucket, [&](size_t node, double score) {
                 if (!first) first = node;
                 if (score >= 3) walked.insert(node);
                 return score >= 3;

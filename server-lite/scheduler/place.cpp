@@ -48,16 +48,16 @@ Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool c
     spread_algorithm_ = state.config().scheduler_algorithm() == "spread";
     oversubscription_ = state.config().memory_oversubscription_enabled();
     preempts_ = may_preempt(state.config(), job.type());
-    const auto& roster = roster_ = node_cache_of(state);
+    const auto& cache = node_cache_ = node_cache_of(state);
     std::vector<bool> taken;  // by kind
-    for (const auto& kind : roster->kinds) {
+    for (const auto& kind : cache->kinds) {
         const auto& node = *kind.sample;
         if (in_pool(job, node)) in_pool_ += kind.nodes;
         taken.push_back(in_pool(job, node) && node_ready(node) && in_datacenters(job, node));
         if (taken.back()) available_by_dc_[node.datacenter()] += kind.nodes;
     }
     std::vector<const NodeCache::Entry*> sorted;
-    for (const auto& entry : roster->entries)
+    for (const auto& entry : cache->entries)
         if (taken[entry.kind]) sorted.push_back(&entry);
     // Of nodes that are equally good the first column wins.
     std::vector<size_t> order(sorted.size());
@@ -70,8 +70,8 @@ Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool c
     for (const size_t at : order) {
         const auto& entry = *sorted[at];
         by_id_[at] = {entry.id, columns_.size()};
-        // The roster's count of owners is in the cache, that of each node is not.
-        nodes_.emplace_back(roster, entry.node.get());
+        // The NodeCache's count of owners is in the cache, that of each node is not.
+        nodes_.emplace_back(cache, entry.node.get());
         columns_.push_back(
             {nodes_.back(), entry.available, entry.allocs_max, entry.kind, entry.hardware.get(), idle});
     }
@@ -88,7 +88,7 @@ Placer::Placer(const State& state, const model::Job& job, Seeded& seeded, bool c
             if (auto node = state.node(record->alloc->node_id())) others.emplace(node->id(), node);
     for (const auto& [id, node] : others) {
         by_id_.emplace_back(id, columns_.size());
-        const auto& entry = *std::ranges::lower_bound(roster->entries, id, {}, &NodeCache::Entry::id);
+        const auto& entry = *std::ranges::lower_bound(cache->entries, id, {}, &NodeCache::Entry::id);
         columns_.push_back(
             {node, entry.available, entry.allocs_max, 0, entry.hardware.get(), &state.usage_of(id)});
     }
@@ -169,12 +169,12 @@ void Placer::describe(GroupView& v) {
 void Placer::describe_hardware(GroupView& v) const {
     v.hardware = HardwareRequest::of(*v.group);
     for (const auto& task : v.hardware.tasks) v.prefers_numa |= task.numa == HardwareRequest::Numa::Prefer;
-    for (auto& wish : v.hardware.wishes) {
+    for (auto& wish : v.hardware.device_requests) {
         double weights = 0;
         for (auto& option : wish.options) {
             weights = std::max(weights, device_affinity_weight(*option.request));
             v.several_devices |= device_count(*option.request) > 1;
-            for (const auto& kind : roster_->kinds)
+            for (const auto& kind : node_cache_->kinds)
                 for (const auto& group : kind.sample->node_resources().devices())
                     if (const int64_t size = device_memory_mb(group);
                         size > 0 && share_of(option, group, size))
@@ -188,8 +188,8 @@ void Placer::describe_hardware(GroupView& v) const {
 Placer::Room Placer::room(const GroupView& v, const Column& column, const NodeUsage& usage,
                           const AllocRecord* updated) const {
     if (!v.volumes.empty() && !(updated && csi_plugin_down(*column.node, *updated->alloc)))
-        if (VolumeMatch::Trouble trouble; !v.volumes.on(*column.node, usage, &trouble))
-            return {trouble.reason};
+        if (VolumeMatch::Mismatch mismatch; !v.volumes.on(*column.node, usage, &mismatch))
+            return {mismatch.reason};
     if (column.allocs_max > 0 && usage.allocs >= column.allocs_max) return {"max allocs"};
     const auto& groups = column.job_groups;
     if (v.distinct_hosts_job && !groups.empty()) return {"distinct_hosts"};

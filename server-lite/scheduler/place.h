@@ -150,7 +150,7 @@ class Placer {
     bool spread_algorithm_ = false;
     bool oversubscription_ = false;
     bool preempts_ = false;
-    std::shared_ptr<const NodeCache> roster_;
+    std::shared_ptr<const NodeCache> node_cache_;
     std::vector<NodePtr> nodes_;
     // Of nodes_, then of others that take nothing new and have some of the job's allocations.
     std::vector<Column> columns_;

@@ -11,8 +11,8 @@
 namespace drover::server {
 namespace {
 
-constexpr int kLookedAt = 64;       // nodes examined per failure reason; more add no information
-constexpr int kPortsLookedAt = 16;  // lower, since this check reads all of a node's allocations
+constexpr int kExaminedMax = 64;       // nodes examined per failure reason; more add no information
+constexpr int kPortsExaminedMax = 16;  // lower, since this check reads all of a node's allocations
 
 // A node's supply for one device option, taken from its best matching device group.
 struct DeviceCount {
@@ -32,23 +32,24 @@ struct DeviceCount {
     }
 };
 
-DeviceCount count_devices(const HardwareRequest& ask, const HardwareRequest::Wish& wish,
+DeviceCount count_devices(const HardwareRequest& ask, const HardwareRequest::DeviceRequest& device_request,
                           const HardwareRequest::Option& option, const Hardware& hardware,
                           const NodeUsage& usage) {
-    const bool bound = wish.near_cores && ask.tasks[wish.task].numa == HardwareRequest::Numa::Require;
+    const bool bound =
+        device_request.near_cores && ask.tasks[device_request.task].numa == HardwareRequest::Numa::Require;
     const auto parts = hardware.free_parts(usage);
     DeviceCount most;
     for (const auto& group : hardware.groups) {
-        const auto share = share_of(option, *group.about, group.memory_mb);
+        const auto share = share_of(option, *group.info, group.memory_mb);
         if (!share) continue;
         DeviceCount here{.has_some = true};
         std::map<int, int64_t> by_numa;
         for (size_t at = group.first; at < group.end; ++at) {
             const auto& device = hardware.devices[at];
-            if (!instance_matches(*option.request, *group.about, device.about->id())) continue;
-            here.unhealthy += !device.about->healthy();
+            if (!instance_matches(*option.request, *group.info, device.info->id())) continue;
+            here.unhealthy += !device.info->healthy();
             here.memory_left_mb =
-                std::max(here.memory_left_mb, parts[at] * group.about->sharing().memory_mb() / kDeviceParts);
+                std::max(here.memory_left_mb, parts[at] * group.info->sharing().memory_mb() / kDeviceParts);
             if (parts[at] < device_parts(*share)) continue;
             ++here.free;
             if (!bound || device.numa != Hardware::kUnknown)
@@ -69,14 +70,14 @@ void explain_devices(const HardwareRequest& ask, const model::Node& node, const 
     const auto asked = [](const HardwareRequest::Option& option) {
         return static_cast<int64_t>(device_count(*option.request));
     };
-    for (const auto& wish : ask.wishes) {
+    for (const auto& device_request : ask.device_requests) {
         std::vector<DeviceCount> counts;
-        for (const auto& option : wish.options)
-            if (const auto count = count_devices(ask, wish, option, hardware, usage);
+        for (const auto& option : device_request.options)
+            if (const auto count = count_devices(ask, device_request, option, hardware, usage);
                 count.usable < asked(option))
                 counts.push_back(count);
-        for (size_t i = 0; counts.size() == wish.options.size() && i < counts.size(); ++i) {
-            const auto& option = wish.options[i];
+        for (size_t i = 0; counts.size() == device_request.options.size() && i < counts.size(); ++i) {
+            const auto& option = device_request.options[i];
             lacking.amount(device_what(option), "", asked(option), counts[i].usable, node);
             if (counts[i].has_some)
                 lacking.example(device_what(option), counts[i].free, counts[i].text(option, node));
@@ -193,11 +194,11 @@ void Placer::explain_preemption(const GroupView& v, model::Shortage& shortage) {
                                               {"disk", held.used.disk_mb},
                                               {"cores", std::ssize(held.cores)},
                                               {"allocations", held.allocs}};
-    for (const auto& wish : v.hardware.wishes)
-        for (const auto& option : wish.options)
+    for (const auto& device_request : v.hardware.device_requests)
+        for (const auto& option : device_request.options)
             amounts[device_what(option)] =
-                count_devices(v.hardware, wish, option, *column->hardware, rest).usable -
-                count_devices(v.hardware, wish, option, *column->hardware, *column->usage).usable;
+                count_devices(v.hardware, device_request, option, *column->hardware, rest).usable -
+                count_devices(v.hardware, device_request, option, *column->hardware, *column->usage).usable;
     shortage.set_preemptible(amounts[shortage.what()]);
 }
 
@@ -205,25 +206,26 @@ void Placer::explain(const PlaceRequest& request, model::AllocationMetric& metri
     if (metric.quota_exhausted_size() > 0) return;  // the quota message explains it; the nodes have capacity
     GroupView& v = view(*request.group);
     Shortages lacking;
-    std::unordered_map<std::string_view, int> looked_at;
-    int ports_looked_at = 0;
+    std::unordered_map<std::string_view, int> examined;
+    int ports_examined = 0;
     const auto look = [&](const Column& column, const Scored& s) {
         const auto& node = *column.node;
         if (!s.feasible) {
-            if (++looked_at[s.lacks] > kLookedAt) return;
+            if (++examined[s.lacks] > kExaminedMax) return;
             v.feasibility.explain(s.lacks, node, lacking);
             if (s.lacks == "missing devices")
                 explain_devices(v.hardware, node, *column.hardware, {}, lacking);
             return;
         }
-        if (VolumeMatch::Trouble trouble; is_filter(s.lacks) && !v.volumes.on(node, *column.usage, &trouble))
-            lacking.instead(trouble.what, trouble.wrong, node);
+        if (VolumeMatch::Mismatch mismatch;
+            is_filter(s.lacks) && !v.volumes.on(node, *column.usage, &mismatch))
+            lacking.instead(mismatch.what, mismatch.problem, node);
         if (is_filter(s.lacks)) return;
         explain_room(v, column, lacking);
-        if (s.lacks == kNoNumaNode && ++looked_at[s.lacks] <= kLookedAt)
+        if (s.lacks == kNoNumaNode && ++examined[s.lacks] <= kExaminedMax)
             explain_numa(node, *column.hardware, *column.usage, lacking);
         const bool ports = s.lacks.empty() || s.lacks.starts_with("network");
-        if (ports && ++ports_looked_at <= kPortsLookedAt) explain_ports(v, column, lacking);
+        if (ports && ++ports_examined <= kPortsExaminedMax) explain_ports(v, column, lacking);
     };
     if (request.only_node.empty()) {
         for (size_t i = 0; i < nodes_.size(); ++i) look(columns_[i], ranking_->scored[i]);

@@ -21,8 +21,8 @@ struct Placer::Column {
     NodePtr node;
     model::Comparable available;
     int64_t allocs_max;
-    size_t kind;                                // in the roster; only of those that take something new
-    const Hardware* hardware;                   // of the roster
+    size_t kind;                                // in the NodeCache; only of those that take something new
+    const Hardware* hardware;                   // of the NodeCache
     const NodeUsage* usage;                     // with the plan so far
     std::map<std::string, int64_t> job_groups = {};  // allocations of this job, by group
     std::unique_ptr<NodeUsage> own_usage = nullptr;  // for the few nodes on which the plan does something
@@ -79,14 +79,14 @@ class Unfit {
 };
 
 struct Placer::Ranking {
-    Ranking(GroupView& of, size_t nodes) : view(&of), scored(nodes), kind(nodes), standings(nodes) {}
+    Ranking(GroupView& of, size_t nodes) : view(&of), scored(nodes), kind(nodes), order(nodes) {}
     GroupView* view;
     std::vector<Scored> scored;  // per column
-    // Nodes of one kind have the same value for each spread block. A kind has two shelves of the standings:
+    // Nodes of one kind have the same value for each spread block. A kind has two buckets in `order`:
     // the second is for nodes that have some of the group already, whose scores have one part more.
     std::vector<size_t> kind;              // per column
     std::vector<std::vector<int>> values;  // per kind
-    NodeRanking standings;
+    NodeRanking order;
     Unfit unfit;
     std::vector<size_t> stale;  // columns to be scored again
     // For each distinct_property, the columns that have each value.

@@ -46,22 +46,22 @@ void Placer::change(const model::Allocation& alloc, int by) {
 }
 
 void Placer::stopped(const AllocRecord& record) {
-    quota_.leaves(record);
+    quota_.release(record);
     if (holds_resources(record)) change(*record.alloc, -1);
 }
 
 void Placer::restored(const AllocRecord& record) {
-    quota_.stays(record);
+    quota_.restore(record);
     if (holds_resources(record)) change(*record.alloc, 1);
 }
 
 void Placer::placed(const model::Allocation& alloc) {
-    quota_.comes(alloc.allocated_resources());
+    quota_.add(alloc.allocated_resources());
     change(alloc, 1);
 }
 
 void Placer::withdrawn(const model::Allocation& alloc) {
-    quota_.comes(alloc.allocated_resources(), -1);
+    quota_.add(alloc.allocated_resources(), -1);
     change(alloc, -1);
 }
 

@@ -75,9 +75,9 @@ void Placer::rank(size_t at, Scored scored) {
     count(r.scored[at], -1);
     count(scored, 1);
     if (scored.lacks.empty())
-        r.standings.put(at, 2 * r.kind[at] + (scored.anti_affinity != 0), scored.sum);
+        r.order.put(at, 2 * r.kind[at] + (scored.anti_affinity != 0), scored.sum);
     else
-        r.standings.remove(at);
+        r.order.remove(at);
     r.scored[at] = std::move(scored);
     if (!r.evictions.empty()) r.evictions[at] = {};
 }
@@ -109,10 +109,10 @@ std::vector<Placer::Candidate> Placer::best(const PlaceRequest& request) {
         if (out.size() > kScoresKept) out.pop_back();
         return true;
     };
-    for (size_t shelf = 0; shelf < r.standings.shelves(); ++shelf) {
-        if (r.standings.empty(shelf)) continue;
-        const double spread = spread_boost(*r.view, r.values[shelf / 2]);
-        r.standings.walk(shelf, [&](size_t at, double sum) {
+    for (size_t bucket = 0; bucket < r.order.buckets(); ++bucket) {
+        if (r.order.empty(bucket)) continue;
+        const double spread = spread_boost(*r.view, r.values[bucket / 2]);
+        r.order.walk(bucket, [&](size_t at, double sum) {
             const bool penalty = request.penalty_nodes.contains(nodes_[at]->id());
             // The penalty is not part of the heap order, so keep descending below a penalized node.
             return offer({final_score(sum, r.scored[at].parts, penalty, spread), at}) || penalty;

@@ -6,7 +6,7 @@
 
 namespace drover::server {
 namespace {
-constexpr double kAlike = 0.05;  // scores that differ by less count as a tie
+constexpr double kScoreTolerance = 0.05;  // scores that differ by less count as a tie
 }
 
 std::optional<PlaceOption> Placer::select(const PlaceRequest& request, model::AllocationMetric& metric) {
@@ -49,8 +49,9 @@ std::optional<PlaceOption> Placer::select_among_all(const PlaceRequest& request,
     std::vector<Candidate> top;
     while (!option && !(top = best(request)).empty()) {
         if (contended_) {
-            const auto worse = std::find_if(
-                top.begin(), top.end(), [&](const auto& one) { return one.first < top[0].first - kAlike; });
+            const auto worse = std::find_if(top.begin(), top.end(), [&](const auto& one) {
+                return one.first < top[0].first - kScoreTolerance;
+            });
             for (auto alike = static_cast<size_t>(worse - top.begin()); alike > 1; --alike)
                 std::swap(top[alike - 1], top[seeded_.below(alike)]);
         }
@@ -109,19 +110,19 @@ std::string Placer::take(const GroupView& v, const Column& column, const NodeUsa
 Placer::Eviction Placer::eviction(const GroupView& v, const Column& column) {
     Eviction out;
     out.known = true;
-    PreemptionInput crowd;
-    crowd.candidates = preemptible(column);
-    if (crowd.candidates.empty()) return out;
-    crowd.usage = *column.usage;
-    crowd.missing = column.usage->used;
-    crowd.missing.add(v.need);
-    crowd.missing.subtract(column.available);
-    crowd.preempted = [this](const AllocRecord& record) {
+    PreemptionInput input;
+    input.candidates = preemptible(column);
+    if (input.candidates.empty()) return out;
+    input.usage = *column.usage;
+    input.missing = column.usage->used;
+    input.missing.add(v.need);
+    input.missing.subtract(column.available);
+    input.preempted = [this](const AllocRecord& record) {
         const auto found = preempted_of_.find({record.alloc->job_id(), record.alloc->task_group()});
         return found == preempted_of_.end() ? 0 : found->second;
     };
-    crowd.fits = [&](const NodeUsage& usage) { return room(v, column, usage).exhausted.empty(); };
-    out.victims = choose_victims(std::move(crowd));
+    input.fits = [&](const NodeUsage& usage) { return room(v, column, usage).exhausted.empty(); };
+    out.victims = choose_victims(std::move(input));
     NodeUsage rest = *column.usage;
     for (const auto& victim : out.victims) {
         subtract_usage(rest, *victim->alloc);
@@ -183,7 +184,7 @@ void Placer::note_score(const PlaceRequest& request, GroupView& v, const Column&
     part(ScorePart::Binpack, s.binpack);
     if (v.device_weights > 0) part(ScorePart::Devices, s.devices);
     if (v.several_devices) part(ScorePart::DeviceLocality, s.locality);
-    if (!v.hardware.wishes.empty() && !spread_algorithm_) part(ScorePart::DevicePacking, s.packing);
+    if (!v.hardware.device_requests.empty() && !spread_algorithm_) part(ScorePart::DevicePacking, s.packing);
     if (s.otherwise != 0) part(ScorePart::DeviceOtherwise, s.otherwise);
     if (v.prefers_numa) part(ScorePart::Numa, s.numa);
     part(ScorePart::JobAntiAffinity, s.anti_affinity);

@@ -47,10 +47,10 @@ int64_t victim_priority(const AllocRecord& record) {
     return model::server_terminal(*record.alloc) ? 0 : record.job->priority();
 }
 
-std::vector<AllocPtr> choose_victims(PreemptionInput crowd) {
-    NodeUsage alone = crowd.usage;
-    for (const auto& record : crowd.candidates) subtract_usage(alone, *record->alloc);
-    if (crowd.candidates.empty() || !crowd.fits(alone)) return {};
+std::vector<AllocPtr> choose_victims(PreemptionInput input) {
+    NodeUsage alone = input.usage;
+    for (const auto& record : input.candidates) subtract_usage(alone, *record->alloc);
+    if (input.candidates.empty() || !input.fits(alone)) return {};
 
     struct Candidate {
         AllocPtr record;
@@ -58,22 +58,22 @@ std::vector<AllocPtr> choose_victims(PreemptionInput crowd) {
         int64_t priority, preempted;
     };
     std::vector<Candidate> left;
-    for (const auto& record : crowd.candidates)
+    for (const auto& record : input.candidates)
         left.push_back(
-            {record, model::comparable(*record->alloc), victim_priority(*record), crowd.preempted(*record)});
+            {record, model::comparable(*record->alloc), victim_priority(*record), input.preempted(*record)});
     const auto cost = [&](const Candidate& one) {
-        return std::pair(one.priority, size_distance(crowd.missing, one.held) +
+        return std::pair(one.priority, size_distance(input.missing, one.held) +
                                            parallel_penalty(*one.record, one.preempted));
     };
     std::vector<AllocPtr> victims;
-    while (!left.empty() && !crowd.fits(crowd.usage)) {
+    while (!left.empty() && !input.fits(input.usage)) {
         const auto next = std::min_element(left.begin(), left.end(),
                                            [&](const auto& a, const auto& b) { return cost(a) < cost(b); });
         victims.push_back(next->record);
-        crowd.missing.subtract(next->held);
+        input.missing.subtract(next->held);
         left.erase(next);
         const auto& gone = *victims.back()->alloc;
-        subtract_usage(crowd.usage, gone);
+        subtract_usage(input.usage, gone);
         for (auto& other : left)
             other.preempted += other.record->alloc->job_id() == gone.job_id() &&
                                other.record->alloc->task_group() == gone.task_group();
@@ -81,11 +81,11 @@ std::vector<AllocPtr> choose_victims(PreemptionInput crowd) {
     // Spare victims that turned out unnecessary: they lacked the needed port or device, or a later one frees
     // enough.
     for (size_t i = victims.size(); i-- > 0;) {
-        add_usage(crowd.usage, *victims[i]->alloc);
-        if (crowd.fits(crowd.usage))
+        add_usage(input.usage, *victims[i]->alloc);
+        if (input.fits(input.usage))
             victims.erase(victims.begin() + static_cast<std::ptrdiff_t>(i));
         else
-            subtract_usage(crowd.usage, *victims[i]->alloc);
+            subtract_usage(input.usage, *victims[i]->alloc);
     }
     return victims;
 }

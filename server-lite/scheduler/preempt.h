@@ -29,7 +29,7 @@ struct PreemptionInput {
 
 // Picks the lowest priorities first, then the sizes closest to the shortfall, and spares any victim that is
 // not needed. Empty if even evicting all candidates is not enough.
-std::vector<AllocPtr> choose_victims(PreemptionInput crowd);
+std::vector<AllocPtr> choose_victims(PreemptionInput input);
 
 // Nomad's score for these victims, from 0 to 1.
 double preemption_score(const std::vector<AllocPtr>& victims);

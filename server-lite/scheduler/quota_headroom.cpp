@@ -30,7 +30,7 @@ QuotaHeadroom::QuotaHeadroom(const State& state, const model::Job& job) {
     now_ = before_ = use_of_quota(state, name_);
 }
 
-void QuotaHeadroom::comes(const model::AllocatedResources& resources, int times) {
+void QuotaHeadroom::add(const model::AllocatedResources& resources, int times) {
     if (limit_) now_.add(QuotaUse(resources), times);
 }
 
@@ -39,12 +39,12 @@ bool QuotaHeadroom::counts(const AllocRecord& record) const {
     return limit_ && takes_quota(record) && record.alloc->namespace_() == namespace_;
 }
 
-void QuotaHeadroom::leaves(const AllocRecord& record) {
-    if (counts(record)) comes(record.alloc->allocated_resources(), -1);
+void QuotaHeadroom::release(const AllocRecord& record) {
+    if (counts(record)) add(record.alloc->allocated_resources(), -1);
 }
 
-void QuotaHeadroom::stays(const AllocRecord& record) {
-    if (counts(record)) comes(record.alloc->allocated_resources());
+void QuotaHeadroom::restore(const AllocRecord& record) {
+    if (counts(record)) add(record.alloc->allocated_resources());
 }
 
 std::vector<std::string> QuotaHeadroom::lacks(const model::AllocatedResources* one_more) const {
@@ -81,9 +81,9 @@ bool still_lacks_quota(const State& state, const model::Evaluation& eval, const 
     if (eval.status() != model::kEvalStatusBlocked || !waits_for_quota_alone(eval) ||
         eval.job_modify_index() != job.job_modify_index())
         return false;
-    const QuotaHeadroom room(state, job);
+    const QuotaHeadroom headroom(state, job);
     // A job with live allocations may free quota by replacing them, so it needs a full evaluation.
-    if (room.name() != eval.quota_limit_reached() || state.job_of_live_alloc(job.namespace_(), job.id()))
+    if (headroom.name() != eval.quota_limit_reached() || state.job_of_live_alloc(job.namespace_(), job.id()))
         return false;
     const bool oversubscribed = state.config().memory_oversubscription_enabled();
     return std::all_of(eval.failed_tg_allocs().begin(), eval.failed_tg_allocs().end(),
@@ -91,7 +91,7 @@ bool still_lacks_quota(const State& state, const model::Evaluation& eval, const 
                            const auto* group = model::find_group(job, failed.first);
                            if (!group) return false;
                            const auto ask = model::ask_of(*group, oversubscribed);
-                           return !room.lacks(&ask).empty();
+                           return !headroom.lacks(&ask).empty();
                        });
 }
 

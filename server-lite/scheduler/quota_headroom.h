@@ -16,9 +16,9 @@ class QuotaHeadroom {
     QuotaHeadroom(const State& state, const model::Job& job);
 
     const std::string& name() const { return name_; }  // the quota's name; empty if no limit applies
-    void comes(const model::AllocatedResources& resources, int times = 1);
-    void leaves(const AllocRecord& record);
-    void stays(const AllocRecord& record);  // undoes release()
+    void add(const model::AllocatedResources& resources, int times = 1);
+    void release(const AllocRecord& record);
+    void restore(const AllocRecord& record);  // undoes release()
     // Describes each limit that the changes so far, plus `one_more`, would exceed. The current usage comes
     // last, after a comma, because it fluctuates. If a limit was lowered below the usage, allocations can
     // still be replaced by ones that are no larger.

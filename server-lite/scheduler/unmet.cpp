@@ -92,7 +92,7 @@ std::string full_name(const model::NodeDeviceResource& device) {
 }
 
 // Returns why no node could ever satisfy the device request, or "" if one could.
-std::string device_trouble(const State& state, const model::RequestedDevice& request) {
+std::string device_problem(const State& state, const model::RequestedDevice& request) {
     const HardwareRequest::Option option{&request, model::size_in_mib(request.memory()).value_or(0)};
     Names known;
     std::string most_name, incomparable;
@@ -128,12 +128,12 @@ void note_devices(const State& state, const Job& job, std::vector<std::string>& 
     for (const auto& group : job.task_groups())
         for (const auto& task : group.tasks())
             for (const auto& device : task.resources().devices())
-                if (const auto trouble = device_trouble(state, device);
-                    !trouble.empty() && std::ranges::none_of(device.otherwise(), [&](const auto& other) {
-                        return device_trouble(state, other).empty();
+                if (const auto problem = device_problem(state, device);
+                    !problem.empty() && std::ranges::none_of(device.otherwise(), [&](const auto& other) {
+                        return device_problem(state, other).empty();
                     }))
                     notes.push_back(
-                        fmt::format("group \"{}\": task \"{}\": {}", group.name(), task.name(), trouble));
+                        fmt::format("group \"{}\": task \"{}\": {}", group.name(), task.name(), problem));
 }
 
 // Warns about fields that the scheduler configuration disables.

@@ -52,7 +52,7 @@ class UnmetTest : public ::testing::Test {
     model::Task* task_;
 };
 
-TEST_F(UnmetTest, NothingIsSaidOfWhatThereIs) {
+TEST_F(UnmetTest, NoWarningIfRequirementsAreMet) {
     auto& volume = (*job_.mutable_task_groups(0)->mutable_volumes())["v"];
     volume.set_type("host");
     volume.set_source("data");
@@ -60,7 +60,7 @@ TEST_F(UnmetTest, NothingIsSaidOfWhatThereIs) {
     EXPECT_TRUE(notes().empty());
 }
 
-TEST_F(UnmetTest, NamesWhatIsMissingAndWhatThereIs) {
+TEST_F(UnmetTest, NamesWhatIsMissingAndTheAlternatives) {
     job_.set_datacenters(0, "us-1");
     EXPECT_EQ(note(), "no node is in a datacenter of the job (us-1); there are eu-1");
     EXPECT_TRUE(notes(false).empty()) << "the nodes are yet to come";
@@ -77,7 +77,7 @@ TEST_F(UnmetTest, NamesWhatIsMissingAndWhatThereIs) {
     EXPECT_EQ(note(), "group \"g\": task \"t\": no node has the device \"fpga\"; there are acme/gpu/x1");
 }
 
-TEST_F(UnmetTest, TellsWhyDevicesNeverSuffice) {
+TEST_F(UnmetTest, ExplainsUnsatisfiableDeviceRequests) {
     auto& request = device("gpu");
     request.set_count(3);
     EXPECT_EQ(note(),
@@ -92,7 +92,7 @@ TEST_F(UnmetTest, TellsWhyDevicesNeverSuffice) {
     EXPECT_NE(note().find("constraints"), std::string::npos);
 }
 
-TEST_F(UnmetTest, TellsWhatTheConfigurationSwitchesOff) {
+TEST_F(UnmetTest, WarnsAboutDisabledFeatures) {
     task_->mutable_resources()->set_memory_max_mb(200);
     EXPECT_NE(note().find("memory_max has no effect, the limit is memory (64 MB)"), std::string::npos);
     config_.set_memory_oversubscription_enabled(true);

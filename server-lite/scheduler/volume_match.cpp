@@ -58,7 +58,7 @@ VolumeMatch::VolumeMatch(const State& state, const model::Job& job, const model:
 
 bool VolumeMatch::by_name() const {
     return std::ranges::any_of(
-        requests_, [](const Request& one) { return one.asked->per_alloc() || one.asked->sticky(); });
+        requests_, [](const Request& one) { return one.spec->per_alloc() || one.spec->sticky(); });
 }
 
 bool VolumeMatch::is_of_group(const model::HostVolumeClaim& claim) const {
@@ -67,9 +67,9 @@ bool VolumeMatch::is_of_group(const model::HostVolumeClaim& claim) const {
 
 void VolumeMatch::set_name(const std::string& alloc_name) {
     for (auto& request : requests_) {
-        request.source = model::volume_source(*request.asked, alloc_name);
+        request.source = model::volume_source(*request.spec, alloc_name);
         request.claimed = nullptr;
-        if (!request.asked->sticky()) continue;
+        if (!request.spec->sticky()) continue;
         for (const auto& volume :
              state_->volumes.in(Volumes::ByName, pair_key(job_->namespace_(), request.source)))
             for (const auto& claim : volume->claims())
@@ -84,12 +84,12 @@ void VolumeMatch::set_name(const std::string& alloc_name) {
 }
 
 // Returns why the host volume cannot be used, or "" on success. Only dynamic volumes are added to `out`.
-std::string VolumeMatch::give(const Request& request, const model::Node& node, const NodeUsage& usage,
-                              Given& out) const {
-    const auto& asked = *request.asked;
+std::string VolumeMatch::match_host(const Request& request, const model::Node& node, const NodeUsage& usage,
+                                    Assigned& out) const {
+    const auto& spec = *request.spec;
     if (!request.claimed_node.empty() && request.claimed_node != node.id()) return "claimed on another node";
     if (const auto own = node.host_volumes().find(request.source); own != node.host_volumes().end())
-        return own->second.read_only() && !asked.read_only() ? "only for reading" : "";
+        return own->second.read_only() && !spec.read_only() ? "only for reading" : "";
     RowPtr<Volumes> volume;
     state_->volumes.each_in(Volumes::ByNode, node.id(), [&](const RowPtr<Volumes>& one) {
         if (one->name() == request.source && one->namespace_() == job_->namespace_()) volume = one;
@@ -97,13 +97,13 @@ std::string VolumeMatch::give(const Request& request, const model::Node& node, c
     });
     if (!volume) return "not there";
     if (volume->state() != model::kVolumeReady) return volume->state();
-    if (!model::volume_allows(*volume, asked)) return "not for " + std::string(model::access_mode_of(asked));
+    if (!model::volume_allows(*volume, spec)) return "not for " + std::string(model::access_mode_of(spec));
     model::AllocVolume given;
     given.set_id(volume->id());
     given.set_path(volume->host_path());
-    given.set_writes(!asked.read_only());
-    given.set_alone(given.writes() && model::access_mode_of(asked) == model::kSingleWriter);
-    given.set_sticky(asked.sticky());
+    given.set_writes(!spec.read_only());
+    given.set_alone(given.writes() && model::access_mode_of(spec) == model::kSingleWriter);
+    given.set_sticky(spec.sticky());
     if (!usage.may_write(given)) return "written by another allocation";
     const auto& claims = volume->claims();
     if (given.alone() && given.sticky() && !request.claimed &&
@@ -114,13 +114,13 @@ std::string VolumeMatch::give(const Request& request, const model::Node& node, c
 }
 
 // Ignores the job's own claims, because the node waits until the replaced allocations have ended.
-std::string VolumeMatch::give_csi(const Request& request, const model::Node& node, const NodeUsage& usage,
-                                  Given& out) const {
+std::string VolumeMatch::match_csi(const Request& request, const model::Node& node, const NodeUsage& usage,
+                                   Assigned& out) const {
     const auto key = pair_key(job_->namespace_(), request.source);
     const auto volume = state_->csi_volumes.get(key);
     if (!volume) return "not registered";
     if (volume->deleting()) return "being deleted";
-    auto claim = model::csi_claim_of(*request.asked);
+    auto claim = model::csi_claim_of(*request.spec);
     claim.set_node_id(node.id());
     if (!model::csi_allows(*volume, claim.mode()))
         return fmt::format("not for {} with {}", claim.mode().access_mode(), claim.mode().attachment_mode());
@@ -145,16 +145,17 @@ std::string VolumeMatch::give_csi(const Request& request, const model::Node& nod
     return "";
 }
 
-std::optional<VolumeMatch::Given> VolumeMatch::on(const model::Node& node, const NodeUsage& usage,
-                                                  Trouble* trouble) const {
-    Given out;
+std::optional<VolumeMatch::Assigned> VolumeMatch::on(const model::Node& node, const NodeUsage& usage,
+                                                     Mismatch* mismatch) const {
+    Assigned out;
     for (const auto& request : requests_) {
-        const bool of_plugin = request.asked->type() == model::kCsiVolume;
-        auto wrong = of_plugin ? give_csi(request, node, usage, out) : give(request, node, usage, out);
-        if (wrong.empty()) continue;
-        if (trouble)
-            *trouble = {of_plugin ? kNoCsiVolumes : kNoVolumes,
-                        (of_plugin ? "CSI volume " : "host volume ") + request.source, std::move(wrong)};
+        const bool of_plugin = request.spec->type() == model::kCsiVolume;
+        auto problem =
+            of_plugin ? match_csi(request, node, usage, out) : match_host(request, node, usage, out);
+        if (problem.empty()) continue;
+        if (mismatch)
+            *mismatch = {of_plugin ? kNoCsiVolumes : kNoVolumes,
+                         (of_plugin ? "CSI volume " : "host volume ") + request.source, std::move(problem)};
         return std::nullopt;
     }
     return out;

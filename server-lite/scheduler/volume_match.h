@@ -25,33 +25,33 @@ StaticClaims static_claims(const State& state, const model::Job& job, const mode
 
 class VolumeMatch {
  public:
-    using Given = std::map<std::string, model::AllocVolume>;  // by volume block name
+    using Assigned = std::map<std::string, model::AllocVolume>;  // by volume block name
 
     VolumeMatch(const State& state, const model::Job& job, const model::TaskGroup& group);
     bool empty() const { return requests_.empty(); }
     bool by_name() const;  // whether the match depends on the allocation's name
     void set_name(const std::string& alloc_name);
-    struct Trouble {
+    struct Mismatch {
         const char* reason = kNoVolumes;  // the filter reason in placement metrics
-        std::string what, wrong;          // for example "host volume data" and "not there"
+        std::string what, problem;        // for example "host volume data" and "not there"
     };
     // Returns the volumes to use on the node. If one is unavailable, returns empty and fills in `mismatch`.
-    std::optional<Given> on(const model::Node& node, const NodeUsage& usage,
-                            Trouble* trouble = nullptr) const;
+    std::optional<Assigned> on(const model::Node& node, const NodeUsage& usage,
+                               Mismatch* mismatch = nullptr) const;
 
  private:
     struct Request {
         std::string block;
-        const model::VolumeRequest* asked;
+        const model::VolumeRequest* spec;
         std::string source;
         RowPtr<Volumes> claimed;  // the volume that this allocation name has claimed, and must reuse
         StaticClaims static_claims;
         std::string claimed_node = {};  // the node that a dynamic or static claim pins it to
     };
-    std::string give(const Request& request, const model::Node& node, const NodeUsage& usage,
-                     Given& out) const;
-    std::string give_csi(const Request& request, const model::Node& node, const NodeUsage& usage,
-                         Given& out) const;
+    std::string match_host(const Request& request, const model::Node& node, const NodeUsage& usage,
+                           Assigned& out) const;
+    std::string match_csi(const Request& request, const model::Node& node, const NodeUsage& usage,
+                          Assigned& out) const;
     bool is_of_group(const model::HostVolumeClaim& claim) const;
 
     const State* state_;

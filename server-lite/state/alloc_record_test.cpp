@@ -52,12 +52,12 @@ void expect_brief_of(const model::Allocation& a, const AllocBrief& b) {
     EXPECT_EQ(b.healthy.value_or(false), a.deployment_status().healthy());
 }
 
-TEST(AllocRecord, ItsBriefSaysWhatTheAllocationDoes) {
+TEST(AllocRecord, BriefMatchesTheParsedAllocation) {
     for (const auto& alloc : {with_every_part(), model::Allocation()})
         expect_brief_of(alloc, AllocRecord(packed_alloc(alloc), nullptr, false).brief);
 }
 
-TEST(AllocRecord, PartsThatWereSetAsideComeBack) {
+TEST(AllocRecord, OmittedFieldsRoundTrip) {
     const auto alloc = with_every_part();
     const PackedAlloc packed(packed_alloc(alloc));
     for (const AllocFields parts : {AllocFields{0}, kAllocMetrics, kAllocResources, kAllocTasks,
@@ -72,7 +72,7 @@ TEST(AllocRecord, PartsThatWereSetAsideComeBack) {
     }
 }
 
-TEST(AllocRecord, ThreadsThatLookAtOnceSeeOneObject) {
+TEST(AllocRecord, ConcurrentReadersShareOneParsedObject) {
     for (int round = 0; round < 100; ++round) {
         const PackedAlloc packed(packed_alloc(with_every_part()));
         const model::Allocation* theirs = nullptr;

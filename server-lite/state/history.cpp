@@ -4,13 +4,13 @@
 namespace drover::server {
 namespace {
 
-bool is_told(const Change& change) {
-    bool told = false;
+bool emits_event(const Change& change) {
+    bool emits = false;
     visit(change, [&]<class T>(T, const auto* before, const auto* after) {
         if constexpr (HasEvents<T>)
-            told = !change.cause.empty() && before != after && (after || T::kEmitsRemoval);
+            emits = !change.cause.empty() && before != after && (after || T::kEmitsRemoval);
     });
-    return told;
+    return emits;
 }
 
 }  // namespace
@@ -18,7 +18,7 @@ bool is_told(const Change& change) {
 void History::add(const Changes& changes) {
     std::vector<std::shared_ptr<Changes>> fresh;
     for (const auto& change : changes) {
-        if (!is_told(change)) continue;
+        if (!emits_event(change)) continue;
         if (fresh.empty() || fresh.back()->front().index != change.index)
             fresh.push_back(std::make_shared<Changes>());
         fresh.back()->push_back(change);

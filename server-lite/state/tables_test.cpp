@@ -471,7 +471,7 @@ TEST_F(TablesTest, IndexesChangesAndSnapshotsAgree) {
     });
 }
 
-TEST(Requests, AreDoneOnceWhileSomebodyMayRepeatThem) {
+TEST(Requests, AreDeduplicatedWithinTheRetryWindow) {
     State state;
     const auto ask = [&](const std::string& id, int64_t time) {
         cmd::Command command;

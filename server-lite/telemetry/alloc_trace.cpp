@@ -21,10 +21,10 @@ struct TraceSpan {
 
 // Returns the root span, then its children. Client timestamps are clamped between server timestamps, so that
 // clock skew cannot produce a negative duration.
-std::vector<TraceSpan> spans_of(const AllocTrace& journey, const model::Allocation& alloc) {
+std::vector<TraceSpan> spans_of(const AllocTrace& trace, const model::Allocation& alloc) {
     const int64_t placed = alloc.create_time();
     const int64_t known = std::max(alloc.modify_time(), placed);
-    const int64_t requested = std::min(journey.origin.requested, placed);
+    const int64_t requested = std::min(trace.origin.requested, placed);
     std::vector<TraceSpan> spans;
     spans.push_back({"submit to running",
                      requested,
@@ -34,13 +34,13 @@ std::vector<TraceSpan> spans_of(const AllocTrace& journey, const model::Allocati
                       {"drover.group", alloc.task_group()},
                       {"drover.alloc.id", alloc.id()},
                       {"drover.eval.id", alloc.eval_id()},
-                      {"drover.triggered_by", journey.origin.trigger},
+                      {"drover.triggered_by", trace.origin.trigger},
                       {"drover.node.id", alloc.node_id()},
                       {"drover.node.name", alloc.node_name()}},
                      alloc.client_status() == model::kAllocClientFailed});
     int64_t scheduled = requested;
-    if (journey.origin.blocked != 0) {
-        const int64_t blocked = std::clamp(journey.origin.blocked, requested, placed);
+    if (trace.origin.blocked != 0) {
+        const int64_t blocked = std::clamp(trace.origin.blocked, requested, placed);
         scheduled = std::clamp(placed - alloc.metrics().allocation_time(), blocked, placed);
         spans.push_back({"scheduling", requested, blocked});
         spans.push_back({"waiting for room", blocked, scheduled});
@@ -73,15 +73,15 @@ void append_attributes(std::string& out, const decltype(TraceSpan::attributes)& 
     out += ']';
 }
 
-void append_trace(std::string& out, const AllocTrace& journey) {
-    const auto alloc = journey.alloc->alloc.whole();
-    const auto trace = replace_all(alloc.id(), "-", "");
-    const uint64_t root = fnv64(trace.data(), trace.size());
+void append_trace(std::string& out, const AllocTrace& trace) {
+    const auto alloc = trace.alloc->alloc.whole();
+    const auto trace_id = replace_all(alloc.id(), "-", "");
+    const uint64_t root = fnv64(trace_id.data(), trace_id.size());
     uint64_t id = root;
-    for (const auto& span : spans_of(journey, alloc)) {
+    for (const auto& span : spans_of(trace, alloc)) {
         if (out.back() != '[') out += ',';
-        out +=
-            fmt::format(R"({{"traceId":"{}","spanId":"{:016x}","name":"{}","kind":1,)", trace, id, span.name);
+        out += fmt::format(R"({{"traceId":"{}","spanId":"{:016x}","name":"{}","kind":1,)", trace_id, id,
+                           span.name);
         if (id++ != root) out += fmt::format(R"("parentSpanId":"{:016x}",)", root);
         out += fmt::format(R"("startTimeUnixNano":"{}","endTimeUnixNano":"{}",)", span.begin, span.end);
         if (span.failed) out += R"("status":{"code":2},)";
@@ -92,7 +92,7 @@ void append_trace(std::string& out, const AllocTrace& journey) {
 
 }  // namespace
 
-std::string otlp_json(std::span<const AllocTrace> journeys, const std::string& region,
+std::string otlp_json(std::span<const AllocTrace> traces, const std::string& region,
                       const std::string& server) {
     std::string out = R"({"resourceSpans":[{"resource":{)";
     append_attributes(out, {{"service.name", "drover"},
@@ -100,7 +100,7 @@ std::string otlp_json(std::span<const AllocTrace> journeys, const std::string& r
                             {"service.instance.id", server},
                             {"drover.region", region}});
     out += R"(},"scopeSpans":[{"scope":{"name":"drover"},"spans":[)";
-    for (const auto& journey : journeys) append_trace(out, journey);
+    for (const auto& trace : traces) append_trace(out, trace);
     return out + "]}]}]}";
 }
 

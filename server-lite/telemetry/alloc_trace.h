@@ -23,7 +23,7 @@ struct AllocTrace {
 
 // Returns the body of a /v1/traces request. It has only names and times, never job contents or error
 // messages.
-std::string otlp_json(std::span<const AllocTrace> journeys, const std::string& region,
+std::string otlp_json(std::span<const AllocTrace> traces, const std::string& region,
                       const std::string& server);
 
 }  // namespace drover::server

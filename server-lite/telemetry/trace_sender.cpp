@@ -21,8 +21,8 @@ std::string traces_url(std::string endpoint) {
 
 }  // namespace
 
-TraceSender::TraceSender(Runtime& runtime, ServerMetrics& measures, const agentconfig::AgentConfig& config)
-    : measures_(measures),
+TraceSender::TraceSender(Runtime& runtime, ServerMetrics& metrics, const agentconfig::AgentConfig& config)
+    : metrics_(metrics),
       url_(traces_url(config.telemetry().otlp_endpoint())),
       region_(config.region()),
       server_(config.name()),
@@ -33,12 +33,12 @@ void TraceSender::stop() {
     pool_->stop();
 }
 
-void TraceSender::send(std::vector<AllocTrace> journeys) {
+void TraceSender::send(std::vector<AllocTrace> traces) {
     {
         const std::lock_guard lock(mutex_);
-        const size_t taken = std::min(journeys.size(), kTracesQueuedMax - queue_.size());
-        measures_.add(ServerMetrics::Count::TracesDropped, journeys.size() - taken);
-        for (size_t i = 0; i < taken; ++i) queue_.push_back(std::move(journeys[i]));
+        const size_t taken = std::min(traces.size(), kTracesQueuedMax - queue_.size());
+        metrics_.add(ServerMetrics::Count::TracesDropped, traces.size() - taken);
+        for (size_t i = 0; i < taken; ++i) queue_.push_back(std::move(traces[i]));
         if (std::exchange(draining_, true)) return;
     }
     pool_->post([this] { drain(); });
@@ -54,26 +54,26 @@ void TraceSender::drain() {
             draining_ = !batch.empty();
             if (!draining_) return;
         }
-        const auto sent = deliver(batch);
+        const auto sent = post_batch(batch);
         if (!sent && !failing_ && !canceller_.cancelled())
             log::warn("server.traces", "traces are dropped until the collector accepts them",
                       {{"error", sent.error().message()}});
         failing_ = !sent;
-        measures_.add(sent ? ServerMetrics::Count::TracesSent : ServerMetrics::Count::TracesDropped,
-                      batch.size());
+        metrics_.add(sent ? ServerMetrics::Count::TracesSent : ServerMetrics::Count::TracesDropped,
+                     batch.size());
     }
 }
 
-Status TraceSender::deliver(std::span<const AllocTrace> batch) {
+Status TraceSender::post_batch(std::span<const AllocTrace> batch) {
     http::Request request;
     request.method = "POST";
     request.url = url_;
     request.headers = {{"Content-Type", "application/json"}};
     request.body = otlp_json(batch, region_, server_);
     request.canceller = &canceller_;
-    DROVER_TRY(const auto answer, client_.call(std::move(request), kCollectorNs, kCollectorBytesMax));
-    if (answer.status / 100 != 2)
-        return make_error(Code::Unavailable, "the collector returned status {}", answer.status);
+    DROVER_TRY(const auto response, client_.call(std::move(request), kCollectorNs, kCollectorBytesMax));
+    if (response.status / 100 != 2)
+        return make_error(Code::Unavailable, "the collector returned status {}", response.status);
     return {};
 }
 

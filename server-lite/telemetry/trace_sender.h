@@ -20,17 +20,17 @@ class ServerMetrics;
 
 class TraceSender {
  public:
-    TraceSender(Runtime& runtime, ServerMetrics& measures, const agentconfig::AgentConfig& config);
+    TraceSender(Runtime& runtime, ServerMetrics& metrics, const agentconfig::AgentConfig& config);
     ~TraceSender() { stop(); }
     void stop();  // does not wait for the collector
 
-    void send(std::vector<AllocTrace> journeys);
+    void send(std::vector<AllocTrace> traces);
 
  private:
     void drain();
-    Status deliver(std::span<const AllocTrace> batch);
+    Status post_batch(std::span<const AllocTrace> batch);
 
-    ServerMetrics& measures_;
+    ServerMetrics& metrics_;
     const std::string url_, region_, server_;
     const http::Client client_;
     http::Canceller canceller_;

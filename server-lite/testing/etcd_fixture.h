@@ -166,7 +166,7 @@ struct Writer {
 
     const raft::LogDir dir;
     raft::RecordingFsm machine;
-    raft::Terms terms;
+    raft::TermObserver terms;
     std::unique_ptr<EtcdLog> log;
     std::string error;  // why `log` is null
     static inline std::atomic<int> port{1};

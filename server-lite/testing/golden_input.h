@@ -12,7 +12,7 @@
 #include "server-lite/scheduler/device_match.h"
 #include "server-lite/scheduler/feasible.h"
 
-namespace drover::server::story {
+namespace drover::server::scenario {
 
 using Args = std::map<std::string, std::string>;
 
@@ -250,4 +250,4 @@ inline model::CSIVolume csi_volume_of(const std::string& name, Args& args) {
     return volume;
 }
 
-}  // namespace drover::server::story
+}  // namespace drover::server::scenario

@@ -5,7 +5,7 @@
 #include "server-lite/broker/plan_queue.h"
 #include "server-lite/testing/golden_input.h"
 
-namespace drover::server::story {
+namespace drover::server::scenario {
 
 class Queue {
  public:
@@ -56,4 +56,4 @@ class Queue {
     uint64_t index_ = 0;
 };
 
-}  // namespace drover::server::story
+}  // namespace drover::server::scenario

@@ -17,7 +17,7 @@ auto by_name(const Map& map) {
     return std::map(map.begin(), map.end());
 }
 
-inline std::string no_room_text(const std::string& group, const model::AllocationMetric& metric) {
+inline std::string placement_failure_text(const std::string& group, const model::AllocationMetric& metric) {
     std::string line = fmt::format("no room for {}: {} evaluated", group, metric.nodes_evaluated());
     const auto add = [&](std::string_view what, const auto& counts) {
         for (const auto& [why, count] : std::map<std::string, int64_t>(counts.begin(), counts.end()))
@@ -91,7 +91,7 @@ inline std::string describe(const State& state, const Decision& decision, int64_
                                             : fmt::format("later: {} in {}", e.triggered_by(),
                                                           format_duration(e.wait_until() - now)));
     for (const auto& [name, m] : by_name(decision.eval.failed_tg_allocs()))
-        lines.push_back(no_room_text(name, m));
+        lines.push_back(placement_failure_text(name, m));
     if (decision.plan.has_deployment())
         for (const auto& [name, group] : by_name(decision.plan.deployment().task_groups()))
             lines.push_back(fmt::format("deployment of version {}: {} of {}{}",

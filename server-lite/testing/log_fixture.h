@@ -72,7 +72,7 @@ class RecordingFsm final : public StateMachine {
 };
 
 // Tracks the term in which the server leads, or 0.
-class Terms final : public Leadership {
+class TermObserver final : public Leadership {
  public:
     void begin(uint64_t begun) override {
         EXPECT_EQ(term, 0u) << "the term before has not ended";

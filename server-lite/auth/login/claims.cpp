@@ -30,16 +30,16 @@ std::optional<std::string> claim_text(const jwt::Claims& claim) {
     return std::nullopt;
 }
 
-using Fill = std::function<std::optional<std::string>(const std::string& name)>;
+using Lookup = std::function<std::optional<std::string>(const std::string& name)>;
 
 // Substitutes each ${name}. Returns nullopt if one has no value.
-std::optional<std::string> filled(std::string_view text, const Fill& fill) {
+std::optional<std::string> interpolate(std::string_view text, const Lookup& lookup) {
     std::string out;
     for (size_t at = 0; at < text.size();) {
         const auto begin = text.find("${", at),
                    end = text.find('}', begin == text.npos ? text.size() : begin);
         if (end == text.npos) return out.append(text.substr(at));
-        const auto value = fill(std::string(trim(text.substr(begin + 2, end - begin - 2))));
+        const auto value = lookup(std::string(trim(text.substr(begin + 2, end - begin - 2))));
         if (!value) return std::nullopt;
         out.append(text.substr(at, begin - at)).append(*value);
         at = end + 1;
@@ -47,7 +47,7 @@ std::optional<std::string> filled(std::string_view text, const Fill& fill) {
     return out;
 }
 
-std::optional<std::string> claimed(const model::LoginClaims& claims, const std::string& name) {
+std::optional<std::string> claim_value(const model::LoginClaims& claims, const std::string& name) {
     constexpr std::string_view kValue = "value.";
     if (!name.starts_with(kValue)) return std::nullopt;
     const auto found = claims.value().find(name.substr(kValue.size()));
@@ -82,12 +82,12 @@ void bind(const State& state, const model::ACLBindingRule& rule, const std::stri
 }
 
 std::string token_name(const model::ACLAuthMethod& method, const model::LoginClaims& claims) {
-    auto name =
-        filled(method.token_name_format(), [&](const std::string& blank) -> std::optional<std::string> {
-            if (blank == "auth_method_type") return method.type();
-            if (blank == "auth_method_name") return method.name();
-            return claimed(claims, blank).value_or("");
-        });
+    auto name = interpolate(method.token_name_format(),
+                            [&](const std::string& placeholder) -> std::optional<std::string> {
+                                if (placeholder == "auth_method_type") return method.type();
+                                if (placeholder == "auth_method_name") return method.name();
+                                return claim_value(claims, placeholder).value_or("");
+                            });
     // Truncate at a UTF-8 character boundary.
     size_t size = 0;
     while (size < name->size()) {
@@ -115,17 +115,19 @@ model::LoginClaims mapped_claims(const model::ACLAuthMethodConfig& config, const
     return out;
 }
 
-Status check_placeholders(std::string_view text, bool of_name) {
+Status check_placeholders(std::string_view text, bool is_token_name) {
     std::string unknown;
-    filled(text, [&](const std::string& blank) -> std::optional<std::string> {
-        const bool of_method = of_name && (blank == "auth_method_type" || blank == "auth_method_name");
-        if (!of_method && (!blank.starts_with("value.") || blank == "value.")) unknown = blank;
+    interpolate(text, [&](const std::string& placeholder) -> std::optional<std::string> {
+        const bool of_method =
+            is_token_name && (placeholder == "auth_method_type" || placeholder == "auth_method_name");
+        if (!of_method && (!placeholder.starts_with("value.") || placeholder == "value."))
+            unknown = placeholder;
         return "";
     });
     if (unknown.empty()) return {};
     return make_error(Code::InvalidArgument,
                       "\"{}\": unknown placeholder ${{{}}}: ${{value.NAME}}{} is expected", text, unknown,
-                      of_name ? ", ${auth_method_name} or ${auth_method_type}" : "");
+                      is_token_name ? ", ${auth_method_name} or ${auth_method_type}" : "");
 }
 
 Status check_selector(const std::string& selector) {
@@ -142,8 +144,8 @@ Result<model::ACLToken> token_of_login(const State& state, const model::ACLAuthM
         auto filter = read_selector(rule->selector());
         if (!filter || !filter->matches([&](size_t) { return item; })) continue;
         const auto name =
-            filled(rule->bind_name(), [&](const std::string& blank) -> std::optional<std::string> {
-                const auto value = claimed(claims, blank);
+            interpolate(rule->bind_name(), [&](const std::string& placeholder) -> std::optional<std::string> {
+                const auto value = claim_value(claims, placeholder);
                 return value ? std::optional(to_lower(*value)) : std::nullopt;
             });
         if (name) bind(state, *rule, *name, token);

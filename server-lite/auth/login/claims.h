@@ -11,7 +11,7 @@ model::LoginClaims mapped_claims(const model::ACLAuthMethodConfig& config, const
 
 // Validates the placeholders of a bind name or token name: ${value.x}, and in token names also
 // ${auth_method_name} and ${auth_method_type}.
-Status check_placeholders(std::string_view text, bool of_name);
+Status check_placeholders(std::string_view text, bool is_token_name);
 Status check_selector(const std::string& selector);
 
 // Returns the token without its IDs and times. Fails with InvalidArgument if no binding rule matches.

@@ -59,7 +59,7 @@ class Logins : public ::testing::Test {
     model::ACLAuthMethod method_;
 };
 
-TEST_F(Logins, GiveWhatTheRulesSay) {
+TEST_F(Logins, FollowTheBindingRules) {
     EXPECT_EQ(gets("{}"), "no role or policy bindings matched");
     rule("staff in list.groups", "role", "staff");
     rule("value.who == \"Ann\" and value.deep == 7", "policy", "look");
@@ -73,7 +73,7 @@ TEST_F(Logins, GiveWhatTheRulesSay) {
     EXPECT_EQ(gets(R"({"who": "A", "groups": ["boss"]})"), "management");
 }
 
-TEST_F(Logins, NamesOfTokensAreWhatIsClaimed) {
+TEST_F(Logins, TokenNamesInterpolateClaims) {
     rule("", "management", "");
     const auto name = [&](const std::string& who) {
         return token_of_login(state_, method_, mapped_claims(method_.config(), {{"who", who}}))->name();
@@ -97,19 +97,19 @@ TEST_F(Logins, AreCopiedToOtherRegions) {
     }
     apply(std::move(local));
 
-    cluster::ReplicationResponse said;
-    said.set_access_control(true);
-    said.add_namespaces()->set_name("default");
-    said.add_namespaces()->set_name("shop");
-    said.mutable_namespaces(1)->set_quota("small");
-    said.add_quotas()->set_name("small");
-    said.add_same_tokens("stays");
-    said.add_policies()->set_name("look");
-    said.add_policies()->set_name("new");
-    auto& method = *said.add_auth_methods() = method_;
+    cluster::ReplicationResponse response;
+    response.set_access_control(true);
+    response.add_namespaces()->set_name("default");
+    response.add_namespaces()->set_name("shop");
+    response.mutable_namespaces(1)->set_quota("small");
+    response.add_quotas()->set_name("small");
+    response.add_same_tokens("stays");
+    response.add_policies()->set_name("look");
+    response.add_policies()->set_name("new");
+    auto& method = *response.add_auth_methods() = method_;
     method.set_modify_index(99);
     for (int round = 0; round < 2; ++round) {
-        const auto commands = replication_commands(state_, said);
+        const auto commands = replication_commands(state_, response);
         ASSERT_TRUE(commands);
         EXPECT_EQ(commands->empty(), round == 1);  // nothing is left to copy in the second round
         for (const auto& command : *commands) apply(command);
@@ -119,8 +119,8 @@ TEST_F(Logins, AreCopiedToOtherRegions) {
     EXPECT_TRUE(state_.auth_methods.get("ci") && state_.binding_rules.size() == 0);
     EXPECT_TRUE(state_.access_tokens.get("own") && state_.access_tokens.get("stays"));
     EXPECT_FALSE(state_.access_tokens.get("gone"));
-    said.add_same_tokens("never heard of");
-    EXPECT_FALSE(replication_commands(state_, said));
+    response.add_same_tokens("never heard of");
+    EXPECT_FALSE(replication_commands(state_, response));
 }
 
 }  // namespace

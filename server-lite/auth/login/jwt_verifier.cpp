@@ -11,18 +11,18 @@ constexpr int64_t kDiscoveryNs = kHour;    // cache lifetime of a discovery docu
 constexpr int64_t kKeysNs = 10 * kMinute;  // cache lifetime of a key set
 constexpr int64_t kNewKeysNs = kSecond;    // minimum interval between refetches for an unknown key
 
-struct Trusted {
+struct TrustedKeys {
     jwt::PublicKeys keys;
     std::string issuer;  // empty accepts any issuer
 };
 
 Result<OidcDiscovery> read_discovery(const std::string& url, const std::string& text) {
-    const auto said = jwt::Claims::parse(text, nullptr, false);
-    if (!said.is_object())
+    const auto value = jwt::Claims::parse(text, nullptr, false);
+    if (!value.is_object())
         return make_error(Code::Aborted, "{}: the discovery document is not a JSON object", url);
-    OidcDiscovery out{string_claim(said, "issuer"), string_claim(said, "jwks_uri"),
-                      string_claim(said, "authorization_endpoint"), string_claim(said, "token_endpoint"),
-                      string_claim(said, "userinfo_endpoint")};
+    OidcDiscovery out{string_claim(value, "issuer"), string_claim(value, "jwks_uri"),
+                      string_claim(value, "authorization_endpoint"), string_claim(value, "token_endpoint"),
+                      string_claim(value, "userinfo_endpoint")};
     const auto without_slash = [](std::string_view address) {
         return address.ends_with('/') ? address.substr(0, address.size() - 1) : address;
     };
@@ -30,44 +30,45 @@ Result<OidcDiscovery> read_discovery(const std::string& url, const std::string& 
         return make_error(Code::Aborted, "{}: the provider reports a different issuer, \"{}\"", url,
                           out.issuer);
     if (out.keys.empty()) return make_error(Code::Aborted, "{}: the discovery document has no jwks_uri", url);
-    const auto ways = said.find("token_endpoint_auth_methods_supported");
-    if (ways != said.end() && ways->is_array())
-        out.secret_in_body = std::find(ways->begin(), ways->end(), "client_secret_basic") == ways->end() &&
-                             std::find(ways->begin(), ways->end(), "client_secret_post") != ways->end();
+    const auto methods = value.find("token_endpoint_auth_methods_supported");
+    if (methods != value.end() && methods->is_array())
+        out.secret_in_body =
+            std::find(methods->begin(), methods->end(), "client_secret_basic") == methods->end() &&
+            std::find(methods->begin(), methods->end(), "client_secret_post") != methods->end();
     return out;
 }
 
 void read_keys(IdentityProviders& providers, const std::string& url, const std::string& ca, int64_t age_ns,
-               std::string issuer, ResultCallback<Trusted> done) {
+               std::string issuer, ResultCallback<TrustedKeys> done) {
     providers.read(
         url, ca, age_ns,
         [url, issuer = std::move(issuer), done = std::move(done)](const Result<std::string>& text) {
             if (!text) return done(text.error());
             auto keys = jwt::PublicKeys::from_jwks(*text);
             if (!keys) return done(make_error(Code::Aborted, "{}: {}", url, keys.error().message()));
-            done(Trusted{std::move(*keys), issuer});
+            done(TrustedKeys{std::move(*keys), issuer});
         });
 }
 
 void trusted_keys(IdentityProviders& providers, const AuthMethodPtr& method, int64_t age_ns,
-                  ResultCallback<Trusted> done) {
+                  ResultCallback<TrustedKeys> done) {
     const auto& config = method->config();
     const auto& pems = config.jwt_validation_pub_keys();
     if (!pems.empty()) {
         auto keys = jwt::PublicKeys::from_pem({pems.begin(), pems.end()});
-        return keys ? done(Trusted{std::move(*keys), ""}) : done(std::move(keys).error());
+        return keys ? done(TrustedKeys{std::move(*keys), ""}) : done(std::move(keys).error());
     }
     if (!config.jwks_url().empty())
         return read_keys(providers, config.jwks_url(), config.jwks_ca_cert(), age_ns, "", std::move(done));
     discover(
         providers, method,
-        [&providers, ca = discovery_ca(config), age_ns, done = std::move(done)](Result<OidcDiscovery> said) {
-            if (!said) return done(std::move(said).error());
-            read_keys(providers, said->keys, ca, age_ns, said->issuer, done);
+        [&providers, ca = discovery_ca(config), age_ns, done = std::move(done)](Result<OidcDiscovery> value) {
+            if (!value) return done(std::move(value).error());
+            read_keys(providers, value->keys, ca, age_ns, value->issuer, done);
         });
 }
 
-bool is_for(const jwt::Claims& claims, const std::vector<std::string>& audiences) {
+bool has_audience(const jwt::Claims& claims, const std::vector<std::string>& audiences) {
     const auto found = claims.find("aud");
     if (found == claims.end()) return false;
     const auto named = found->is_array() ? *found : jwt::Claims::array({*found});
@@ -76,13 +77,13 @@ bool is_for(const jwt::Claims& claims, const std::vector<std::string>& audiences
     });
 }
 
-int64_t leeway(int64_t said, int64_t usual) {
-    return said == 0 ? usual : std::max<int64_t>(said, 0);
+int64_t leeway(int64_t value, int64_t fallback) {
+    return value == 0 ? fallback : std::max<int64_t>(value, 0);
 }
 
-Result<jwt::Claims> believe(const model::ACLAuthMethodConfig& config, const Trusted& trusted,
-                            const std::string& token, const std::vector<std::string>& audiences,
-                            int64_t now) {
+Result<jwt::Claims> verify_claims(const model::ACLAuthMethodConfig& config, const TrustedKeys& trusted,
+                                  const std::string& token, const std::vector<std::string>& audiences,
+                                  int64_t now) {
     jwt::Expected expected;
     expected.issuer = trusted.issuer;
     expected.audiences = {config.bound_audiences().begin(), config.bound_audiences().end()};
@@ -90,7 +91,7 @@ Result<jwt::Claims> believe(const model::ACLAuthMethodConfig& config, const Trus
     expected.leeway_ns = leeway(config.clock_skew_leeway(), kMinute);
     expected.default_lifetime_ns = std::max<int64_t>(1, leeway(config.expiration_leeway(), 150 * kSecond));
     DROVER_TRY(auto claims, jwt::verify(trusted.keys, token, expected, now));
-    if (!audiences.empty() && !is_for(claims, audiences))
+    if (!audiences.empty() && !has_audience(claims, audiences))
         return make_error(Code::Unauthenticated, "the token is not for \"{}\"", join(audiences, ", "));
     const auto& issuers = config.bound_issuer();
     const auto issuer = string_claim(claims, "iss");
@@ -124,17 +125,17 @@ void discover(IdentityProviders& providers, const AuthMethodPtr& method, ResultC
 void verify_jwt(IdentityProviders& providers, Runtime& runtime, const AuthMethodPtr& method,
                 std::string token, std::vector<std::string> audiences, ResultCallback<jwt::Claims> done) {
     const auto check = [&runtime, method, token = std::move(token),
-                        audiences = std::move(audiences)](const Trusted& trusted) {
-        return believe(method->config(), trusted, token, audiences, runtime.unix_now());
+                        audiences = std::move(audiences)](const TrustedKeys& trusted) {
+        return verify_claims(method->config(), trusted, token, audiences, runtime.unix_now());
     };
     trusted_keys(providers, method, kKeysNs,
-                 [&providers, method, check, done = std::move(done)](const Result<Trusted>& known) {
+                 [&providers, method, check, done = std::move(done)](const Result<TrustedKeys>& known) {
                      if (!known) return done(known.error());
                      auto claims = check(*known);
                      if (claims || !method->config().jwt_validation_pub_keys().empty())
                          return done(std::move(claims));
                      trusted_keys(providers, method, kNewKeysNs,
-                                  [check, refused = claims.error(), done](const Result<Trusted>& newest) {
+                                  [check, refused = claims.error(), done](const Result<TrustedKeys>& newest) {
                                       newest ? done(check(*newest)) : done(refused);
                                   });
                  });

@@ -8,7 +8,7 @@ namespace {
 
 constexpr unsigned kProviderThreads = 4;
 constexpr size_t kPostedMax = 256;
-constexpr int64_t kProviderNs = 5 * kSecond;
+constexpr int64_t kProviderTimeoutNs = 5 * kSecond;
 constexpr size_t kDocumentBytesMax = 1u << 20;
 constexpr size_t kDocumentsMax = 64;
 
@@ -46,9 +46,10 @@ Result<http::Response> IdentityProviders::call(http::Request request, const std:
     options.tls.ca_pem = ca;
     request.canceller = &canceller_;
     const auto url = request.url;
-    auto answer = http::Client(std::move(options)).call(std::move(request), kProviderNs, kDocumentBytesMax);
-    if (answer) return answer;
-    return make_error(Code::Aborted, "request to {} failed: {}", url, answer.error().message());
+    auto response =
+        http::Client(std::move(options)).call(std::move(request), kProviderTimeoutNs, kDocumentBytesMax);
+    if (response) return response;
+    return make_error(Code::Aborted, "request to {} failed: {}", url, response.error().message());
 }
 
 void IdentityProviders::read(const std::string& url, const std::string& ca, int64_t age_ns, Done done) {
@@ -57,14 +58,14 @@ void IdentityProviders::read(const std::string& url, const std::string& ca, int6
     {
         std::lock_guard lock(mutex_);
         auto& document = documents_[key];
-        const bool young = document.fetched != 0 && runtime_.mono_now() - document.fetched < age_ns;
-        if (young) {
+        const bool fresh = document.fetched != 0 && runtime_.mono_now() - document.fetched < age_ns;
+        if (fresh) {
             known = document.text;
         } else {
             document.waiting.push_back(std::move(done));
             if (document.waiting.size() > 1) return;
         }
-        forget_some();
+        evict_oldest();
     }
     if (!known.empty()) return done(std::move(known));
     if (auto posted = post([this, key] { fetch(key); }); !posted) {
@@ -82,10 +83,10 @@ void IdentityProviders::fetch(const Key& key) {
     request.url = key.first;
     request.headers = {{"Accept", "application/json"}};
     request.redirects_max = 3;
-    auto answer = call(std::move(request), key.second);
-    Result<std::string> text = answer ? Result<std::string>(std::move(answer->body)) : answer.error();
-    if (answer && (answer->status != 200 || text->empty()))
-        text = make_error(Code::Aborted, "{} returned status {}", key.first, answer->status);
+    auto response = call(std::move(request), key.second);
+    Result<std::string> text = response ? Result<std::string>(std::move(response->body)) : response.error();
+    if (response && (response->status != 200 || text->empty()))
+        text = make_error(Code::Aborted, "{} returned status {}", key.first, response->status);
     std::vector<Done> waiting;
     {
         std::lock_guard lock(mutex_);
@@ -97,7 +98,7 @@ void IdentityProviders::fetch(const Key& key) {
 }
 
 // The caller holds the mutex.
-void IdentityProviders::forget_some() {
+void IdentityProviders::evict_oldest() {
     while (documents_.size() > kDocumentsMax) {
         auto oldest = documents_.end();
         for (auto it = documents_.begin(); it != documents_.end(); ++it)

@@ -37,7 +37,7 @@ class IdentityProviders {
     };
     using Key = std::pair<std::string, std::string>;  // url, ca
     void fetch(const Key& key);
-    void forget_some();
+    void evict_oldest();
 
     Runtime& runtime_;
     const std::unique_ptr<WorkPool> pool_;

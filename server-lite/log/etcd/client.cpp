@@ -26,7 +26,7 @@ Result<std::pair<std::string, bool>> parse_endpoint(const std::string& text) {
                       "endpoint \"{}\" of etcd: expected http://host:port or https://host:port", text);
 }
 
-gpr_timespec in(int64_t ns) {
+gpr_timespec deadline_in(int64_t ns) {
     return gpr_time_from_nanos(ns, GPR_TIMESPAN);
 }
 
@@ -62,7 +62,7 @@ class Client::Call {
     Client& client_;
 };
 
-Result<std::unique_ptr<Client>> Client::open(ClientOptions options) {
+Result<std::unique_ptr<Client>> Client::open(ConnectionOptions options) {
     std::unique_ptr<Client> client(new Client(std::move(options)));
     const auto& o = client->options_;
     if (o.endpoints.empty())
@@ -126,7 +126,7 @@ Result<std::shared_ptr<Client::Connection>> Client::connection() {
 }
 
 // Moves to the next endpoint, and cancels the calls that still wait for the unresponsive one.
-void Client::leave(const std::shared_ptr<Connection>& connection) {
+void Client::fail_over(const std::shared_ptr<Connection>& connection) {
     const std::lock_guard lock(mutex_);
     if (connection_ != connection) return;
     connection_.reset();
@@ -176,58 +176,61 @@ Result<Response> Client::unary(const Request& request, Method method, bool after
         return stopped_ && !after_stop;
     };
     if (stopped()) return Error(Code::Cancelled, "the server is shutting down");
-    call.context.set_deadline(in(kAnswerNs));
+    call.context.set_deadline(deadline_in(kCallTimeoutNs));
     Response response;
     const grpc::Status status = method(*connection, &call.context, request, &response);
     if (status.ok()) return response;
     if (stopped()) return Error(Code::Cancelled, "the server is shutting down");
     auto failed = error(*connection, status);
-    if (failed.code() == Code::Unavailable) leave(connection);
+    if (failed.code() == Code::Unavailable) fail_over(connection);
     return failed;
 }
 
 Result<rpc::RangeResponse> Client::call(const rpc::RangeRequest& request) {
-    return unary<rpc::RangeResponse>(request, [](auto& to, auto* context, auto& what, auto* answer) {
-        return to.kv->Range(context, what, answer);
+    return unary<rpc::RangeResponse>(request, [](auto& to, auto* context, auto& message, auto* response) {
+        return to.kv->Range(context, message, response);
     });
 }
 
 Result<rpc::TxnResponse> Client::call(const rpc::TxnRequest& request) {
-    return unary<rpc::TxnResponse>(request, [](auto& to, auto* context, auto& what, auto* answer) {
-        return to.kv->Txn(context, what, answer);
+    return unary<rpc::TxnResponse>(request, [](auto& to, auto* context, auto& message, auto* response) {
+        return to.kv->Txn(context, message, response);
     });
 }
 
 Result<rpc::CompactionResponse> Client::call(const rpc::CompactionRequest& request) {
-    return unary<rpc::CompactionResponse>(request, [](auto& to, auto* context, auto& what, auto* answer) {
-        return to.kv->Compact(context, what, answer);
-    });
+    return unary<rpc::CompactionResponse>(request,
+                                          [](auto& to, auto* context, auto& message, auto* response) {
+                                              return to.kv->Compact(context, message, response);
+                                          });
 }
 
 Result<rpc::LeaseGrantResponse> Client::call(const rpc::LeaseGrantRequest& request) {
-    return unary<rpc::LeaseGrantResponse>(request, [](auto& to, auto* context, auto& what, auto* answer) {
-        return to.lease->LeaseGrant(context, what, answer);
-    });
+    return unary<rpc::LeaseGrantResponse>(request,
+                                          [](auto& to, auto* context, auto& message, auto* response) {
+                                              return to.lease->LeaseGrant(context, message, response);
+                                          });
 }
 
 Result<rpc::LeaseRevokeResponse> Client::call(const rpc::LeaseRevokeRequest& request) {
     return unary<rpc::LeaseRevokeResponse>(
         request,
-        [](auto& to, auto* context, auto& what, auto* answer) {
-            return to.lease->LeaseRevoke(context, what, answer);
+        [](auto& to, auto* context, auto& message, auto* response) {
+            return to.lease->LeaseRevoke(context, message, response);
         },
         true);
 }
 
 // etcd offers keep-alive only as a stream. Each renewal uses a new one.
 Result<rpc::LeaseKeepAliveResponse> Client::call(const rpc::LeaseKeepAliveRequest& request) {
-    return unary<rpc::LeaseKeepAliveResponse>(request, [](auto& to, auto* context, auto& what, auto* answer) {
-        const auto stream = to.lease->LeaseKeepAlive(context);
-        const bool answered = stream->Write(what) && stream->Read(answer);
-        if (answered) context->TryCancel();
-        const auto status = stream->Finish();
-        return answered ? grpc::Status::OK : status;
-    });
+    return unary<rpc::LeaseKeepAliveResponse>(
+        request, [](auto& to, auto* context, auto& message, auto* response) {
+            const auto stream = to.lease->LeaseKeepAlive(context);
+            const bool answered = stream->Write(message) && stream->Read(response);
+            if (answered) context->TryCancel();
+            const auto status = stream->Finish();
+            return answered ? grpc::Status::OK : status;
+        });
 }
 
 Error Client::watch(const rpc::WatchCreateRequest& request,
@@ -246,13 +249,13 @@ Error Client::watch(const rpc::WatchCreateRequest& request,
     *create.mutable_create_request() = request;
     rpc::WatchResponse response;
     std::string why;
-    bool goes_on = stream->Write(create);
-    while (goes_on && stream->Read(&response)) {
+    bool continues = stream->Write(create);
+    while (continues && stream->Read(&response)) {
         if (response.canceled())
             why = fmt::format("etcd has ended a watch: {}", response.compact_revision() > 0
                                                                 ? "its history is compacted"
                                                                 : response.cancel_reason());
-        goes_on = !response.canceled() && sink(std::move(response));
+        continues = !response.canceled() && sink(std::move(response));
         response.Clear();
     }
     call.context.TryCancel();

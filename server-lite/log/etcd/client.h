@@ -27,17 +27,17 @@ namespace drover::server::etcd {
 
 namespace rpc = ::etcdserverpb;
 
-struct ClientOptions {
+struct ConnectionOptions {
     std::vector<std::string> endpoints;        // http://host:port or https://host:port
     std::string ca_file, cert_file, key_file;  // PEM; without `ca_file`, the system's CAs are trusted
 };
 
 class Client {
  public:
-    static constexpr int64_t kAnswerNs = 2 * kSecond;
+    static constexpr int64_t kCallTimeoutNs = 2 * kSecond;
 
     // Validates the options. The connection is made on first use.
-    static Result<std::unique_ptr<Client>> open(ClientOptions options);
+    static Result<std::unique_ptr<Client>> open(ConnectionOptions options);
     ~Client();
 
     Result<rpc::RangeResponse> call(const rpc::RangeRequest& request);
@@ -59,15 +59,15 @@ class Client {
     struct Connection;
     class Call;
 
-    explicit Client(ClientOptions options) : options_(std::move(options)) {}
+    explicit Client(ConnectionOptions options) : options_(std::move(options)) {}
     Result<std::shared_ptr<Connection>> connect(const std::string& endpoint) const;
     Result<std::shared_ptr<Connection>> connection();
-    void leave(const std::shared_ptr<Connection>& connection);
+    void fail_over(const std::shared_ptr<Connection>& connection);
     template <class Response, class Request, class Method>
     Result<Response> unary(const Request& request, Method method, bool after_stop = false);
     Error error(const Connection& connection, const grpc::Status& status) const;
 
-    const ClientOptions options_;
+    const ConnectionOptions options_;
     std::mutex mutex_;
     size_t next_ = 0;  // index of the endpoint to use
     std::shared_ptr<Connection> connection_;

@@ -19,8 +19,8 @@ EtcdLogOptions at(const EtcdProcess& etcd) {
     return options;
 }
 
-EtcdLogOptions impatient(EtcdLogOptions options = EtcdEngine::options("")) {
-    options.patience_ns = 0;
+EtcdLogOptions without_retries(EtcdLogOptions options = EtcdEngine::options("")) {
+    options.connect_timeout_ns = 0;
     return options;
 }
 
@@ -85,7 +85,7 @@ TEST(EtcdFaults, WithoutEtcdNobodyLeadsAndTheStateCanBeRead) {
     EXPECT_EQ(propose(*writer.log, "c").error().code(), Code::Unavailable);
     EXPECT_EQ(read_index(*writer.log).error().code(), Code::Unavailable);
     EXPECT_EQ(writer.commands(), std::vector<std::string>{"a"});
-    Writer other("cluster", impatient(at(etcd)));
+    Writer other("cluster", without_retries(at(etcd)));
     EXPECT_TRUE(has(other.error, etcd.endpoint())) << other.error;
     etcd.signal(SIGCONT);
     ASSERT_TRUE(eventually([&] { return writer.leads(); }));
@@ -95,7 +95,7 @@ TEST(EtcdFaults, WithoutEtcdNobodyLeadsAndTheStateCanBeRead) {
     EXPECT_EQ(std::count(commands.begin(), commands.end(), "c"), 0);
 }
 
-TEST(EtcdFaults, AFullEtcdRefusesUntilThereIsRoomAgain) {
+TEST(EtcdFaults, AFullEtcdRejectsWritesUntilSpaceIsFreed) {
     EtcdProcess etcd({"--quota-backend-bytes=20000000"});
     Writer writer("cluster", at(etcd));
     writer.start();
@@ -126,7 +126,7 @@ TEST(EtcdFaults, AFullEtcdRefusesUntilThereIsRoomAgain) {
     EXPECT_EQ(writer.commands(), (std::vector<std::string>{"a", "c"}));
 }
 
-TEST(EtcdFaults, AnEtcdOfABackupIsWhatCounts) {
+TEST(EtcdFaults, RunningServersAdoptARestoredEtcd) {
     EtcdProcess etcd;
     Writer writer("cluster", at(etcd)), reader("cluster", at(etcd));
     writer.start();
@@ -152,7 +152,7 @@ TEST(EtcdFaults, AnEtcdOfABackupIsWhatCounts) {
     EXPECT_EQ(now.back(), "new");
 }
 
-TEST(EtcdFaults, OneThatWasAwayGoesOnFromTheSnapshot) {
+TEST(EtcdFaults, ALaggingServerCatchesUpFromTheSnapshot) {
     const LogDir prefix;
     Writer writer(prefix.path), late(prefix.path);
     writer.start();
@@ -168,7 +168,7 @@ TEST(EtcdFaults, AServerBelongsToOneCluster) {
     const LogDir one, two;
     Writer a(one.path), b(two.path);
     const auto of_a = [&](const std::string& prefix) {
-        auto options = impatient();
+        auto options = without_retries();
         options.dir = a.dir.path;
         return Writer(prefix, std::move(options)).error;
     };
@@ -194,9 +194,9 @@ TEST(EtcdFaults, AServerBelongsToOneCluster) {
     EXPECT_TRUE(propose(*other.log, "x"));
 }
 
-TEST(EtcdFaults, AServersOwnLogGoesOnInAnEmptyEtcd) {
+TEST(EtcdFaults, MigratesALocalStateToAnEmptyEtcd) {
     const LogDir prefix;
-    auto options = impatient();
+    auto options = without_retries();
     options.id = "11111111-1111-1111-1111-111111111111";
     options.index = 3;
     options.term = 7;
@@ -215,7 +215,7 @@ TEST(EtcdFaults, AServersOwnLogGoesOnInAnEmptyEtcd) {
     EXPECT_TRUE(has(Writer(prefix.path, options, before).error, "another cluster"));
 }
 
-TEST(EtcdFaults, WhatCannotBeReadIsNotPassedOver) {
+TEST(EtcdFaults, NeverSkipsUnreadableData) {
     const LogDir prefix;
     auto& etcd = EtcdEngine::etcd();
     Writer writer(prefix.path), reader(prefix.path);
@@ -232,7 +232,7 @@ TEST(EtcdFaults, WhatCannotBeReadIsNotPassedOver) {
     EXPECT_TRUE(has(Writer(prefix.path).error, "is not a drover snapshot"));
 }
 
-TEST(EtcdFaults, OnlyTheRightCertificatesOpenIt) {
+TEST(EtcdFaults, RequiresTrustedCertificates) {
     const LogDir files;
     const http::testing::Authority authority, unknown("Somebody");
     const auto write = [&](const std::string& name, const std::string& text) {
@@ -255,8 +255,8 @@ TEST(EtcdFaults, OnlyTheRightCertificatesOpenIt) {
     good.start();
     ASSERT_TRUE(eventually([&] { return good.leads(); }));
 
-    const auto refused = [&](const std::function<void(ClientOptions&)>& change) {
-        auto other = impatient(options);
+    const auto refused = [&](const std::function<void(ConnectionOptions&)>& change) {
+        auto other = without_retries(options);
         change(other.client);
         return Writer("cluster", other).error;
     };

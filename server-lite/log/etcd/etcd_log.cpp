@@ -10,8 +10,8 @@ namespace {
 
 constexpr size_t kCommandBytesMax = 64u << 20;
 constexpr size_t kQueueBytesMax = 256u << 20;
-constexpr int64_t kLookNs = 250 * kMillisecond;
-constexpr int64_t kRestNs = 200 * kMillisecond;
+constexpr int64_t kLeaseCheckNs = 250 * kMillisecond;
+constexpr int64_t kRetryDelayNs = 200 * kMillisecond;
 
 }  // namespace
 
@@ -34,19 +34,19 @@ Result<std::unique_ptr<EtcdLog>> EtcdLog::open(EtcdLogOptions options, Runtime& 
     std::unique_ptr<EtcdLog> log(new EtcdLog(std::move(options), runtime, machine));
     DROVER_TRY(log->client_, Client::open(log->options_.client));
     log->lease_ = std::make_unique<Lease>(*log->client_, runtime);
-    DROVER_TRY(const auto known, log->recall());
+    DROVER_TRY(const auto known, log->read_identity());
     log->self_ = {known.id, "", true};
     log->cluster_ = known.cluster;
-    const int64_t end = runtime.mono_now() + log->options_.patience_ns;
+    const int64_t end = runtime.mono_now() + log->options_.connect_timeout_ns;
     for (;;) {
         auto loaded = log->load();
         if (loaded) break;
         const bool again =
             loaded.error().code() == Code::Unavailable || loaded.error().code() == Code::OutOfRange;
         if (!again || runtime.mono_now() > end) return std::move(loaded).error();
-        std::mutex nobody;
-        std::unique_lock lock(nobody);
-        std::condition_variable().wait_for(lock, std::chrono::nanoseconds(kRestNs));
+        std::mutex unused;
+        std::unique_lock lock(unused);
+        std::condition_variable().wait_for(lock, std::chrono::nanoseconds(kRetryDelayNs));
     }
     log->publish();
     return log;
@@ -58,7 +58,7 @@ void EtcdLog::start(std::string address, raft::Leadership& leadership) {
     thread_.start(
         [this] {
             work();
-            return rest();
+            return idle_ns();
         },
         [this] { end(); });
 }
@@ -70,16 +70,16 @@ void EtcdLog::stop() {
     snapshotter_->stop();
     if (!lease_) return;
     lease_->stop();
-    lease_->give_back();  // lets another server take over immediately
+    lease_->release();  // lets another server take over immediately
 }
 
-int64_t EtcdLog::rest() const {
-    if (const int64_t rests = rests_until_ - runtime_.mono_now(); rests > 0) return rests;
-    return writing_.empty() ? kLookNs : 0;
+int64_t EtcdLog::idle_ns() const {
+    if (const int64_t remaining = retry_at_ - runtime_.mono_now(); remaining > 0) return remaining;
+    return writing_.empty() ? kLeaseCheckNs : 0;
 }
 
 void EtcdLog::end() {
-    const auto why = *thread_.gave_up();
+    const auto why = *thread_.failure();
     for (auto& done : std::exchange(reads_, {})) done(why);
     if (transfer_) std::exchange(transfer_, std::nullopt)->done(why);
     end_term(why);
@@ -89,14 +89,14 @@ void EtcdLog::end() {
 void EtcdLog::work() {
     if (fence_ != 0 && !lease_->held()) end_term(leadership_lost());  // another server may lead by now
     Status status;
-    if (runtime_.mono_now() >= rests_until_) {
+    if (runtime_.mono_now() >= retry_at_) {
         status = connect();
         if (status && fence_ == 0) status = campaign();
         if (status) status = answer_reads();
         if (status && fence_ != 0) status = write();
-        if (status && said_) log::info(kEtcdComponent, "etcd is available again");
-        if (status) said_ = false;
-        if (!status) failed(status.error());
+        if (status && failure_logged_) log::info(kEtcdComponent, "etcd is available again");
+        if (status) failure_logged_ = false;
+        if (!status) handle_error(status.error());
     }
     for (auto& done : std::exchange(reads_, {})) done(Error(Code::Unavailable, "etcd is not responding"));
     store_applied_index(true);
@@ -105,24 +105,24 @@ void EtcdLog::work() {
 
 // Damaged data, or data from a newer release, is fatal: skipping it would make this server's state diverge.
 // Other errors are retried.
-void EtcdLog::failed(const Error& why) {
+void EtcdLog::handle_error(const Error& why) {
     if (why.code() == Code::Cancelled) return;                // stop() was called
     if (why.code() == Code::NotFound) return lease_->drop();  // the lease has expired
     const bool fatal = why.code() == Code::DataLoss || why.code() == Code::Unimplemented;
     if (fatal) {
         log::error(kEtcdComponent, "the log has failed: this server is out of service until it is restarted",
                    {{"error", why.message()}});
-        thread_.give_up(make_error(Code::Unavailable,
-                                   "the server's log failed and takes no writes until a restart: {}",
-                                   why.message()));
+        thread_.fail(make_error(Code::Unavailable,
+                                "the server's log failed and takes no writes until a restart: {}",
+                                why.message()));
         end_watch();
         end_term(Error(Code::Internal, why.message()));  // pending proposals may still have been stored
-        lease_->give_back();
-        for (auto& done : std::exchange(reads_, {})) done(*thread_.gave_up());
-    } else if (!std::exchange(said_, true)) {
+        lease_->release();
+        for (auto& done : std::exchange(reads_, {})) done(*thread_.failure());
+    } else if (!std::exchange(failure_logged_, true)) {
         log::warn(kEtcdComponent, "etcd request failed", {{"error", why.message()}});
     }
-    rests_until_ = runtime_.mono_now() + kRestNs;
+    retry_at_ = runtime_.mono_now() + kRetryDelayNs;
 }
 
 Status EtcdLog::connect() {
@@ -143,8 +143,8 @@ Status EtcdLog::register_server() {
     // key.
     if (const auto past = servers_.find(self_.id);
         past != servers_.end() && past->second.lease != lease_->id())
-        DROVER_CHECK(lease_->end(past->second.lease));
-    Held self{self_, run_, lease_->id()};
+        DROVER_CHECK(lease_->revoke(past->second.lease));
+    Registration self{self_, run_, lease_->id()};
     rpc::TxnRequest txn;
     *txn.add_compare() = unchanged(keys_.server(self_.id), 0);
     put(txn, keys_.server(self_.id), value_of(self), self.lease);
@@ -156,7 +156,7 @@ Status EtcdLog::register_server() {
         if (there.kvs_size() == 0)
             return Error(Code::Unavailable, "this server's previous registration is expiring");
         self = held(there.kvs(0));
-        if (self.run != run_) return copied(self);
+        if (self.run != run_) return duplicate_id_error(self);
     }
     registered_revision_ = self.revision;
     servers_[self_.id] = std::move(self);
@@ -165,21 +165,21 @@ Status EtcdLog::register_server() {
 }
 
 // Fatal for the server that notices the duplicate; the other one continues.
-Error EtcdLog::copied(const Held& other) const {
+Error EtcdLog::duplicate_id_error(const Registration& other) const {
     return make_error(
         Code::DataLoss,
         "another server at {} has the id of this one ({}): one of their data directories is a copy. "
         "Delete {} on one of them",
-        other.peer.address, self_.id, name_file(options_.dir));
+        other.peer.address, self_.id, identity_file(options_.dir));
 }
 
-EtcdLog::Held EtcdLog::held(const rpc::KeyValue& key) {
+EtcdLog::Registration EtcdLog::held(const rpc::KeyValue& key) {
     etcdlog::Server server;
     (void)server.ParseFromString(key.value());  // an unparsable value still occupies the key
     return {{server.id(), server.address(), true}, server.run(), key.lease(), key.mod_revision()};
 }
 
-std::string EtcdLog::value_of(const Held& server) {
+std::string EtcdLog::value_of(const Registration& server) {
     etcdlog::Server value;
     value.set_id(server.peer.id);
     value.set_address(server.peer.address);
@@ -197,8 +197,8 @@ void EtcdLog::propose(std::string command, uint64_t term, Done done) {
         return make_error(Code::Unavailable, "this server does not lead{}",
                           term == 0 ? "" : fmt::format(" in term {}", term));
     };
-    if (auto led = leads(accepts_); !led) return done(std::move(led).error());
-    thread_.ask(std::move(done), [this, shared, leads](Done answer) {
+    if (auto led = leads(accepting_term_); !led) return done(std::move(led).error());
+    thread_.request(std::move(done), [this, shared, leads](Done answer) {
         if (auto led = leads(leading_); !led) return answer(std::move(led).error());
         if (writing_bytes_ > kQueueBytesMax)
             return answer(Error(Code::ResourceExhausted, "too many writes are waiting"));
@@ -207,7 +207,7 @@ void EtcdLog::propose(std::string command, uint64_t term, Done done) {
 }
 
 void EtcdLog::barrier(Done done) {
-    thread_.ask(std::move(done), [this](Done answer) { reads_.push_back(std::move(answer)); });
+    thread_.request(std::move(done), [this](Done answer) { reads_.push_back(std::move(answer)); });
 }
 
 void EtcdLog::bootstrap(std::vector<raft::Peer> /*peers*/, Done done) {
@@ -232,8 +232,8 @@ void EtcdLog::remove_peer(std::string id, Done done) {
 }
 
 void EtcdLog::transfer(std::string id, Done done) {
-    thread_.ask(std::move(done),
-                [this, id = std::move(id)](Done answer) { hand_over(id, std::move(answer)); });
+    thread_.request(std::move(done),
+                    [this, id = std::move(id)](Done answer) { start_transfer(id, std::move(answer)); });
 }
 
 void EtcdLog::publish() {
@@ -243,10 +243,10 @@ void EtcdLog::publish() {
     now.role = leading_ != 0 ? raft::Role::Leader
                : fence_ != 0 ? raft::Role::Candidate
                              : raft::Role::Follower;
-    if (leader_ && !thread_.gave_up()) now.leader = leader_->peer;
+    if (leader_ && !thread_.failure()) now.leader = leader_->peer;
     now.last_index = now.commit_index = now.applied_index = index_;
     now.snapshot_index = snapshot_.index();
-    if (const auto& failed = thread_.gave_up()) now.failure = failed->message();
+    if (const auto& failed = thread_.failure()) now.failure = failed->message();
     std::vector<raft::Peer> peers;
     for (const auto& [id, server] : servers_) peers.push_back(server.peer);
     const std::lock_guard lock(mutex_);

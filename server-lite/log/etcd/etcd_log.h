@@ -25,11 +25,11 @@
 namespace drover::server::etcd {
 
 struct EtcdLogOptions {
-    ClientOptions client;
+    ConnectionOptions client;
     std::string prefix;                  // key prefix; servers with the same etcd and prefix form one cluster
     std::string dir;                     // where the server stores its identity; empty: not stored
     uint64_t snapshot_threshold = 8192;  // applied entries between two snapshots
-    int64_t patience_ns = 10 * kSecond;  // how long open() retries an unreachable etcd
+    int64_t connect_timeout_ns = 10 * kSecond;  // how long open() retries an unreachable etcd
     bool may_bootstrap = true;           // false: open() fails if etcd has no cluster
 
     // For migration from Raft: the server's ID, and the index and term that its state machine has reached.
@@ -65,7 +65,7 @@ class EtcdLog final : public raft::Consensus {
     };
     static size_t weight(const Proposal& proposal) { return proposal.command.size() + sizeof proposal; }
     // The contents of a server key, or of the leader key.
-    struct Held {
+    struct Registration {
         raft::Peer peer;
         std::string run;
         int64_t lease = 0;
@@ -85,33 +85,33 @@ class EtcdLog final : public raft::Consensus {
 
     // These run on the log thread, or before it starts. follow.cpp reads from etcd; lead.cpp writes to it.
     void work();
-    int64_t rest() const;
+    int64_t idle_ns() const;
     void end();
     Status connect();
     Status register_server();
-    Error copied(const Held& other) const;
-    static std::string name_file(const std::string& dir);
-    static Held held(const rpc::KeyValue& key);
-    static std::string value_of(const Held& server);
-    void failed(const Error& why);
+    Error duplicate_id_error(const Registration& other) const;
+    static std::string identity_file(const std::string& dir);
+    static Registration held(const rpc::KeyValue& key);
+    static std::string value_of(const Registration& server);
+    void handle_error(const Error& why);
     void publish();
 
     Status load();
-    Status found();
-    struct Known {
+    Status create_cluster();
+    struct Identity {
         std::string id, cluster;
     };
-    Result<Known> recall() const;
-    Status remember() const;
+    Result<Identity> read_identity() const;
+    Status store_identity() const;
     Status check_applied_index() const;
     void store_applied_index(bool throttle);
     Status catch_up();
     Status restore(const etcdlog::Snapshot& snapshot, int64_t revision);
     Status read_log(int64_t revision);
-    Status take(const rpc::KeyValue& key);
+    Status apply_record(const rpc::KeyValue& key);
     void watch();
     void end_watch();
-    Status see(const rpc::Event& event);
+    Status handle_event(const rpc::Event& event);
     Status answer_reads();
 
     Status campaign();
@@ -120,12 +120,13 @@ class EtcdLog final : public raft::Consensus {
     void add(Proposal proposal);
     void next_record();
     Status write();
-    void refuse(Error why);
+    void fail_proposals(Error why);
     void answer(const etcdlog::Record& record, std::vector<Status> results);
-    void hand_over(const std::string& id, Done done);
+    void start_transfer(const std::string& id, Done done);
     void answer_transfer(uint64_t term);
     void maybe_snapshot();
-    Result<int64_t> write_snapshot(etcdlog::Snapshot& snapshot, int64_t fence, std::optional<int64_t> forget,
+    Result<int64_t> write_snapshot(etcdlog::Snapshot& snapshot, int64_t fence,
+                                   std::optional<int64_t> keep_from,
                                    const std::function<Status(const raft::RecordSink&)>& writer);
 
     const EtcdLogOptions options_;
@@ -137,7 +138,7 @@ class EtcdLog final : public raft::Consensus {
     LogThread thread_;
     // The term for which proposals are accepted, or 0. Lets a follower reject them without waiting for the
     // log thread, which may be blocked on etcd.
-    std::atomic<uint64_t> accepts_{0};
+    std::atomic<uint64_t> accepting_term_{0};
     const std::unique_ptr<WorkPool> watcher_, snapshotter_;  // one thread each
     std::unique_ptr<Client> client_;
     std::unique_ptr<Lease> lease_;
@@ -149,8 +150,8 @@ class EtcdLog final : public raft::Consensus {
     // Accessed only on the log thread.
     std::string cluster_;
     raft::Peer self_;
-    int64_t rests_until_ = 0;  // end of the backoff after a failure
-    bool said_ = false;
+    int64_t retry_at_ = 0;  // end of the backoff after a failure
+    bool failure_logged_ = false;
 
     uint64_t index_ = 0, term_ = 0;  // of the last applied entry
     uint64_t record_ = 0;            // number of the last applied record
@@ -161,11 +162,11 @@ class EtcdLog final : public raft::Consensus {
     etcdlog::Snapshot snapshot_;
     int64_t snapshot_revision_ = 0;  // 0: nothing has been read yet
 
-    int64_t looked_ = 0;              // the revision that catch_up() last read
+    int64_t read_revision_ = 0;       // the revision that catch_up() last read
     std::atomic<uint64_t> watch_{0};  // the current watch's number, or 0; also read by watcher_
     uint64_t watches_ = 0;
-    std::map<std::string, Held> servers_;
-    std::optional<Held> leader_;
+    std::map<std::string, Registration> servers_;
+    std::optional<Registration> leader_;
     int64_t leader_revision_ = 0;      // leader events up to this revision are stale
     int64_t registered_revision_ = 0;  // 0 while this server is not registered
     std::vector<Done> reads_;

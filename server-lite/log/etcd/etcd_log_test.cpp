@@ -84,7 +84,7 @@ TEST_F(EtcdLogTest, SeveralServersShareOneLog) {
 TEST_F(EtcdLogTest, AWatchCancelledBeforeItStartsDoesNotBlockTheNext) {
     StalledWatchRuntime runtime;
     raft::RecordingFsm machine;
-    raft::Terms terms;
+    raft::TermObserver terms;
     const auto opened = EtcdLog::open(EtcdEngine::options(prefix), runtime, machine);
     ASSERT_TRUE(opened) << opened.error().message();
     auto& server = **opened;

@@ -20,44 +20,44 @@ size_t hash(const rpc::KeyValue& key) {
 
 }  // namespace
 
-std::string EtcdLog::name_file(const std::string& dir) {
+std::string EtcdLog::identity_file(const std::string& dir) {
     return join_path(dir, "etcd");
 }
 
 bool EtcdLog::used(const std::string& dir) {
-    return !dir.empty() && path_exists(name_file(dir));
+    return !dir.empty() && path_exists(identity_file(dir));
 }
 
 // The identity file holds the server ID and the cluster ID, separated by a space.
-Result<EtcdLog::Known> EtcdLog::recall() const {
-    if (!used(options_.dir)) return Known{options_.id.empty() ? runtime_.new_uuid() : options_.id, ""};
-    DROVER_TRY(const auto text, read_file(name_file(options_.dir), 4096));
+Result<EtcdLog::Identity> EtcdLog::read_identity() const {
+    if (!used(options_.dir)) return Identity{options_.id.empty() ? runtime_.new_uuid() : options_.id, ""};
+    DROVER_TRY(const auto text, read_file(identity_file(options_.dir), 4096));
     const size_t space = text.find(' '), end = text.find('\n');
     if (space == std::string::npos || end == std::string::npos || space > end)
         return make_error(Code::DataLoss, "{}: expected a server ID and a cluster ID, found \"{}\"",
-                          name_file(options_.dir), text);
-    return Known{text.substr(0, space), text.substr(space + 1, end - space - 1)};
+                          identity_file(options_.dir), text);
+    return Identity{text.substr(0, space), text.substr(space + 1, end - space - 1)};
 }
 
-Status EtcdLog::remember() const {
+Status EtcdLog::store_identity() const {
     if (options_.dir.empty() || used(options_.dir)) return {};
     DROVER_CHECK(make_dirs(options_.dir, 0700));
-    return write_file_durable(name_file(options_.dir), fmt::format("{} {}\n", self_.id, cluster_));
+    return write_file_durable(identity_file(options_.dir), fmt::format("{} {}\n", self_.id, cluster_));
 }
 
 Status EtcdLog::load() {
     rpc::RangeRequest snapshot;
     snapshot.set_key(keys_.snapshot());
     DROVER_TRY(const auto found_there, client_->call(snapshot));
-    if (found_there.kvs_size() == 0 && cluster_.empty()) DROVER_CHECK(found());
+    if (found_there.kvs_size() == 0 && cluster_.empty()) DROVER_CHECK(create_cluster());
     DROVER_CHECK(catch_up());
     DROVER_CHECK(check_applied_index());
-    return remember();
+    return store_identity();
 }
 
 // Creates the cluster by writing this server's state, possibly migrated from Raft, as the first snapshot. If
 // two servers race, one wins and the other joins it.
-Status EtcdLog::found() {
+Status EtcdLog::create_cluster() {
     if (!options_.may_bootstrap)
         return make_error(Code::Unavailable,
                           "etcd has no cluster to join below {}: check the prefix and region, or set "
@@ -75,8 +75,8 @@ Status EtcdLog::found() {
     rpc::TxnRequest txn;
     *txn.add_compare() = alone;
     put(txn, keys_.snapshot(), first.SerializeAsString());
-    DROVER_TRY(const auto founded, client_->call(txn));
-    if (founded.succeeded())
+    DROVER_TRY(const auto created, client_->call(txn));
+    if (created.succeeded())
         log::info(kEtcdComponent, "bootstrapped the cluster", {{"prefix", options_.prefix}});
     return {};
 }
@@ -94,7 +94,7 @@ Status EtcdLog::catch_up() {
         return make_error(Code::FailedPrecondition,
                           "etcd has no data under {} for this server's cluster {}: restore etcd from its "
                           "backup, or delete {} to create a new cluster",
-                          keys_.prefix, cluster_, name_file(options_.dir));
+                          keys_.prefix, cluster_, identity_file(options_.dir));
     etcdlog::Snapshot snapshot;
     if (!snapshot.ParseFromString(found(0)[0].value()))
         return make_error(Code::DataLoss, "{} in etcd is not a drover snapshot", keys_.snapshot());
@@ -111,11 +111,11 @@ Status EtcdLog::catch_up() {
     cluster_ = snapshot.cluster();
 
     const auto& last = found(3);
-    const bool goes_on = record_ == 0 ? snapshot_revision_ != 0 && snapshot.record() == 0
-                                      : !last.empty() && last[0].mod_revision() == record_revision_ &&
-                                            hash(last[0]) == record_hash_;
+    const bool continues = record_ == 0 ? snapshot_revision_ != 0 && snapshot.record() == 0
+                                        : !last.empty() && last[0].mod_revision() == record_revision_ &&
+                                              hash(last[0]) == record_hash_;
     const int64_t revision = seen.header().revision();
-    if (!goes_on) {
+    if (!continues) {
         // Only a newer snapshot removes a record.
         if (record_ != 0 && snapshot.record() <= record_)
             log::error(
@@ -130,7 +130,7 @@ Status EtcdLog::catch_up() {
     DROVER_CHECK(read_log(revision));
 
     leader_.reset();
-    leader_revision_ = looked_ = revision;
+    leader_revision_ = read_revision_ = revision;
     if (!found(1).empty()) leader_ = held(found(1)[0]);
     if (fence_ != 0 && (!leader_ || leader_->revision != fence_)) end_term(leadership_lost());
     servers_.clear();
@@ -164,13 +164,13 @@ Status EtcdLog::read_log(int64_t revision) {
     for (bool more = true; more;) {
         page.set_key(keys_.record(record_ + 1));
         DROVER_TRY(const auto found, client_->call(page));
-        for (const auto& key : found.kvs()) DROVER_CHECK(take(key));
+        for (const auto& key : found.kvs()) DROVER_CHECK(apply_record(key));
         more = found.more();
     }
     return {};
 }
 
-Status EtcdLog::take(const rpc::KeyValue& key) {
+Status EtcdLog::apply_record(const rpc::KeyValue& key) {
     if (key.key() != keys_.record(record_ + 1)) {
         end_watch();  // the record was compacted, so catch up from the snapshot
         return make_error(Code::Unavailable, "record {} of the log in etcd is gone", record_ + 1);
@@ -224,12 +224,12 @@ Status EtcdLog::take(const rpc::KeyValue& key) {
 
 void EtcdLog::watch() {
     watch_ = ++watches_;
-    watcher_->post([this, number = watches_, from = looked_ + 1] {
+    watcher_->post([this, number = watches_, from = read_revision_ + 1] {
         const auto later = [&](std::function<Status()> event) {
-            return thread_.post_slowly(
+            return thread_.post_blocking(
                 [this, number, event = std::move(event)] {
-                    if (number != watch_ || thread_.gave_up()) return;
-                    if (auto status = event(); !status) failed(status.error());
+                    if (number != watch_ || thread_.failure()) return;
+                    if (auto status = event(); !status) handle_error(status.error());
                 },
                 kEventsWaiting);
         };
@@ -241,7 +241,7 @@ void EtcdLog::watch() {
             // end_watch() cannot cancel a call that has not started. Its first response ends it here.
             if (number != watch_) return false;
             return later([this, response = std::move(response)]() -> Status {
-                for (const auto& event : response.events()) DROVER_CHECK(see(event));
+                for (const auto& event : response.events()) DROVER_CHECK(handle_event(event));
                 return {};
             });
         });
@@ -257,7 +257,7 @@ void EtcdLog::end_watch() {
     client_->end_watch();
 }
 
-Status EtcdLog::see(const rpc::Event& event) {
+Status EtcdLog::handle_event(const rpc::Event& event) {
     const auto& key = event.kv();
     const bool there = event.type() == rpc::Event::PUT;
     if (key.key() == keys_.leader()) {
@@ -275,9 +275,9 @@ Status EtcdLog::see(const rpc::Event& event) {
         if (id != self_.id) return {};
         // our key vanished, so the lease expired
         if (!there && key.mod_revision() > registered_revision_) lease_->drop();
-        if (there && servers_[id].run != run_) return copied(servers_[id]);
+        if (there && servers_[id].run != run_) return duplicate_id_error(servers_[id]);
     } else if (there && key.key() > keys_.record(record_)) {
-        return take(key);
+        return apply_record(key);
     }
     return {};
 }

@@ -12,7 +12,7 @@ namespace {
 
 constexpr uint64_t kLogBytesPerPiece = 4 * kValueBytesMax;
 constexpr uint64_t kLogBytesMax = 64u << 20;
-constexpr int64_t kAgainNs = 200 * kMillisecond;
+constexpr int64_t kWriteRetryNs = 200 * kMillisecond;
 constexpr int64_t kReclaimRetryNs = kSecond;
 
 // The log size at which a snapshot is due. It grows with the state, so a small state fits a small quota.
@@ -30,7 +30,7 @@ Status EtcdLog::campaign() {
     if (!leader_) {
         rpc::TxnRequest txn;
         *txn.add_compare() = unchanged(keys_.leader(), 0);
-        Held self{self_, run_, lease_->id()};
+        Registration self{self_, run_, lease_->id()};
         put(txn, keys_.leader(), value_of(self), self.lease);
         get(*txn.add_failure(), keys_.leader());
         DROVER_TRY(const auto voted, client_->call(txn));
@@ -51,14 +51,14 @@ Status EtcdLog::campaign() {
 }
 
 void EtcdLog::begin_term() {
-    accepts_ = leading_ = term_;
+    accepting_term_ = leading_ = term_;
     publish();
     leadership_->begin(leading_);
 }
 
 // Fails all pending proposals, and reports the end of leadership.
 void EtcdLog::end_term(const Error& why) {
-    if (!thread_.gave_up()) accepts_ = 0;  // after a failure, LogThread rejects them with its error
+    if (!thread_.failure()) accepting_term_ = 0;  // after a failure, LogThread rejects them with its error
     auto left = std::exchange(writing_, {});
     writing_bytes_ = 0;
     pending_.reset();
@@ -85,17 +85,17 @@ void EtcdLog::next_record() {
     record.set_term(leading_ != 0 ? leading_ : term_ + 1);
     record.set_index(index_ + 1);
     record.set_continued(written_ > 0);
-    size_t room = kValueBytesMax;
+    size_t space = kValueBytesMax;
     for (const auto& proposal : writing_) {
         const bool first = record.commands_size() == 0;
         const auto rest = std::string_view(proposal.command).substr(first ? written_ : 0);
         constexpr size_t kOverhead = 8;
-        if (!first && rest.size() + kOverhead > room) break;
-        const auto part = rest.substr(0, room);
+        if (!first && rest.size() + kOverhead > space) break;
+        const auto part = rest.substr(0, space);
         record.add_commands(part.data(), part.size());
         record.set_unfinished(part.size() < rest.size());
-        room -= std::min(room, part.size() + kOverhead);
-        if (room == 0) break;
+        space -= std::min(space, part.size() + kOverhead);
+        if (space == 0) break;
     }
     pending_ = Pending{record.SerializeAsString(), static_cast<size_t>(record.commands_size())};
 }
@@ -120,7 +120,7 @@ Status EtcdLog::write() {
     if (!written) {
         const auto code = written.error().code();
         if (code != Code::Unavailable && code != Code::Cancelled) {
-            refuse(written.error());
+            fail_proposals(written.error());
             return {};
         }
         uncertain_ = true;  // retry the same record until the outcome is known
@@ -128,11 +128,11 @@ Status EtcdLog::write() {
     }
     if (written->succeeded()) {
         record.set_mod_revision(written->header().revision());
-        return take(record);
+        return apply_record(record);
     }
     // Either an earlier attempt succeeded and its response was lost, or another server leads.
     const auto& there = written->responses(0).response_range();
-    if (there.kvs_size() > 0) return take(there.kvs(0));
+    if (there.kvs_size() > 0) return apply_record(there.kvs(0));
     end_watch();  // forces a full catch_up()
     end_term(leadership_lost());
     return {};
@@ -140,7 +140,7 @@ Status EtcdLog::write() {
 
 // Fails the queued proposals after etcd rejects a write. A record that an earlier attempt may still store
 // stays at the front of the queue.
-void EtcdLog::refuse(Error why) {
+void EtcdLog::fail_proposals(Error why) {
     if (is_quota_error(why) && !reclaim_at_) reclaim_at_ = runtime_.mono_now();
     if (is_quota_error(why))
         why =
@@ -157,7 +157,7 @@ void EtcdLog::refuse(Error why) {
                              i < stay ? Error(Code::Cancelled, why.message()) : why);
     for (; writing_.size() > stay; writing_.pop_back()) writing_bytes_ -= weight(writing_.back());
     if (uncertain_) {
-        rests_until_ = runtime_.mono_now() + kAgainNs;
+        retry_at_ = runtime_.mono_now() + kWriteRetryNs;
     } else {
         pending_.reset();
         written_ = 0;
@@ -184,7 +184,7 @@ void EtcdLog::answer(const etcdlog::Record& record, std::vector<Status> results)
 
 // Assigns the leader key to the target's lease in one transaction. If the target is dead, that lease soon
 // expires.
-void EtcdLog::hand_over(const std::string& id, Done done) {
+void EtcdLog::start_transfer(const std::string& id, Done done) {
     if (leading_ == 0) return done(Error(Code::Unavailable, "this server does not lead"));
     if (id == self_.id) return done(index_);
     const auto to = std::find_if(servers_.begin(), servers_.end(), [&](const auto& server) {
@@ -227,10 +227,10 @@ void EtcdLog::maybe_snapshot() {
     next->set_folder(runtime_.new_uuid());
     next->set_pieces(0);
     next->set_records(0);
-    const auto forget = reclaim_at_ ? std::nullopt : std::optional(snapshot_revision_);
-    snapshotter_->post([this, next, fence = fence_, forget, writer = machine_.capture()] {
-        auto written = write_snapshot(*next, fence, forget, writer);
-        thread_.post([this, next, forget, written = std::move(written)] {
+    const auto keep_from = reclaim_at_ ? std::nullopt : std::optional(snapshot_revision_);
+    snapshotter_->post([this, next, fence = fence_, keep_from, writer = machine_.capture()] {
+        auto written = write_snapshot(*next, fence, keep_from, writer);
+        thread_.post([this, next, keep_from, written = std::move(written)] {
             snapshot_running_ = false;
             if (!written && (reclaim_at_ || is_quota_error(written.error()))) {
                 reclaim_at_ = runtime_.mono_now() + kReclaimRetryNs;
@@ -240,7 +240,7 @@ void EtcdLog::maybe_snapshot() {
             if (!written)
                 return log::warn(kEtcdComponent, "failed to write a snapshot",
                                  {{"error", written.error().message()}});
-            if (!forget) reclaim_at_.reset();
+            if (!keep_from) reclaim_at_.reset();
             snapshot_ = *next;
             snapshot_revision_ = *written;
             publish();
@@ -252,7 +252,7 @@ void EtcdLog::maybe_snapshot() {
 // etcd's history up to `keep_from`, so that a server still reading the previous snapshot can finish. Without
 // `keep_from`, all history is compacted.
 Result<int64_t> EtcdLog::write_snapshot(etcdlog::Snapshot& snapshot, int64_t fence,
-                                        std::optional<int64_t> forget,
+                                        std::optional<int64_t> keep_from,
                                         const std::function<Status(const raft::RecordSink&)>& writer) {
     const auto leads = unchanged(keys_.leader(), fence);
     if (auto written = write_pieces(*client_, keys_, leads, snapshot, writer); !written) {
@@ -271,11 +271,11 @@ Result<int64_t> EtcdLog::write_snapshot(etcdlog::Snapshot& snapshot, int64_t fen
     DROVER_TRY(const auto done, client_->call(txn));
     if (!done.succeeded()) return leadership_lost();
     rpc::CompactionRequest compaction;
-    compaction.set_revision(forget.value_or(done.header().revision()));
-    const auto forgotten = client_->call(compaction);
-    if (!forgotten && forgotten.error().code() != Code::OutOfRange)  // already compacted
+    compaction.set_revision(keep_from.value_or(done.header().revision()));
+    const auto compacted = client_->call(compaction);
+    if (!compacted && compacted.error().code() != Code::OutOfRange)  // already compacted
         log::warn(kEtcdComponent, "failed to compact etcd's history",
-                  {{"error", forgotten.error().message()}});
+                  {{"error", compacted.error().message()}});
     return done.header().revision();
 }
 

@@ -22,11 +22,11 @@ Lease::~Lease() {
 Status Lease::grant() {
     rpc::LeaseGrantRequest request;
     request.set_ttl(kLeaseSeconds);
-    const int64_t asked = runtime_.running_now();
+    const int64_t sent_at = runtime_.running_now();
     DROVER_TRY(const auto granted, client_.call(request));
     until_ = 0;  // a renewal of the previous lease may be in flight
     id_ = granted.id();
-    until_ = asked + granted.ttl() * kSecond;
+    until_ = sent_at + granted.ttl() * kSecond;
     contact_ = runtime_.mono_now();
     return {};
 }
@@ -44,20 +44,20 @@ void Lease::renew() {
     rpc::LeaseKeepAliveRequest request;
     request.set_id(id_);
     if (!held()) return;
-    const int64_t asked = runtime_.running_now();
+    const int64_t sent_at = runtime_.running_now();
     const auto renewed = client_.call(request);
     if (!renewed) return;
     contact_ = runtime_.mono_now();
-    if (request.id() == id_) until_ = renewed->ttl() > 0 ? asked + renewed->ttl() * kSecond : 0;
+    if (request.id() == id_) until_ = renewed->ttl() > 0 ? sent_at + renewed->ttl() * kSecond : 0;
 }
 
-void Lease::give_back() {
+void Lease::release() {
     if (!held()) return;
     until_ = 0;
-    (void)end(id_);  // on failure, the lease just expires
+    (void)revoke(id_);  // on failure, the lease just expires
 }
 
-Status Lease::end(int64_t other) {
+Status Lease::revoke(int64_t other) {
     rpc::LeaseRevokeRequest request;
     request.set_id(other);
     const auto ended = client_.call(request);

@@ -23,10 +23,10 @@ class Lease {
     bool held() const { return runtime_.running_now() < until_; }
     int64_t last_contact() const { return contact_; }  // time of etcd's last response (mono_now)
 
-    void drop() { until_ = 0; }  // marks the lease as lost
-    void give_back();            // revokes this lease, which deletes its keys
-    Status end(int64_t other);   // revokes the given lease, if it exists
-    void stop();                 // stops renewal
+    void drop() { until_ = 0; }    // marks the lease as lost
+    void release();                // revokes this lease, which deletes its keys
+    Status revoke(int64_t other);  // revokes the given lease, if it exists
+    void stop();                   // stops renewal
 
  private:
     void renew_later();

@@ -13,25 +13,25 @@ bool is_voter(const Members& members, const ServerId& id) {
 
 }  // namespace
 
-Core::Core(Options options, Stored stored)
+RaftCore::RaftCore(Options options, Stored stored)
     : options_(std::move(options)),
       snapshot_(std::move(stored.snapshot)),
       log_(snapshot_, std::move(stored.entries)),
       term_(std::max(stored.state.term, log_.last_term())),
       vote_(stored.state.term == term_ ? stored.state.vote : ServerId()),
       commit_(std::max(snapshot_.index, std::min(stored.state.commit, log_.last_index()))),
-      handed_(snapshot_.index) {
+      delivered_(snapshot_.index) {
     saved_ = writing_ = {stored.state.term, stored.state.vote, commit_, stored.state.recovering};
     if (stored.state.recovering) recovery_ = options_.nonce();
     if (!stored.commit_exact) read_floor_ = {log_.last_term(), log_.last_index()};
-    follow(term_, {});
+    become_follower(term_, {});
 }
 
-LogEntry Core::first_entry(Members members) {
+LogEntry RaftCore::first_entry(Members members) {
     return {1, 1, LogEntry::Kind::Members, nullptr, std::move(members)};
 }
 
-void Core::tick() {
+void RaftCore::tick() {
     ++elapsed_;
     if (role_ == Role::Leader) return lead_tick();
     if (elapsed_ < timeout_) return;
@@ -39,19 +39,19 @@ void Core::tick() {
     if (may_campaign()) campaign(Vote::Pre);
 }
 
-void Core::step(Message message) {
+void RaftCore::step(Message message) {
     const auto* request = std::get_if<RequestVote>(&message.body);
     // A removed or partitioned server must not disrupt servers that have a leader (4.2.3).
-    if (request && !request->transfer && hears_leader(message.from))
+    if (request && !request->transfer && has_live_leader(message.from))
         return send(message.from, VoteReply{request->pre, false});
-    if (message.term < term_) return refuse_old(message);
-    if (message.term > term_) follow(message.term, {});
+    if (message.term < term_) return reject_stale(message);
+    if (message.term > term_) become_follower(message.term, {});
     if (message.recovery != 0) track_peer_recovery(message);
     std::visit([&](auto& body) { on(message.from, body); }, message.body);
 }
 
 // Replies to a request from an old term, so that the sender learns the current term and stops retrying.
-void Core::refuse_old(const Message& message) {
+void RaftCore::reject_stale(const Message& message) {
     if (const auto* request = std::get_if<RequestVote>(&message.body))
         send(message.from, VoteReply{request->pre, false});
     else if (std::holds_alternative<AppendEntries>(message.body) ||
@@ -59,24 +59,25 @@ void Core::refuse_old(const Message& message) {
         send(message.from, AppendReply{});
 }
 
-void Core::send(const ServerId& to, decltype(Message::body) body) {
+void RaftCore::send(const ServerId& to, decltype(Message::body) body) {
     messages_.push_back({options_.id, to, term_, std::move(body), recovery_});
 }
 
-Ready Core::ready(bool news) {
+Ready RaftCore::ready(bool flush) {
     DROVER_ASSERT(!busy_);
     Ready todo;
     if (role_ == Role::Leader) {
-        count_commit();
+        advance_commit();
         answer_reads(todo);
-        for (auto& [id, follower] : followers_) replicate(id, follower, news, todo.at_once);
-        if (log_.members_index() <= commit_ && !is_voter(log_.members(), options_.id)) follow(term_, {});
+        for (auto& [id, follower] : followers_) replicate(id, follower, flush, todo.early_messages);
+        if (log_.members_index() <= commit_ && !is_voter(log_.members(), options_.id))
+            become_follower(term_, {});
     }
-    std::move(lost_reads_.begin(), lost_reads_.end(), std::back_inserter(todo.reads));
-    lost_reads_.clear();
+    std::move(failed_reads_.begin(), failed_reads_.end(), std::back_inserter(todo.reads));
+    failed_reads_.clear();
 
     todo.entries = log_.take_unsaved();
-    todo.piece = std::exchange(piece_, std::nullopt);
+    todo.chunk = std::exchange(chunk_, std::nullopt);
     todo.install = std::exchange(install_, std::nullopt);
     writing_ = {term_, vote_, std::min(commit_, log_.saved())};
     writing_.recovering = recovering();
@@ -86,20 +87,20 @@ Ready Core::ready(bool news) {
     todo.messages = std::exchange(messages_, {});
     // Apply only entries that are durable here, so that a crash cannot undo them.
     const uint64_t last = std::min(commit_, log_.saved());
-    if (handed_ < last) {
-        todo.committed = log_.slice(handed_ + 1, last, options_.message_bytes_max);
-        handed_ = todo.committed.back().index;
+    if (delivered_ < last) {
+        todo.committed = log_.slice(delivered_ + 1, last, options_.message_bytes_max);
+        delivered_ = todo.committed.back().index;
     }
     busy_ = !todo.empty();
     return todo;
 }
 
-void Core::advance() {
+void RaftCore::advance() {
     DROVER_ASSERT(busy_);
     busy_ = false;
     log_.written();
     saved_ = writing_;
-    if (incoming_ && incoming_->whole && !piece_) finish_install();
+    if (incoming_ && incoming_->complete && !chunk_) finish_install();
     // A candidate's own vote counts only once it is durable.
     if (role_ == Role::Candidate && !pre_vote_ && saved_.term == term_ && saved_.vote == options_.id &&
         !votes_.contains(options_.id)) {
@@ -108,7 +109,7 @@ void Core::advance() {
     }
 }
 
-void Core::follow(uint64_t term, const ServerId& leader) {
+void RaftCore::become_follower(uint64_t term, const ServerId& leader) {
     if (term != term_) vote_.clear();
     term_ = term;
     role_ = Role::Follower;
@@ -121,24 +122,24 @@ void Core::follow(uint64_t term, const ServerId& leader) {
     followers_.clear();
     transfer_to_.clear();
     uncommitted_bytes_ = 0;
-    for (const auto& read : reads_) lost_reads_.push_back({read.ticket, std::nullopt});
+    for (const auto& read : reads_) failed_reads_.push_back({read.ticket, std::nullopt});
     reads_.clear();
 }
 
 // A server whose removal is not committed yet may still campaign, since it may be the only electable one
 // (4.2.2).
-bool Core::may_campaign() const {
+bool RaftCore::may_campaign() const {
     return is_voter(log_.members(), options_.id) ||
            (log_.members_index() > commit_ &&
             is_voter(log_.members_at(log_.members_index() - 1), options_.id));
 }
 
-bool Core::hears_leader(const ServerId& apart_from) const {
-    return !leader_.empty() && leader_ != apart_from && elapsed_ < options_.election_ticks;
+bool RaftCore::has_live_leader(const ServerId& except) const {
+    return !leader_.empty() && leader_ != except && elapsed_ < options_.election_ticks;
 }
 
-void Core::campaign(Vote vote) {
-    follow(vote == Vote::Pre ? term_ : term_ + 1, {});
+void RaftCore::campaign(Vote vote) {
+    become_follower(vote == Vote::Pre ? term_ : term_ + 1, {});
     role_ = Role::Candidate;
     pre_vote_ = vote == Vote::Pre;
     if (pre_vote_)
@@ -152,7 +153,7 @@ void Core::campaign(Vote vote) {
     count_votes();
 }
 
-void Core::count_votes() {
+void RaftCore::count_votes() {
     size_t voters = 0, granted = 0, untrusted = 0;
     for (const auto& member : log_.members()) {
         if (!member.voter) continue;
@@ -165,11 +166,11 @@ void Core::count_votes() {
     if (pre_vote_)
         campaign(Vote::Real);
     else
-        lead();
+        become_leader();
 }
 
 // Learners vote too, since they may have been promoted without knowing it yet.
-void Core::on(const ServerId& from, const RequestVote& request) {
+void RaftCore::on(const ServerId& from, const RequestVote& request) {
     const bool up_to_date =
         std::pair(request.last_term, request.last_index) >= std::pair(log_.last_term(), log_.last_index());
     if (request.pre) return send(from, VoteReply{true, up_to_date, request.nonce});
@@ -181,13 +182,13 @@ void Core::on(const ServerId& from, const RequestVote& request) {
     send(from, VoteReply{false, granted, request.nonce});
 }
 
-void Core::on(const ServerId& from, const VoteReply& reply) {
+void RaftCore::on(const ServerId& from, const VoteReply& reply) {
     if (role_ != Role::Candidate || reply.pre != pre_vote_ || reply.nonce != recovery_) return;
     votes_[from] = reply.granted;
     count_votes();
 }
 
-void Core::on(const ServerId& from, const TimeoutNow&) {
+void RaftCore::on(const ServerId& from, const TimeoutNow&) {
     if (recovering()) return;  // without a pre-vote it might lead a forgotten term again
     if (role_ == Role::Follower && leader_ == from && may_campaign()) campaign(Vote::Transfer);
 }

@@ -67,7 +67,7 @@ struct Stored {
     bool commit_exact = false;      // no entry after state.commit was ever applied here
 };
 
-struct ReadAnswer {
+struct ReadResult {
     uint64_t ticket = 0;
     // The read index: once it is applied, the state includes every write acknowledged before the read began.
     // Empty if this server could not confirm its leadership.
@@ -75,29 +75,29 @@ struct ReadAnswer {
 };
 
 struct Ready {
-    std::vector<Message> at_once;
+    std::vector<Message> early_messages;
 
     std::optional<SnapshotMeta> install;  // the received snapshot replaces the state and the log
     // written first, so that no stored entry is newer than the stored term
     std::optional<HardState> state;
     std::vector<LogEntry> entries;         // replace the stored log from their first index on
-    std::optional<InstallSnapshot> piece;  // part of the incoming snapshot; verify it after the last
+    std::optional<InstallSnapshot> chunk;  // part of the incoming snapshot; verify it after the last
 
     std::vector<Message> messages;
     std::vector<LogEntry> committed;
-    std::vector<ReadAnswer> reads;
+    std::vector<ReadResult> reads;
 
     bool empty() const {
-        return at_once.empty() && !state && entries.empty() && !piece && !install && messages.empty() &&
-               committed.empty() && reads.empty();
+        return early_messages.empty() && !state && entries.empty() && !chunk && !install &&
+               messages.empty() && committed.empty() && reads.empty();
     }
 };
 
-class Core {
+class RaftCore {
  public:
     // To bootstrap, all initial servers store the same first_entry(). A server with empty storage waits for a
     // leader.
-    Core(Options options, Stored stored);
+    RaftCore(Options options, Stored stored);
     static LogEntry first_entry(Members members);
 
     void tick();
@@ -118,11 +118,11 @@ class Core {
     // Without `flush`, the leader saves messages: a new commit index waits for the next entries or heartbeat,
     // and followers outside the fastest majority get their entries in batches. While needs_flush() is true,
     // the caller must soon call again with `flush`.
-    Ready ready(bool news = true);
-    bool has_news() const;
+    Ready ready(bool flush = true);
+    bool needs_flush() const;
     void advance();
     // Call instead of advance() if the received snapshot fails verification. It is then fetched again.
-    void refuse_snapshot();
+    void reject_snapshot();
     // Returns the metadata for a snapshot at the applied `index`. Empty if a newer snapshot exists, possibly
     // one from the leader that is about to be installed.
     std::optional<SnapshotMeta> snapshot_at(uint64_t index) const;
@@ -155,22 +155,22 @@ class Core {
     //     Replicate or Probe --- next entry was compacted ---> Snapshot --- installed ---> Replicate
     struct Follower {
         enum class State { Probe, Replicate, Snapshot };
-        struct Flight {
+        struct InFlight {
             uint64_t last = 0;
             size_t bytes = 0;
         };
         State state = State::Replicate;
-        uint64_t match = 0;   // highest index known to be replicated
-        uint64_t place = 0;   // arrival order of the reply that set `match`
+        uint64_t match = 0;        // highest index known to be replicated
+        uint64_t reply_order = 0;  // arrival order of the reply that set `match`
         uint64_t next = 0;    // the next entry to send
         uint64_t commit = 0;  // the last commit index sent
         uint64_t round = 0;   // the newest read round that it acknowledged
         bool active = true;   // it responded since the last quorum check
         bool due = true;      // a heartbeat is due
-        std::deque<Flight> flights;
-        size_t flying_bytes = 0;
+        std::deque<InFlight> in_flight;
+        size_t in_flight_bytes = 0;
         uint64_t offset = 0;  // snapshot offset to send next; 0 until the follower responds
-        bool piece_sent = false;
+        bool chunk_sent = false;
         uint64_t recovery = 0;  // the nonce of its latest recovery
         uint64_t barrier = 0;   // the entry that completes that recovery
     };
@@ -178,7 +178,7 @@ class Core {
         ServerId from;
         SnapshotMeta snapshot;
         uint64_t offset = 0;
-        bool whole = false;
+        bool complete = false;
     };
     struct Read {
         uint64_t ticket = 0;
@@ -189,13 +189,13 @@ class Core {
 
     // core.cpp
     void send(const ServerId& to, decltype(Message::body) body);
-    void follow(uint64_t term, const ServerId& leader);
+    void become_follower(uint64_t term, const ServerId& leader);
     void campaign(Vote vote);
     void count_votes();
-    void lead();
+    void become_leader();
     bool may_campaign() const;
-    bool hears_leader(const ServerId& apart_from) const;
-    void refuse_old(const Message& message);
+    bool has_live_leader(const ServerId& except) const;
+    void reject_stale(const Message& message);
     void on(const ServerId& from, const RequestVote& request);
     void on(const ServerId& from, const VoteReply& reply);
     void on(const ServerId& from, const TimeoutNow& request);
@@ -209,15 +209,15 @@ class Core {
     void lead_tick();
     void check_quorum();
     uint64_t append(LogEntry entry);
-    void meet_members();
-    uint64_t agreed(uint64_t own, uint64_t Follower::*value) const;
-    void count_commit();
+    void sync_followers();
+    uint64_t quorum_value(uint64_t own, uint64_t Follower::*value) const;
+    void advance_commit();
     void answer_reads(Ready& todo);
-    void replicate(const ServerId& id, Follower& follower, bool news, std::vector<Message>& out);
-    bool send_entries(const ServerId& id, Follower& follower, bool news, std::vector<Message>& out);
-    bool lacks_news(const Follower& follower) const;
-    bool takes_entries(const Follower& follower) const;
-    bool may_wait(const Follower& follower) const;
+    void replicate(const ServerId& id, Follower& follower, bool flush, std::vector<Message>& out);
+    bool send_entries(const ServerId& id, Follower& follower, bool flush, std::vector<Message>& out);
+    bool has_deferred(const Follower& follower) const;
+    bool can_send_entries(const Follower& follower) const;
+    bool can_defer(const Follower& follower) const;
     // recover.cpp
     void track_own_recovery(const AppendEntries& request);
     void track_peer_recovery(const Message& message);
@@ -230,7 +230,7 @@ class Core {
     uint64_t term_ = 0;
     ServerId vote_;
     uint64_t commit_ = 0;
-    uint64_t handed_ = 0;  // last committed index returned in a Ready
+    uint64_t delivered_ = 0;  // last committed index returned in a Ready
     HardState saved_, writing_;
     bool busy_ = false;                         // between ready() and advance()
     uint64_t recovery_ = 0;                     // the nonce; 0: not recovering
@@ -246,17 +246,17 @@ class Core {
     std::vector<Message> messages_;
 
     std::optional<Incoming> incoming_;
-    std::optional<InstallSnapshot> piece_;
+    std::optional<InstallSnapshot> chunk_;
     std::optional<SnapshotMeta> install_;
 
     std::map<ServerId, Follower> followers_;  // leader only
     uint64_t term_start_ = 0;                 // index of the leader's first entry
-    uint64_t answers_ = 0;
+    uint64_t replies_ = 0;
     uint32_t heartbeat_ = 0;
     size_t uncommitted_bytes_ = 0;
     uint64_t round_ = 0;
     std::deque<Read> reads_;
-    std::vector<ReadAnswer> lost_reads_;
+    std::vector<ReadResult> failed_reads_;
     ServerId transfer_to_;
     bool transfer_sent_ = false;
 };

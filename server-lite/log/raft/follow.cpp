@@ -19,9 +19,9 @@ bool in_order(const AppendEntries& request, uint64_t term) {
 
 }  // namespace
 
-void Core::on(const ServerId& from, AppendEntries& request) {
+void RaftCore::on(const ServerId& from, AppendEntries& request) {
     if (role_ == Role::Leader || !in_order(request, term_)) return;
-    if (role_ == Role::Candidate) follow(term_, from);
+    if (role_ == Role::Candidate) become_follower(term_, from);
     leader_ = from;
     elapsed_ = 0;
     track_own_recovery(request);
@@ -45,41 +45,41 @@ void Core::on(const ServerId& from, AppendEntries& request) {
     send(from, AppendReply{true, last, 0, 0, request.round});
 }
 
-void Core::on(const ServerId& from, InstallSnapshot& request) {
+void RaftCore::on(const ServerId& from, InstallSnapshot& request) {
     if (role_ == Role::Leader) return;
-    if (role_ == Role::Candidate) follow(term_, from);
+    if (role_ == Role::Candidate) become_follower(term_, from);
     leader_ = from;
     elapsed_ = 0;
     const auto& snapshot = request.snapshot;
     if (log_.term_at(snapshot.index) == snapshot.term) commit_ = std::max(commit_, snapshot.index);
     if (snapshot.index <= commit_) return send(from, AppendReply{true, commit_, 0, 0, 0});
-    if (piece_ || install_) return;  // the disk is busy; the leader will retry
+    if (chunk_ || install_) return;  // the disk is busy; the leader will retry
     if (!incoming_ || incoming_->from != from || incoming_->snapshot.index != snapshot.index ||
         incoming_->snapshot.term != snapshot.term)
         incoming_ = Incoming{from, snapshot, 0, false};
-    if (incoming_->whole) return;
+    if (incoming_->complete) return;
     if (request.offset == incoming_->offset) {
         incoming_->offset += request.data.size();
-        incoming_->whole = request.last;
-        piece_ = std::move(request);
+        incoming_->complete = request.last;
+        chunk_ = std::move(request);
     }
     send(from, SnapshotReply{incoming_->snapshot.index, incoming_->offset});
 }
 
 // If the log caught up while the snapshot was being written, keep it: entries after the snapshot may already
 // be acknowledged.
-void Core::finish_install() {
+void RaftCore::finish_install() {
     auto snapshot = std::exchange(incoming_, std::nullopt)->snapshot;
     if (log_.term_at(snapshot.index) == snapshot.term) commit_ = std::max(commit_, snapshot.index);
     if (snapshot.index > commit_) {
-        commit_ = handed_ = snapshot.index;
+        commit_ = delivered_ = snapshot.index;
         install_ = snapshot_ = snapshot;
         log_.reset(std::move(snapshot));
     }
     if (!leader_.empty() && role_ == Role::Follower) send(leader_, AppendReply{true, commit_, 0, 0, 0});
 }
 
-void Core::refuse_snapshot() {
+void RaftCore::reject_snapshot() {
     DROVER_ASSERT(busy_);
     incoming_.reset();
     advance();

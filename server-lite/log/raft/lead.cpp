@@ -8,9 +8,9 @@
 namespace drover::server::raft {
 namespace {
 
-constexpr uint64_t kGatheredEntries = 8;
+constexpr uint64_t kDeferredMax = 8;
 
-size_t voters_apart(const Members& members, const Members& others) {
+size_t voters_not_in(const Members& members, const Members& others) {
     return static_cast<size_t>(std::count_if(members.begin(), members.end(), [&](const Peer& member) {
         return member.voter && std::none_of(others.begin(), others.end(), [&](const Peer& other) {
                    return other.voter && other.id == member.id;
@@ -20,19 +20,19 @@ size_t voters_apart(const Members& members, const Members& others) {
 
 }  // namespace
 
-void Core::lead() {
+void RaftCore::become_leader() {
     if (recovering()) end_recovery();
     recovering_voters_.clear();
     role_ = Role::Leader;
     leader_ = options_.id;
     elapsed_ = heartbeat_ = 0;
     round_ = 0;
-    meet_members();
+    sync_followers();
     // Entries of earlier terms commit through this no-op, never by counting their replicas (3.6.2).
     term_start_ = append({0, 0, LogEntry::Kind::Noop, nullptr, {}});
 }
 
-uint64_t Core::append(LogEntry entry) {
+uint64_t RaftCore::append(LogEntry entry) {
     entry.index = log_.last_index() + 1;
     entry.term = term_;
     log_.append(std::move(entry));
@@ -41,7 +41,7 @@ uint64_t Core::append(LogEntry entry) {
 
 // Updates followers_ to match the configuration. A new follower is assumed up to date until it rejects an
 // append.
-void Core::meet_members() {
+void RaftCore::sync_followers() {
     std::map<ServerId, Follower> followers;
     for (const auto& member : log_.members()) {
         if (member.id == options_.id) continue;
@@ -53,7 +53,7 @@ void Core::meet_members() {
     followers_ = std::move(followers);
 }
 
-Result<uint64_t> Core::propose(std::string command) {
+Result<uint64_t> RaftCore::propose(std::string command) {
     if (role_ != Role::Leader) return make_error(Code::Unavailable, "this server is not the leader");
     if (!transfer_to_.empty()) return make_error(Code::Unavailable, "leadership is being transferred");
     if (uncommitted_bytes_ >= options_.uncommitted_bytes_max)
@@ -64,7 +64,7 @@ Result<uint64_t> Core::propose(std::string command) {
     return index;
 }
 
-Result<uint64_t> Core::change_members(Members members) {
+Result<uint64_t> RaftCore::change_members(Members members) {
     if (role_ != Role::Leader) return make_error(Code::Unavailable, "this server is not the leader");
     if (!transfer_to_.empty()) return make_error(Code::Unavailable, "leadership is being transferred");
     // Until it commits an entry of its own term, a leader may miss a competing change, which could create
@@ -79,14 +79,14 @@ Result<uint64_t> Core::change_members(Members members) {
         return make_error(Code::InvalidArgument, "a server is named twice");
     if (std::none_of(members.begin(), members.end(), [](const auto& m) { return m.voter; }))
         return make_error(Code::InvalidArgument, "a cluster needs at least one voter");
-    if (voters_apart(members, log_.members()) + voters_apart(log_.members(), members) > 1)
+    if (voters_not_in(members, log_.members()) + voters_not_in(log_.members(), members) > 1)
         return make_error(Code::InvalidArgument, "voters change one at a time");
     const auto index = append({0, 0, LogEntry::Kind::Members, nullptr, std::move(members)});
-    meet_members();
+    sync_followers();
     return index;
 }
 
-Status Core::transfer(ServerId to) {
+Status RaftCore::transfer(ServerId to) {
     if (role_ != Role::Leader) return make_error(Code::Unavailable, "this server is not the leader");
     if (!transfer_to_.empty())
         return make_error(Code::Unavailable, "leadership is being transferred already");
@@ -104,14 +104,14 @@ Status Core::transfer(ServerId to) {
     return {};
 }
 
-void Core::read(uint64_t ticket) {
+void RaftCore::read(uint64_t ticket) {
     if (role_ != Role::Leader)
-        lost_reads_.push_back({ticket, std::nullopt});
+        failed_reads_.push_back({ticket, std::nullopt});
     else  // term_start_ covers commits of earlier terms that this leader does not know of yet
         reads_.push_back({ticket, std::max(commit_, term_start_), round_ + 1});
 }
 
-void Core::lead_tick() {
+void RaftCore::lead_tick() {
     if (++heartbeat_ >= options_.heartbeat_ticks) {
         heartbeat_ = 0;
         transfer_sent_ = false;
@@ -121,7 +121,7 @@ void Core::lead_tick() {
 }
 
 // Steps down if no majority has responded, since another leader may exist by now.
-void Core::check_quorum() {
+void RaftCore::check_quorum() {
     elapsed_ = 0;
     transfer_to_.clear();
     size_t voters = 0, active = 0, untrusted = 0;
@@ -132,16 +132,16 @@ void Core::check_quorum() {
             ++(trusted(member.id) ? active : untrusted);
     }
     if (active + untrusted == voters && unanimity_suffices()) active = voters;
-    if (active <= voters / 2) return follow(term_, {});
+    if (active <= voters / 2) return become_follower(term_, {});
     for (auto& [id, follower] : followers_) {
         if (!follower.active) follower.offset = 0;
-        follower.active = follower.piece_sent = false;
+        follower.active = follower.chunk_sent = false;
     }
 }
 
 // Returns the highest value that a majority of voters has reached. Recovering voters count only if all voters
 // have reached it.
-uint64_t Core::agreed(uint64_t own, uint64_t Follower::*value) const {
+uint64_t RaftCore::quorum_value(uint64_t own, uint64_t Follower::*value) const {
     std::vector<uint64_t> values;
     uint64_t unanimous = UINT64_MAX;
     for (const auto& member : log_.members()) {
@@ -155,8 +155,8 @@ uint64_t Core::agreed(uint64_t own, uint64_t Follower::*value) const {
     return unanimous > *middle && unanimity_suffices() ? unanimous : *middle;
 }
 
-void Core::count_commit() {
-    const uint64_t index = agreed(log_.saved(), &Follower::match);
+void RaftCore::advance_commit() {
+    const uint64_t index = quorum_value(log_.saved(), &Follower::match);
     if (index <= commit_ || index < term_start_) return;
     for (uint64_t i = commit_ + 1; i <= index; ++i)
         if (log_.at(i).kind == LogEntry::Kind::Command)
@@ -164,49 +164,49 @@ void Core::count_commit() {
     commit_ = index;
 }
 
-void Core::answer_reads(Ready& todo) {
+void RaftCore::answer_reads(Ready& todo) {
     if (!reads_.empty() && reads_.back().round > round_) {
         round_ = reads_.back().round;
         for (auto& [id, follower] : followers_) follower.due = true;
     }
-    const uint64_t round = agreed(round_, &Follower::round);
+    const uint64_t round = quorum_value(round_, &Follower::round);
     for (; !reads_.empty() && reads_.front().round <= round; reads_.pop_front())
         todo.reads.push_back({reads_.front().ticket, reads_.front().index});
 }
 
-void Core::replicate(const ServerId& id, Follower& follower, bool news, std::vector<Message>& out) {
+void RaftCore::replicate(const ServerId& id, Follower& follower, bool flush, std::vector<Message>& out) {
     if (follower.state != Follower::State::Snapshot && !log_.term_at(follower.next - 1)) {
         follower.state = Follower::State::Snapshot;
         follower.offset = 0;
-        follower.piece_sent = false;
-        follower.flights.clear();
-        follower.flying_bytes = 0;
+        follower.chunk_sent = false;
+        follower.in_flight.clear();
+        follower.in_flight_bytes = 0;
     }
-    while (send_entries(id, follower, news, out)) {
+    while (send_entries(id, follower, flush, out)) {
     }
-    if (follower.state == Follower::State::Snapshot && !follower.piece_sent) {
+    if (follower.state == Follower::State::Snapshot && !follower.chunk_sent) {
         out.push_back({options_.id, id, term_, InstallSnapshot{snapshot_, follower.offset, {}, false}});
-        follower.piece_sent = true;
+        follower.chunk_sent = true;
     }
     if (id == transfer_to_ && follower.match == log_.last_index() && !std::exchange(transfer_sent_, true))
         out.push_back({options_.id, id, term_, TimeoutNow{}});
 }
 
-bool Core::lacks_news(const Follower& follower) const {
+bool RaftCore::has_deferred(const Follower& follower) const {
     return (follower.state == Follower::State::Replicate && follower.commit < commit_) ||
-           takes_entries(follower);
+           can_send_entries(follower);
 }
 
-bool Core::takes_entries(const Follower& follower) const {
+bool RaftCore::can_send_entries(const Follower& follower) const {
     return follower.state == Follower::State::Replicate && follower.next <= log_.last_index() &&
-           follower.flights.size() < options_.in_flight_max &&
-           follower.flying_bytes < options_.in_flight_bytes_max;
+           follower.in_flight.size() < options_.in_flight_max &&
+           follower.in_flight_bytes < options_.in_flight_bytes_max;
 }
 
 // Whether this follower's entries can be deferred because faster voters already form a majority. Every few
 // entries, all followers get the same one at once, which updates the ranking.
-bool Core::may_wait(const Follower& follower) const {
-    if (follower.due || !transfer_to_.empty() || log_.last_index() + 1 - follower.next >= kGatheredEntries)
+bool RaftCore::can_defer(const Follower& follower) const {
+    if (follower.due || !transfer_to_.empty() || log_.last_index() + 1 - follower.next >= kDeferredMax)
         return false;
     size_t voters = 0, ahead = 0;
     for (const auto& member : log_.members()) {
@@ -214,32 +214,32 @@ bool Core::may_wait(const Follower& follower) const {
         ++voters;
         const auto other = followers_.find(member.id);
         if (other == followers_.end() || other->second.match > follower.match ||
-            (other->second.match == follower.match && other->second.place < follower.place))
+            (other->second.match == follower.match && other->second.reply_order < follower.reply_order))
             ++ahead;
     }
     return ahead > voters / 2;
 }
 
-bool Core::has_news() const {
+bool RaftCore::needs_flush() const {
     return std::any_of(followers_.begin(), followers_.end(),
-                       [&](const auto& follower) { return lacks_news(follower.second); });
+                       [&](const auto& follower) { return has_deferred(follower.second); });
 }
 
-bool Core::send_entries(const ServerId& id, Follower& follower, bool news, std::vector<Message>& out) {
+bool RaftCore::send_entries(const ServerId& id, Follower& follower, bool flush, std::vector<Message>& out) {
     AppendEntries request;
     if (follower.state != Follower::State::Snapshot) {
         request.prev_index = follower.next - 1;
         request.prev_term = *log_.term_at(request.prev_index);
     }
-    if (takes_entries(follower) && (news || !may_wait(follower)))
+    if (can_send_entries(follower) && (flush || !can_defer(follower)))
         request.entries = log_.slice(follower.next, log_.last_index(), options_.message_bytes_max);
-    if (request.entries.empty() && !follower.due && !(news && lacks_news(follower))) return false;
+    if (request.entries.empty() && !follower.due && !(flush && has_deferred(follower))) return false;
     if (!request.entries.empty()) {
-        Follower::Flight flight{request.entries.back().index, 0};
+        Follower::InFlight flight{request.entries.back().index, 0};
         for (const auto& entry : request.entries) flight.bytes += entry.bytes();
-        follower.flying_bytes += flight.bytes;
+        follower.in_flight_bytes += flight.bytes;
         follower.next = flight.last + 1;
-        follower.flights.push_back(flight);
+        follower.in_flight.push_back(flight);
     }
     request.commit = follower.commit = commit_;
     request.round = round_;
@@ -250,7 +250,7 @@ bool Core::send_entries(const ServerId& id, Follower& follower, bool news, std::
     return true;
 }
 
-void Core::on(const ServerId& from, const AppendReply& reply) {
+void RaftCore::on(const ServerId& from, const AppendReply& reply) {
     const auto found = followers_.find(from);
     if (role_ != Role::Leader || found == followers_.end()) return;
     Follower& follower = found->second;
@@ -259,11 +259,11 @@ void Core::on(const ServerId& from, const AppendReply& reply) {
     follower.round = std::max(follower.round, std::min(reply.round, round_));
     if (reply.ok) {
         if (reply.index > log_.last_index()) return;  // invalid: this leader never sent that entry
-        if (reply.index > follower.match) follower.place = ++answers_;
+        if (reply.index > follower.match) follower.reply_order = ++replies_;
         follower.match = std::max(follower.match, reply.index);
-        while (!follower.flights.empty() && follower.flights.front().last <= follower.match) {
-            follower.flying_bytes -= follower.flights.front().bytes;
-            follower.flights.pop_front();
+        while (!follower.in_flight.empty() && follower.in_flight.front().last <= follower.match) {
+            follower.in_flight_bytes -= follower.in_flight.front().bytes;
+            follower.in_flight.pop_front();
         }
         if (follower.state != Follower::State::Replicate && log_.term_at(follower.match)) {
             follower.state = Follower::State::Replicate;
@@ -280,34 +280,34 @@ void Core::on(const ServerId& from, const AppendReply& reply) {
     while (agree > follower.match && log_.term_at(agree).value_or(0) > reply.hint_term) --agree;
     follower.state = Follower::State::Probe;
     follower.next = std::max(agree, follower.match) + 1;
-    follower.flights.clear();
-    follower.flying_bytes = 0;
+    follower.in_flight.clear();
+    follower.in_flight_bytes = 0;
     follower.due = true;
 }
 
-void Core::on(const ServerId& from, const SnapshotReply& reply) {
+void RaftCore::on(const ServerId& from, const SnapshotReply& reply) {
     const auto found = followers_.find(from);
     if (role_ != Role::Leader || found == followers_.end()) return;
     Follower& follower = found->second;
     follower.active = true;
     if (follower.state != Follower::State::Snapshot || snapshot_.index != reply.index) return;
     follower.offset = reply.offset;
-    follower.piece_sent = false;
+    follower.chunk_sent = false;
 }
 
-std::optional<SnapshotMeta> Core::snapshot_at(uint64_t index) const {
-    DROVER_ASSERT(index <= handed_);
+std::optional<SnapshotMeta> RaftCore::snapshot_at(uint64_t index) const {
+    DROVER_ASSERT(index <= delivered_);
     const auto term = log_.term_at(index);
     if (!term || index <= snapshot_.index) return std::nullopt;
     return SnapshotMeta{index, *term, log_.members_at(index)};
 }
 
-void Core::compact(SnapshotMeta snapshot) {
+void RaftCore::compact(SnapshotMeta snapshot) {
     if (snapshot.index <= snapshot_.index) return;  // a newer snapshot arrived from the leader
     snapshot_ = std::move(snapshot);
     for (auto& [id, follower] : followers_) {
         follower.offset = 0;
-        follower.piece_sent = false;
+        follower.chunk_sent = false;
     }
     uint64_t last = snapshot_.index;
     const bool alone = role_ == Role::Leader && followers_.empty();
@@ -317,16 +317,16 @@ void Core::compact(SnapshotMeta snapshot) {
     log_.compact(last);
 }
 
-uint64_t Core::match(const ServerId& id) const {
+uint64_t RaftCore::match(const ServerId& id) const {
     const auto found = followers_.find(id);
     return found == followers_.end() ? 0 : found->second.match;
 }
 
-bool Core::replicates_to(const ServerId& id) const {
+bool RaftCore::replicates_to(const ServerId& id) const {
     return match(id) > 0 && followers_.at(id).state != Follower::State::Snapshot && trusted(id);
 }
 
-bool Core::sends_snapshot() const {
+bool RaftCore::sends_snapshot() const {
     return std::any_of(followers_.begin(), followers_.end(), [](const auto& follower) {
         return follower.second.state == Follower::State::Snapshot && follower.second.offset > 0;
     });

@@ -16,7 +16,7 @@
 
 namespace drover::server::raft {
 
-void Core::track_own_recovery(const AppendEntries& request) {
+void RaftCore::track_own_recovery(const AppendEntries& request) {
     if (recovering()) {
         if (request.recovered == recovery_) end_recovery();
         return;
@@ -27,7 +27,7 @@ void Core::track_own_recovery(const AppendEntries& request) {
     if (conflicts || request.match > log_.last_index()) recovery_ = options_.nonce();
 }
 
-void Core::track_peer_recovery(const Message& message) {
+void RaftCore::track_peer_recovery(const Message& message) {
     if (role_ == Role::Candidate) recovering_voters_.insert(message.from);
     const auto found = followers_.find(message.from);
     const auto* reply = std::get_if<AppendReply>(&message.body);
@@ -41,13 +41,13 @@ void Core::track_peer_recovery(const Message& message) {
     follower.barrier = append({0, 0, LogEntry::Kind::Noop, nullptr, {}});
 }
 
-void Core::end_recovery() {
+void RaftCore::end_recovery() {
     recovery_ = 0;
     read_floor_ = {log_.last_term(), log_.last_index()};
 }
 
 // Whether that server counts for a majority.
-bool Core::trusted(const ServerId& id) const {
+bool RaftCore::trusted(const ServerId& id) const {
     if (id == options_.id) return !recovering();
     const auto found = followers_.find(id);
     if (found == followers_.end()) return !recovering_voters_.contains(id);
@@ -56,7 +56,7 @@ bool Core::trusted(const ServerId& id) const {
 
 // Not during an uncommitted change to fewer than three voters: a deposed leader may have proposed it, and the
 // removed voter may be the only one left with a committed entry.
-bool Core::unanimity_suffices() const {
+bool RaftCore::unanimity_suffices() const {
     if (log_.members_index() <= commit_) return true;
     const auto voters = [](const Members& members) {
         return std::count_if(members.begin(), members.end(), [](const Peer& member) { return member.voter; });
@@ -65,7 +65,7 @@ bool Core::unanimity_suffices() const {
     return remaining >= 3 || remaining >= voters(log_.members_at(log_.members_index() - 1));
 }
 
-bool Core::outdated(uint64_t applied) const {
+bool RaftCore::outdated(uint64_t applied) const {
     const auto term = log_.term_at(applied);
     if (recovering() || !term) return true;
     // A server that lost its storage rejoins under a new ID. The entry that adds it follows all it has

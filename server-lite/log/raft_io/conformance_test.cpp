@@ -42,7 +42,7 @@ struct Raft {
 };
 
 // In-memory Raft that can lose its leadership.
-struct Shaky {
+struct FaultyRaft {
     static constexpr bool kStored = false;
     static Result<std::unique_ptr<Consensus>> open(const std::string&, uint64_t, StateMachine& machine) {
         DROVER_TRY(auto log, RaftLog::open({}, system_runtime(), nullptr, machine));
@@ -52,7 +52,7 @@ struct Shaky {
     static void regain(Consensus& log) { static_cast<FaultyLog&>(log).regain(); }
 };
 
-using Engines = ::testing::Types<Raft, Shaky, etcd::EtcdEngine>;
+using Engines = ::testing::Types<Raft, FaultyRaft, etcd::EtcdEngine>;
 
 template <class Engine>
 class Conformance : public ::testing::Test {
@@ -79,7 +79,7 @@ class Conformance : public ::testing::Test {
 
     LogDir dir;
     std::unique_ptr<RecordingFsm> machine;
-    Terms terms;
+    TermObserver terms;
     std::unique_ptr<Consensus> log;  // destroyed first
 };
 TYPED_TEST_SUITE(Conformance, Engines);
@@ -97,7 +97,7 @@ constexpr uint64_t kWriterSnapshotThreshold = 40;  // low, so that kills also hi
 template <class Engine>
 [[noreturn]] void write_until_killed(const std::string& dir) {
     RecordingFsm machine;
-    Terms terms;
+    TermObserver terms;
     auto log = Engine::open(dir, kWriterSnapshotThreshold, machine);
     if (!log) fail_writer(log.error().message());
     (*log)->start("", terms);
@@ -158,7 +158,7 @@ class DurableConformance : public Conformance<Engine> {
 TYPED_TEST_SUITE(DurableConformance, DurableEngines);
 
 // A single server can lose its leadership.
-using FailoverEngines = ::testing::Types<Shaky, etcd::EtcdEngine>;
+using FailoverEngines = ::testing::Types<FaultyRaft, etcd::EtcdEngine>;
 template <class Engine>
 class FailoverConformance : public Conformance<Engine> {};
 TYPED_TEST_SUITE(FailoverConformance, FailoverEngines);
@@ -169,7 +169,7 @@ template <class Engine>
 class LocalDiskConformance : public Conformance<Engine> {};
 TYPED_TEST_SUITE(LocalDiskConformance, LocalDiskEngines);
 
-TYPED_TEST(Conformance, AppliesEachProposalOnceAndTellsWhere) {
+TYPED_TEST(Conformance, AppliesEachProposalOnceAndReturnsItsIndex) {
     constexpr int kThreads = 4, kEach = 500;
     std::atomic<int> answers{0};
     std::vector<std::thread> threads;
@@ -197,7 +197,7 @@ TYPED_TEST(Conformance, AppliesEachProposalOnceAndTellsWhere) {
     EXPECT_EQ(standing.last_index, standing.applied_index);
 }
 
-TYPED_TEST(Conformance, AnswersWhatApplyAnswered) {
+TYPED_TEST(Conformance, ReturnsTheStateMachinesResult) {
     ASSERT_TRUE(propose(*this->log, "a"));
     auto refused = propose(*this->log, "refuse");
     ASSERT_FALSE(refused);
@@ -205,7 +205,7 @@ TYPED_TEST(Conformance, AnswersWhatApplyAnswered) {
     EXPECT_TRUE(propose(*this->log, "b"));
 }
 
-TYPED_TEST(Conformance, AnswersEverythingOnceWhenItStops) {
+TYPED_TEST(Conformance, CompletesEveryProposalOnceWhenItStops) {
     constexpr int kCount = 3000;
     std::vector<std::atomic<int>> answers(kCount);
     std::atomic<int> written{0}, refused{0};
@@ -233,7 +233,7 @@ TYPED_TEST(Conformance, AnswersEverythingOnceWhenItStops) {
     EXPECT_EQ(propose(*this->log, "late").error().code(), Code::Cancelled);
 }
 
-TYPED_TEST(Conformance, KnowsWhoLeads) {
+TYPED_TEST(Conformance, ReportsTheLeader) {
     const auto standing = this->log->standing();
     EXPECT_EQ(standing.role, Role::Leader);
     EXPECT_EQ(standing.term, this->terms.term);
@@ -256,7 +256,7 @@ TYPED_TEST(DurableConformance, ComesBackWithTheSameIdentityInALaterTerm) {
     }
 }
 
-TYPED_TEST(FailoverConformance, GetsNothingIntoTheLogForALeaderOfThePast) {
+TYPED_TEST(FailoverConformance, RejectsProposalsFromAnEarlierTerm) {
     for (int round = 0; round < 100; ++round) {
         const uint64_t term = this->terms.term;
         std::atomic<int> open{0};
@@ -348,7 +348,7 @@ TYPED_TEST(DurableConformance, LosesNothingThatWasAcknowledgedWhenKilledAnywhere
     EXPECT_GT(acknowledged, 100u);
 }
 
-TYPED_TEST(LocalDiskConformance, GoesOnWhenThereIsRoomAgain) {
+TYPED_TEST(LocalDiskConformance, RecoversFromAFullDisk) {
     if (::geteuid() != 0) GTEST_SKIP() << "mounting a small tmpfs needs root";
     this->close();
     const auto& path = this->dir.path;
@@ -376,7 +376,7 @@ TYPED_TEST(LocalDiskConformance, GoesOnWhenThereIsRoomAgain) {
     ::umount2(path.c_str(), MNT_DETACH);
 }
 
-TYPED_TEST(LocalDiskConformance, NamesADiskThatIsReadOnlyAndOpensWhenItIsNotAnyMore) {
+TYPED_TEST(LocalDiskConformance, ReportsAReadOnlyDiskAndOpensOnceItIsWritable) {
     if (::geteuid() != 0) GTEST_SKIP() << "mounting needs root";
     ASSERT_TRUE(propose(*this->log, "a"));
     this->close();

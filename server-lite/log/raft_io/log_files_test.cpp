@@ -139,7 +139,7 @@ TEST(LogFiles, ReadsASnapshotOfAnySize) {
     EXPECT_NE(open_error(dir.path).find("its end is missing"), std::string::npos) << open_error(dir.path);
 }
 
-TEST(LogFiles, DoesNotBelieveTheLengthOfARecord) {
+TEST(LogFiles, ValidatesRecordLengths) {
     LogDir dir;
     fill(dir.path, 60, 20);
     const auto path = dir.path + "/snapshot";
@@ -151,7 +151,7 @@ TEST(LogFiles, DoesNotBelieveTheLengthOfARecord) {
     EXPECT_NE(open_error(dir.path).find("a record is cut short"), std::string::npos) << open_error(dir.path);
 }
 
-TEST(LogFiles, TriesASnapshotThatFailedAgainButNotWithEachEntry) {
+TEST(LogFiles, RetriesAFailedSnapshotAtTheNextThreshold) {
     LogDir dir;
     RecordingFsm machine;
     machine.captures_failing = 1;
@@ -170,7 +170,7 @@ TEST(LogFiles, TriesASnapshotThatFailedAgainButNotWithEachEntry) {
 }
 
 // If an upgraded server fails to start, the old release must still be able to open the files.
-TEST(LogFiles, OfTheFirstReleaseOpenWholeAndStayAsTheyAreUntilTheyAreWrittenTo) {
+TEST(LogFiles, UpgradesTheFirstFormatOnlyAtTheFirstWrite) {
     LogDir dir;
     ASSERT_NO_FATAL_FAILURE(write_first_release(dir.path, {"a", "b", "c", "d"}, 2));
     const auto format = [&] {

@@ -112,7 +112,7 @@ class GrpcNetwork::Stream final : public grpc::ClientWriteReactor<raftwire::Enve
         const raftwire::Envelope* first = nullptr;
         {
             const std::lock_guard lock(mutex_);
-            if (over_) return false;
+            if (closed_) return false;
             if (waiting_.size() >= kWaitingMax || bytes_ + bytes > kWaitingBytesMax) {
                 finish();
                 return false;
@@ -139,20 +139,20 @@ class GrpcNetwork::Stream final : public grpc::ClientWriteReactor<raftwire::Enve
         bytes_ -= waiting_.front().ByteSizeLong();
         waiting_.pop_front();
         if (!ok) finish();
-        if (!over_ && !waiting_.empty()) StartWrite(&waiting_.front());
+        if (!closed_ && !waiting_.empty()) StartWrite(&waiting_.front());
     }
     void OnDone(const grpc::Status& status) override {
         if (const auto why = ports::ClusterTls::refusal(status))
             tls_->warn("server.raft", "this server and another one do not trust each other", address_, *why);
         std::shared_ptr<Stream> last;  // destroyed after the lock is released
         const std::lock_guard lock(mutex_);
-        over_ = true;
+        closed_ = true;
         last.swap(self_);
     }
 
  private:
     void finish() {
-        if (std::exchange(over_, true)) return;
+        if (std::exchange(closed_, true)) return;
         context_.TryCancel();
         RemoveHold();
     }
@@ -162,7 +162,7 @@ class GrpcNetwork::Stream final : public grpc::ClientWriteReactor<raftwire::Enve
     std::mutex mutex_;
     std::deque<raftwire::Envelope> waiting_;  // the front message is in flight
     size_t bytes_ = 0;
-    bool over_ = false;
+    bool closed_ = false;
     std::unique_ptr<raftwire::Peers::Stub> stub_;
     grpc::ClientContext context_;
     raftwire::Sent sent_;

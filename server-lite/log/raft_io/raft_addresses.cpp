@@ -10,29 +10,29 @@ namespace {
 
 constexpr int64_t kSilentNs = 2'000'000'000;  // after this silence, a server may change its address
 // largest plausible term jump: one per second for 136 years
-constexpr uint64_t kTermsMax = 1ull << 32;
+constexpr uint64_t kTermJumpMax = 1ull << 32;
 constexpr int64_t kFirstReportNs = 5'000'000'000;  // time without a leader before the first warning
 constexpr int64_t kReportEveryNs = 30'000'000'000;
 
 }  // namespace
 
 // Two servers with one ID could vote twice, so only the first address seen is accepted until it falls silent.
-Status RaftLog::believe(const std::string& address, const Message& message) {
+Status RaftLog::check_sender(const std::string& address, const Message& message) {
     if (message.from == self_.id)
         return Error(Code::FailedPrecondition,
                      "it has this server's id: its data_dir is a copy of this one's");
-    if (message.term > core_->term() && message.term - core_->term() > kTermsMax)
+    if (message.term > core_->term() && message.term - core_->term() > kTermJumpMax)
         return make_error(Code::InvalidArgument,
                           "its term {} is implausibly far ahead of this server's term {}", message.term,
                           core_->term());
-    if (speakers_.size() >= kSpeakersMax) speakers_.clear();
-    auto& speaker = speakers_[message.from];
+    if (senders_.size() >= kSendersMax) senders_.clear();
+    auto& sender = senders_[message.from];
     const int64_t now = runtime_.mono_now();
-    if (speaker.address != address && speaker.heard != 0 && now < speaker.heard + kSilentNs)
+    if (sender.address != address && sender.last_seen != 0 && now < sender.last_seen + kSilentNs)
         return make_error(Code::FailedPrecondition,
                           "the server at {} has the same id: the data_dir of one is a copy of the other's",
-                          speaker.address);
-    speaker = {address, now};
+                          sender.address);
+    sender = {address, now};
     return {};
 }
 
@@ -41,15 +41,15 @@ Peer RaftLog::peer(const ServerId& id) const {
     for (const auto& member : core_->log().members())
         if (member.id == id) found = member;
     if (id == self_.id && !self_.address.empty()) found.address = self_.address;
-    if (const auto known = speakers_.find(id); known != speakers_.end() && !known->second.address.empty())
+    if (const auto known = senders_.find(id); known != senders_.end() && !known->second.address.empty())
         found.address = known->second.address;
     return found;
 }
 
 bool RaftLog::silent(const ServerId& id) const {
-    const auto found = speakers_.find(id);
-    return found == speakers_.end() || found->second.heard == 0 ||
-           runtime_.mono_now() >= found->second.heard + kSilentNs;
+    const auto found = senders_.find(id);
+    return found == senders_.end() || found->second.last_seen == 0 ||
+           runtime_.mono_now() >= found->second.last_seen + kSilentNs;
 }
 
 // A leader changes addresses through the log instead.
@@ -63,7 +63,7 @@ void RaftLog::suggest_addresses(const std::vector<Peer>& servers) {
                     continue;
                 log::info(kRaftComponent, "trying a server at the address that gossip reports",
                           {{"id", server.id}, {"address", server.address}, {"previous", known}});
-                speakers_[server.id].address = server.address;
+                senders_[server.id].address = server.address;
             }
         },
         LogThread::kEventsMax);

@@ -17,12 +17,12 @@ void RaftLog::propose(std::string command, uint64_t term, Done done) {
         return done(make_error(Code::ResourceExhausted, "the request is too large: {} bytes, the limit is {}",
                                command.size(), kCommandBytesMax));
     auto shared = std::make_shared<std::string>(std::move(command));
-    thread_.ask(std::move(done), [this, shared, term](Done answer) {
+    thread_.request(std::move(done), [this, shared, term](Done answer) {
         if (leading_ == 0 || (term != 0 && term != leading_) || core_->role() != Role::Leader)
             return answer(make_error(Code::Unavailable, "this server does not lead{}",
                                      term == 0 ? "" : fmt::format(" in term {}", term)));
         if (todo_) work();  // retry the write that found the disk full
-        if (const auto& why = thread_.gave_up()) return answer(*why);
+        if (const auto& why = thread_.failure()) return answer(*why);
         if (todo_)
             return answer(
                 make_error(Code::Internal, "cannot write the Raft log in {}: disk full", options_.dir));
@@ -36,17 +36,17 @@ void RaftLog::wait_for(Result<uint64_t> index, Done done) {
 }
 
 void RaftLog::barrier(Done done) {
-    thread_.ask(std::move(done), [this](Done answer) {
+    thread_.request(std::move(done), [this](Done answer) {
         reads_[++tickets_] = std::move(answer);
         core_->read(tickets_);
     });
 }
 
 void RaftLog::bootstrap(std::vector<Peer> peers, Done done) {
-    thread_.ask(std::move(done), [this, peers = std::move(peers)](Done answer) {
+    thread_.request(std::move(done), [this, peers = std::move(peers)](Done answer) {
         if (core_->log().last_index() > 0)
             return answer(Error(Code::FailedPrecondition, "this server's log has members already"));
-        if (auto founded = found(peers); !founded) return answer(std::move(founded).error());
+        if (auto created = bootstrap_log(peers); !created) return answer(std::move(created).error());
         answer(uint64_t{1});
     });
 }
@@ -57,7 +57,7 @@ void RaftLog::propose_members(Members members, Done done) {
 }
 
 void RaftLog::set_peer(Peer peer, Done done) {
-    thread_.ask(std::move(done), [this, peer = std::move(peer)](Done answer) {
+    thread_.request(std::move(done), [this, peer = std::move(peer)](Done answer) {
         auto members = core_->log().members();
         const auto found = std::find_if(members.begin(), members.end(),
                                         [&](const Peer& member) { return member.id == peer.id; });
@@ -80,7 +80,7 @@ void RaftLog::set_peer(Peer peer, Done done) {
 }
 
 void RaftLog::remove_peer(std::string id, Done done) {
-    thread_.ask(std::move(done), [this, id = std::move(id)](Done answer) {
+    thread_.request(std::move(done), [this, id = std::move(id)](Done answer) {
         auto members = core_->log().members();
         if (std::erase_if(members, [&](const Peer& member) { return member.id == id; }) == 0)
             return answer(make_error(Code::NotFound, "{} is not a server of this cluster", id));
@@ -89,7 +89,7 @@ void RaftLog::remove_peer(std::string id, Done done) {
 }
 
 void RaftLog::transfer(std::string id, Done done) {
-    thread_.ask(std::move(done), [this, id = std::move(id)](Done answer) {
+    thread_.request(std::move(done), [this, id = std::move(id)](Done answer) {
         if (leading_ != 0 && id == self_.id) return answer(applied_);
         if (auto status = core_->transfer(id); !status) return answer(std::move(status).error());
         transfer_ = {id, std::move(answer)};

@@ -9,7 +9,7 @@ namespace drover::server::raft {
 namespace {
 
 // How long a new commit index may wait to piggyback on further entries.
-constexpr int64_t kNewsLaterNs = 2'000'000;
+constexpr int64_t kFlushDelayNs = 2'000'000;
 constexpr int64_t kWatermarkSyncNs = 1'000'000'000;
 
 Error lost() {
@@ -85,10 +85,10 @@ Status RaftLog::open_core(Stored stored) {
 
 // All initial servers store the same first entry. Starts a new term, since this server may have voted in the
 // last.
-Status RaftLog::found(Members members) {
+Status RaftLog::bootstrap_log(Members members) {
     std::sort(members.begin(), members.end(), [](const auto& a, const auto& b) { return a.id < b.id; });
     Ready first;
-    first.entries = {Core::first_entry(std::move(members))};
+    first.entries = {RaftCore::first_entry(std::move(members))};
     first.state = HardState{core_->term() + 1, {}, 0};
     DROVER_CHECK(store_->write(first, false));
     return open_core({*first.state, {}, first.entries, true});
@@ -117,9 +117,9 @@ void RaftLog::start(std::string address, Leadership& leadership) {
                          LogThread::kEventsMax);
         });
     if (options_.bootstraps && core_->log().last_index() == 0)
-        if (auto founded = found({self_}); !founded) give_up(founded.error());
+        if (auto created = bootstrap_log({self_}); !created) fail(created.error());
     // A sole voter elects itself before start() returns.
-    if (alone() && !thread_.gave_up()) {
+    if (alone() && !thread_.failure()) {
         for (int i = 0; i < 20 && core_->role() == Role::Follower; ++i) core_->tick();
         work();
     }
@@ -139,8 +139,8 @@ void RaftLog::stop() {
 void RaftLog::schedule_tick() {
     timers_->schedule(runtime_.mono_now() + options_.tick_ns, [this] {
         thread_.post([this] {
-            ticks_ = false;
-            if (thread_.gave_up()) return;
+            tick_scheduled_ = false;
+            if (thread_.failure()) return;
             core_->tick();
             report_unreachable();
         });
@@ -149,35 +149,35 @@ void RaftLog::schedule_tick() {
 
 int64_t RaftLog::turn() {
     const int64_t now = runtime_.mono_now();
-    work(tell_at_ != 0 && now >= tell_at_);
-    const bool waits = !thread_.gave_up() && !todo_ && core_->has_news();
+    work(flush_at_ != 0 && now >= flush_at_);
+    const bool waits = !thread_.failure() && !todo_ && core_->needs_flush();
     // Postpone the flush while entries keep coming: every follower gets a message at least every eighth
     // entry.
     const bool more = std::exchange(last_seen_, core_->log().last_index()) != core_->log().last_index();
-    tell_at_ = !waits ? 0 : tell_at_ == 0 || more ? now + kNewsLaterNs : tell_at_;
-    return waits ? std::max<int64_t>(tell_at_ - now, 0) : LogThread::kNoHurry;
+    flush_at_ = !waits ? 0 : flush_at_ == 0 || more ? now + kFlushDelayNs : flush_at_;
+    return waits ? std::max<int64_t>(flush_at_ - now, 0) : LogThread::kNoDeadline;
 }
 
-void RaftLog::work(bool news) {
+void RaftLog::work(bool flush) {
     report_recovery();
     for (;;) {
         if (!todo_) {
-            todo_ = core_->ready(news);
+            todo_ = core_->ready(flush);
             if (todo_->empty()) break;
-            send(todo_->at_once);
+            send(todo_->early_messages);
         }
         if (!write()) return;
         send(todo_->messages);
-        if (auto applied = apply(); !applied) return give_up(applied.error());
-        if (todo_->piece && todo_->piece->last && !accept_incoming_snapshot())
-            core_->refuse_snapshot();
+        if (auto applied = apply(); !applied) return fail(applied.error());
+        if (todo_->chunk && todo_->chunk->last && !accept_incoming_snapshot())
+            core_->reject_snapshot();
         else
             core_->advance();
         todo_.reset();
-        follow_leadership();
+        update_leadership();
     }
     todo_.reset();
-    follow_leadership();
+    update_leadership();
     maybe_snapshot();
 }
 
@@ -221,39 +221,39 @@ bool RaftLog::write() {
         return true;
     }
     if (status.error().code() != Code::ResourceExhausted) {
-        give_up(std::move(status).error());
+        fail(std::move(status).error());
         return false;
     }
     if (!std::exchange(full_, true))
         log::warn(kRaftComponent, "cannot write the Raft log: disk full",
                   {{"error", status.error().message()}});
-    const Error no_room(Code::Internal, status.error().message());
-    for (auto& [index, waiting] : std::exchange(waiting_, {})) waiting.done(no_room);
-    for (auto& [ticket, done] : std::exchange(reads_, {})) done(no_room);
-    follow_leadership();  // a leader with a full disk soon loses its quorum
+    const Error disk_full(Code::Internal, status.error().message());
+    for (auto& [index, waiting] : std::exchange(waiting_, {})) waiting.done(disk_full);
+    for (auto& [ticket, done] : std::exchange(reads_, {})) done(disk_full);
+    update_leadership();  // a leader with a full disk soon loses its quorum
     return false;
 }
 
 // Takes this server out of the cluster. After a failed write the disk's contents are unknown, and skipping an
 // entry that cannot be applied would make the state diverge.
-void RaftLog::give_up(const Error& error) {
+void RaftLog::fail(const Error& error) {
     log::error(kRaftComponent, "the log has failed: this server is out of service until it is restarted",
                {{"error", error.message()}});
-    thread_.give_up(make_error(Code::Unavailable,
-                               "the server's log failed and takes no writes until a restart: {}",
-                               error.message()));
+    thread_.fail(make_error(Code::Unavailable,
+                            "the server's log failed and takes no writes until a restart: {}",
+                            error.message()));
     for (auto& [index, waiting] : std::exchange(waiting_, {}))
         waiting.done(Error(Code::Internal, error.message()));
     end_term();
 }
 
 void RaftLog::receive(const std::string& address, Message message) {
-    if (thread_.gave_up() || message.to != self_.id) return;  // meant for this address's previous owner
-    if (auto believed = believe(address, message); !believed) {
-        if (refused_.size() >= kSpeakersMax) refused_.clear();
-        if (refused_.insert(address + believed.error().message()).second)
+    if (thread_.failure() || message.to != self_.id) return;  // meant for this address's previous owner
+    if (auto accepted = check_sender(address, message); !accepted) {
+        if (refused_.size() >= kSendersMax) refused_.clear();
+        if (refused_.insert(address + accepted.error().message()).second)
             log::warn(kRaftComponent, "ignoring Raft messages from a server",
-                      {{"address", address}, {"reason", believed.error().message()}});
+                      {{"address", address}, {"reason", accepted.error().message()}});
         return;
     }
     if (std::holds_alternative<InstallSnapshot>(message.body) && runtime_.mono_now() < snapshot_retry_at_)
@@ -266,7 +266,7 @@ void RaftLog::receive(const std::string& address, Message message) {
 void RaftLog::send(std::vector<Message>& messages) {
     if (!network_) return;
     for (auto& message : messages) {
-        if (auto* piece = std::get_if<InstallSnapshot>(&message.body); piece && !fill_piece(*piece)) continue;
+        if (auto* chunk = std::get_if<InstallSnapshot>(&message.body); chunk && !fill_chunk(*chunk)) continue;
         const auto to = message.to;
         network_->send(peer(to).address, std::move(message));
     }
@@ -325,7 +325,7 @@ void RaftLog::answer_reads() {
         ready_reads_.extract(ready_reads_.begin()).mapped()(applied_);
 }
 
-void RaftLog::follow_leadership() {
+void RaftLog::update_leadership() {
     const bool leads = core_->role() == Role::Leader;
     if (leading_ != 0 && (!leads || core_->term() != leading_)) end_term();
     if (leads && leading_ == 0 && leadership_ && applied_ >= core_->term_start()) {
@@ -354,7 +354,7 @@ void RaftLog::follow_leadership() {
 
 // Fails all pending proposals, and reports the end of leadership.
 void RaftLog::end_term() {
-    const auto& why = thread_.gave_up();
+    const auto& why = thread_.failure();
     for (auto& [index, waiting] : std::exchange(waiting_, {})) waiting.done(why ? *why : lost());
     if (why) {
         for (auto& [ticket, done] : std::exchange(reads_, {})) done(*why);
@@ -374,17 +374,17 @@ void RaftLog::publish() {
     now.role = leading_ != 0                      ? Role::Leader
                : core_->role() == Role::Candidate ? Role::Candidate
                                                   : Role::Follower;
-    if (!thread_.gave_up() && !core_->leader().empty()) now.leader = peer(core_->leader());
+    if (!thread_.failure() && !core_->leader().empty()) now.leader = peer(core_->leader());
     now.last_contact_ns = leading_ != 0 ? 0 : contact_;
     now.last_index = core_->log().last_index();
     now.commit_index = core_->commit();
     now.applied_index = applied_;
     now.snapshot_index = core_->snapshot_index();
     if (full_) now.failure = "the disk of the server's log is full";
-    if (const auto& failed = thread_.gave_up()) now.failure = failed->message();
+    if (const auto& failed = thread_.failure()) now.failure = failed->message();
     std::vector<Peer> peers;
     for (const auto& member : core_->log().members()) peers.push_back(peer(member.id));
-    if (leadership_ && (full_ || !leads_alone()) && !std::exchange(ticks_, true)) schedule_tick();
+    if (leadership_ && (full_ || !leads_alone()) && !std::exchange(tick_scheduled_, true)) schedule_tick();
     const std::lock_guard lock(mutex_);
     standing_ = std::move(now);
     peers_ = std::move(peers);

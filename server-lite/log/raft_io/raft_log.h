@@ -51,25 +51,25 @@ class RaftLog final : public Consensus {
 
  private:
     static constexpr std::string_view kRaftComponent = "server.raft";
-    static constexpr size_t kSpeakersMax = 1000;
+    static constexpr size_t kSendersMax = 1000;
     struct Waiting {
         uint64_t term = 0;
         Done done;
     };
-    struct Speaker {
+    struct Sender {
         std::string address;
-        int64_t heard = 0;
+        int64_t last_seen = 0;
     };
     RaftLog(RaftLogOptions options, Runtime& runtime, Network* network, StateMachine& machine);
     Status open_core(Stored stored);
-    Status found(Members members);
+    Status bootstrap_log(Members members);
     bool alone() const;
     bool leads_alone() const;
 
     // These run on the log thread, or before it starts.
     void schedule_tick();
     int64_t turn();
-    void work(bool news = false);
+    void work(bool flush = false);
     void receive(const std::string& address, Message message);
     void send(std::vector<Message>& messages);
     bool write();
@@ -79,9 +79,9 @@ class RaftLog final : public Consensus {
     Status apply();
     void answer(const Entry& entry, Status result);
     void answer_reads();
-    void follow_leadership();
+    void update_leadership();
     void end_term();
-    void give_up(const Error& error);
+    void fail(const Error& error);
     void propose_members(Members members, Done done);
     void wait_for(Result<uint64_t> index, Done done);
     void publish();
@@ -89,12 +89,12 @@ class RaftLog final : public Consensus {
     size_t log_bytes_max() const;
     bool snapshot_due() const;
     void maybe_snapshot();
-    void forget();
-    bool fill_piece(InstallSnapshot& piece);
+    void compact_in_memory();
+    bool fill_chunk(InstallSnapshot& chunk);
     void verify_snapshot();
     bool accept_incoming_snapshot();
     // raft_addresses.cpp
-    Status believe(const std::string& address, const Message& message);
+    Status check_sender(const std::string& address, const Message& message);
     bool silent(const ServerId& id) const;
     void report_unreachable();
     Peer peer(const ServerId& id) const;
@@ -114,15 +114,15 @@ class RaftLog final : public Consensus {
 
     // Accessed only on the log thread.
     std::unique_ptr<RaftStore> store_;
-    std::optional<Core> core_;
+    std::optional<RaftCore> core_;
     std::optional<Ready> todo_;  // the Ready in progress; stays set while the disk is full
     bool full_ = false;          // the disk is full, and that has been logged
-    bool ticks_ = false;
+    bool tick_scheduled_ = false;
     Peer self_;
-    std::map<ServerId, Speaker> speakers_;
+    std::map<ServerId, Sender> senders_;
     std::set<std::string> refused_;  // rejected senders that have been logged
     uint64_t applied_ = 0;
-    int64_t tell_at_ = 0;                  // when to flush deferred messages; 0 if there are none
+    int64_t flush_at_ = 0;                 // when to flush deferred messages; 0 if there are none
     uint64_t last_seen_ = 0;               // the last log index at the previous turn()
     uint64_t leading_ = 0;                 // the term while this server leads, else 0
     int64_t contact_ = 0;                  // time of the last message from the leader

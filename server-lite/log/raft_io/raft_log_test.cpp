@@ -69,17 +69,17 @@ struct Node {
     RaftLogOptions options;
     std::string address;
     std::unique_ptr<RecordingFsm> machine;
-    Terms terms;
+    TermObserver terms;
     std::unique_ptr<GrpcNetwork> network;
     std::unique_ptr<grpc::Server> listener;
     std::unique_ptr<RaftLog> log;
 };
 
-struct Three : ::testing::Test {
+struct ThreeServers : ::testing::Test {
     void start_all() {
         for (auto& node : nodes) ASSERT_NO_FATAL_FAILURE(node.start());
     }
-    void found() {
+    void bootstrap_log() {
         ASSERT_NO_FATAL_FAILURE(start_all());
         std::vector<Peer> peers;
         for (auto& node : nodes) peers.push_back(node.peer());
@@ -103,8 +103,8 @@ struct Three : ::testing::Test {
     Node nodes[3];
 };
 
-TEST_F(Three, ElectReplicateAndGoOnWithoutTheLeader) {
-    ASSERT_NO_FATAL_FAILURE(found());
+TEST_F(ThreeServers, ElectReplicateAndFailOver) {
+    ASSERT_NO_FATAL_FAILURE(bootstrap_log());
     write("a");
     Node& first = leader();
     const auto term = first.terms.term.load();
@@ -122,8 +122,8 @@ TEST_F(Three, ElectReplicateAndGoOnWithoutTheLeader) {
     EXPECT_TRUE(result_of([&](auto done) { leader().log->barrier(std::move(done)); }));
 }
 
-TEST_F(Three, AreAllKilledAndLoseNothing) {
-    ASSERT_NO_FATAL_FAILURE(found());
+TEST_F(ThreeServers, AreAllKilledAndLoseNothing) {
+    ASSERT_NO_FATAL_FAILURE(bootstrap_log());
     for (int i = 0; i < 20; ++i) write(std::to_string(i));
     for (auto& node : nodes) node.stop();
     ASSERT_NO_FATAL_FAILURE(start_all());
@@ -132,8 +132,8 @@ TEST_F(Three, AreAllKilledAndLoseNothing) {
     EXPECT_EQ(leader().commands().back(), "last");
 }
 
-TEST_F(Three, HandOverLeadership) {
-    ASSERT_NO_FATAL_FAILURE(found());
+TEST_F(ThreeServers, TransferLeadership) {
+    ASSERT_NO_FATAL_FAILURE(bootstrap_log());
     write("a");
     Node& first = leader();
     Node& next = &first == &nodes[0] ? nodes[1] : nodes[0];
@@ -146,7 +146,7 @@ TEST_F(Three, HandOverLeadership) {
 }
 
 // Opens a single server's data from the first release, adds two servers, and stops the original one.
-TEST_F(Three, GrowFromTheLogOfAServerAlone) {
+TEST_F(ThreeServers, GrowFromASingleServer) {
     {
         std::vector<std::string> commands;
         for (int i = 0; i < 100; ++i) commands.push_back(std::to_string(i));
@@ -173,7 +173,7 @@ TEST_F(Three, GrowFromTheLogOfAServerAlone) {
     EXPECT_EQ(leader().log->peers().size(), 3u) << id;
 }
 
-TEST_F(Three, ReplaceADamagedSnapshotAndPromoteOnlyAServerThatReplicates) {
+TEST_F(ThreeServers, ReplaceADamagedSnapshotAndPromoteOnlyAServerThatReplicates) {
     Node &first = nodes[0], &second = nodes[1];
     ASSERT_NO_FATAL_FAILURE(write_first_release(first.dir.path, {"a", "b", "c"}, 3));
     ASSERT_NO_FATAL_FAILURE(start_all());
@@ -203,8 +203,8 @@ TEST(RaftWire, OlderVersionsReadTheVoteOfARecoveringServerAsARefusal) {
     EXPECT_EQ(message.recovery, 7U);
 }
 
-TEST_F(Three, RemoveOneAndRefuseStrangers) {
-    ASSERT_NO_FATAL_FAILURE(found());
+TEST_F(ThreeServers, RemoveAPeerAndRejectInvalidChanges) {
+    ASSERT_NO_FATAL_FAILURE(bootstrap_log());
     write("a");
     Node& first = leader();
     Node& gone = &first == &nodes[2] ? nodes[1] : nodes[2];
@@ -221,8 +221,8 @@ TEST_F(Three, RemoveOneAndRefuseStrangers) {
     write("b");
 }
 
-TEST_F(Three, GoOnWhileConnectionsBreak) {
-    ASSERT_NO_FATAL_FAILURE(found());
+TEST_F(ThreeServers, SurviveBrokenConnections) {
+    ASSERT_NO_FATAL_FAILURE(bootstrap_log());
     for (int i = 0; i < 30; ++i) {
         ASSERT_NO_FATAL_FAILURE(nodes[i % 3].reconnect());
         write(std::to_string(i));
@@ -239,11 +239,11 @@ TEST_F(Three, GoOnWhileConnectionsBreak) {
 }
 
 // Sends handcrafted messages on its own stream, like a peer.
-struct Stranger {
-    explicit Stranger(const std::string& address)
+struct FakePeer {
+    explicit FakePeer(const std::string& address)
         : stub(raftwire::Peers::NewStub(grpc::CreateChannel(address, grpc::InsecureChannelCredentials()))),
           stream(stub->Send(&context, &sent)) {}
-    void say(const std::string& from, const std::string& to, uint64_t term) {
+    void request_vote(const std::string& from, const std::string& to, uint64_t term) {
         raftwire::Envelope envelope;
         to_wire({from, to, term, RequestVote{1'000'000, term, false, true}}, envelope);
         envelope.set_from_address("127.0.0.1:1");
@@ -255,7 +255,7 @@ struct Stranger {
     std::unique_ptr<grpc::ClientWriter<raftwire::Envelope>> stream;
 };
 
-TEST_F(Three, DoNotListenToWhoCannotBeOneOfThem) {
+TEST_F(ThreeServers, IgnoreDuplicateIdsAndImplausibleTerms) {
     std::mutex mutex;
     std::string lines;
     const int tap = log::add_tap(log::Level::Warn, [&](std::string_view line) {
@@ -268,25 +268,25 @@ TEST_F(Three, DoNotListenToWhoCannotBeOneOfThem) {
             return lines.find(text) != std::string::npos;
         }));
     };
-    ASSERT_NO_FATAL_FAILURE(found());
+    ASSERT_NO_FATAL_FAILURE(bootstrap_log());
     write("a");
     Node& first = leader();
     Node& other = &first == &nodes[0] ? nodes[1] : nodes[0];
     const auto term = first.terms.term.load();
     const auto id = first.log->standing().id;
     {
-        Stranger stranger(first.address);
-        stranger.say(id, id, term + 1);
+        FakePeer fake(first.address);
+        fake.request_vote(id, id, term + 1);
         logged("it has this server's id");
-        stranger.say(other.log->standing().id, id, term + 1);
+        fake.request_vote(other.log->standing().id, id, term + 1);
         logged("has the same id");
-        stranger.say("somebody", id, UINT64_MAX);
+        fake.request_vote("somebody", id, UINT64_MAX);
         logged("term 18446744073709551615 is implausibly");
-        stranger.say("somebody", "who was here before", term + 1);
+        fake.request_vote("somebody", "who was here before", term + 1);
         raftwire::Envelope large;
         large.set_from(std::string(80u << 20, 'x'));
-        stranger.stream->Write(large);
-        EXPECT_FALSE(stranger.stream->Finish().ok());
+        fake.stream->Write(large);
+        EXPECT_FALSE(fake.stream->Finish().ok());
     }
     write("b");
     EXPECT_EQ(first.terms.term, term) << "it leads on";

@@ -28,7 +28,7 @@ bool RaftLog::snapshot_due() const {
 
 void RaftLog::maybe_snapshot() {
     if (!snapshot_due() || snapshot_running_) return;
-    if (!store_->stores()) return forget();
+    if (!store_->stores()) return compact_in_memory();
     if (!snapshot_damaged_ && core_->sends_snapshot() && core_->log().bytes() < 4 * log_bytes_max()) return;
     auto snapshot = core_->snapshot_at(applied_);
     if (snapshot_damaged_) {
@@ -43,7 +43,7 @@ void RaftLog::maybe_snapshot() {
         auto written = std::make_shared<Status>(store_->write_snapshot(snapshot, writer));
         thread_.post([this, snapshot, written] {
             snapshot_running_ = false;
-            if (thread_.gave_up()) return;
+            if (thread_.failure()) return;
             // A newer snapshot may have arrived from the leader.
             if (*written && snapshot.index < core_->snapshot_index()) return;
             if (*written) {
@@ -60,7 +60,7 @@ void RaftLog::maybe_snapshot() {
 }
 
 // Without a disk there is no snapshot to send to followers, so only a single server may drop old entries.
-void RaftLog::forget() {
+void RaftLog::compact_in_memory() {
     const auto snapshot = core_->snapshot_at(applied_);
     if (!snapshot || !leads_alone()) return;
     core_->compact(*snapshot);
@@ -68,12 +68,12 @@ void RaftLog::forget() {
 }
 
 // Returns false if the chunk must not be sent.
-bool RaftLog::fill_piece(InstallSnapshot& piece) {
+bool RaftLog::fill_chunk(InstallSnapshot& chunk) {
     if (snapshot_damaged_) return false;
-    const auto filled = store_->fill(piece);
+    const auto filled = store_->fill(chunk);
     if (!filled)
         log::warn(kRaftComponent, "a snapshot cannot be sent", {{"error", filled.error().message()}});
-    if (!filled || piece.last) verify_snapshot();
+    if (!filled || chunk.last) verify_snapshot();
     return static_cast<bool>(filled);
 }
 

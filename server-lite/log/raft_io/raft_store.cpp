@@ -106,7 +106,7 @@ Status RaftStore::open_db() {
                           format_, kRaftFormat);
     if (format_ == 0) {
         DROVER_CHECK(check_unused({"snapshot", kWatermarkName}));
-        DROVER_CHECK(take_over());
+        DROVER_CHECK(upgrade_format());
     }
     db_->hold_reserve(file);
     return format_ == kRaftFormat ? prepare() : Status();
@@ -121,7 +121,7 @@ Status RaftStore::prepare() {
 }
 
 // Upgrades format 1. A new database is created as an empty format 1 first.
-Status RaftStore::take_over() {
+Status RaftStore::upgrade_format() {
     DROVER_CHECK(exec(fmt::format(
         "BEGIN; CREATE TABLE IF NOT EXISTS meta(key TEXT PRIMARY KEY, value INTEGER) WITHOUT ROWID; "
         "CREATE TABLE IF NOT EXISTS entries(idx INTEGER PRIMARY KEY, term INTEGER NOT NULL, "
@@ -249,22 +249,22 @@ Status RaftStore::write(const Ready& todo, bool outdated) {
         }
         if (todo.install) last_index_ = 0;
         if (!todo.entries.empty()) last_index_ = todo.entries.back().index;
-        if (todo.state && (todo.install || is_news(*todo.state))) written_ = *todo.state;
+        if (todo.state && (todo.install || needs_write(*todo.state))) written_ = *todo.state;
     }
     if (todo.install) {
         DROVER_CHECK(replace_file(dir_, path("snapshot.incoming"), path("snapshot")));
         DROVER_CHECK(exec("DELETE FROM meta WHERE key='installing'"));
     }
     if (format_ == kRaftFormat) DROVER_CHECK(raise_watermark(todo, outdated));
-    return todo.piece ? write_piece(*todo.piece) : Status();
+    return todo.chunk ? write_chunk(*todo.chunk) : Status();
 }
 
 Status RaftStore::write_log(const Ready& todo) {
     if (format_ < kRaftFormat) {
-        DROVER_CHECK(take_over());
+        DROVER_CHECK(upgrade_format());
         DROVER_CHECK(prepare());
     }
-    const bool state = todo.state && (todo.install || is_news(*todo.state));
+    const bool state = todo.state && (todo.install || needs_write(*todo.state));
     const bool replaces = !todo.entries.empty() && todo.entries.front().index <= last_index_;
     if (!todo.install && !state && !replaces && todo.entries.size() == 1)
         return write_entry(todo.entries[0]);  // a single statement needs no explicit transaction
@@ -282,7 +282,7 @@ Status RaftStore::write_log(const Ready& todo) {
 }
 
 // The watermark has the current commit index, so it need not be written with each entry.
-bool RaftStore::is_news(const HardState& state) const {
+bool RaftStore::needs_write(const HardState& state) const {
     return state.term != written_.term || state.vote != written_.vote ||
            state.commit >= written_.commit + kCommitEvery;
 }
@@ -309,14 +309,14 @@ Status RaftStore::write_entry(const LogEntry& entry) {
     return annotate("append", insert_.run());
 }
 
-Status RaftStore::write_piece(const InstallSnapshot& piece) {
+Status RaftStore::write_chunk(const InstallSnapshot& chunk) {
     const auto file = path("snapshot.incoming");
-    const int flags = O_WRONLY | O_CREAT | O_CLOEXEC | (piece.offset == 0 ? O_TRUNC : 0);
+    const int flags = O_WRONLY | O_CREAT | O_CLOEXEC | (chunk.offset == 0 ? O_TRUNC : 0);
     const UniqueFd fd(::open(file.c_str(), flags, 0600));
-    if (!fd || ::lseek(fd.get(), static_cast<off_t>(piece.offset), SEEK_SET) < 0)
+    if (!fd || ::lseek(fd.get(), static_cast<off_t>(chunk.offset), SEEK_SET) < 0)
         return Error::from_errno(fmt::format("open {}", file));
-    DROVER_CHECK(drover::write_all(fd.get(), piece.data).context(fmt::format("write {}", file)));
-    if (piece.last && ::fsync(fd.get()) != 0) return Error::from_errno(fmt::format("sync {}", file));
+    DROVER_CHECK(drover::write_all(fd.get(), chunk.data).context(fmt::format("write {}", file)));
+    if (chunk.last && ::fsync(fd.get()) != 0) return Error::from_errno(fmt::format("sync {}", file));
     return {};
 }
 
@@ -355,15 +355,15 @@ uint64_t RaftStore::snapshot_bytes() const {
     return db_ ? file_bytes("snapshot") : 0;
 }
 
-Status RaftStore::fill(InstallSnapshot& piece) const {
+Status RaftStore::fill(InstallSnapshot& chunk) const {
     const auto file = path("snapshot");
     const UniqueFd fd(::open(file.c_str(), O_RDONLY | O_CLOEXEC));
     if (!fd) return Error::from_errno(fmt::format("open {}", file));
-    piece.data.resize(kChunkBytes);
-    const auto count = ::pread(fd.get(), piece.data.data(), kChunkBytes, static_cast<off_t>(piece.offset));
+    chunk.data.resize(kChunkBytes);
+    const auto count = ::pread(fd.get(), chunk.data.data(), kChunkBytes, static_cast<off_t>(chunk.offset));
     if (count < 0) return Error::from_errno(fmt::format("read {}", file));
-    piece.data.resize(static_cast<size_t>(count));
-    piece.last = static_cast<size_t>(count) < kChunkBytes;
+    chunk.data.resize(static_cast<size_t>(count));
+    chunk.last = static_cast<size_t>(count) < kChunkBytes;
     return {};
 }
 

@@ -46,7 +46,7 @@ class RaftStore {
     // Overrides the stored membership before the log starts (peers.json). `stored` comes from take_stored().
     Status replace_members(const Members& members, Stored stored);
     // Sets `data` and `last` of an outgoing chunk from the snapshot file.
-    Status fill(InstallSnapshot& piece) const;
+    Status fill(InstallSnapshot& chunk) const;
     uint64_t snapshot_bytes() const;  // 0 if there is no snapshot
     bool stores() const { return db_.has_value(); }
 
@@ -54,16 +54,16 @@ class RaftStore {
     static constexpr std::string_view kWatermarkName = "raft.watermark";
     explicit RaftStore(std::string dir) : dir_(std::move(dir)), watermark_(path(kWatermarkName)) {}
     Status open_db();
-    Status take_over();
+    Status upgrade_format();
     Status prepare();
     Status load();
     Status load_members();
     Status load_entries();
     Status write_log(const Ready& todo);
     Status write_state(const HardState& state);
-    bool is_news(const HardState& state) const;
+    bool needs_write(const HardState& state) const;
     Status write_entry(const LogEntry& entry);
-    Status write_piece(const InstallSnapshot& piece);
+    Status write_chunk(const InstallSnapshot& chunk);
     Status put_meta(const char* key, std::string_view value);
     Status put_members(const SnapshotMeta& snapshot);
     Result<std::string> meta(const char* key);

@@ -12,14 +12,14 @@ namespace {
 
 const std::string kId = "6f9619ff-8b86-4d01-b42d-00cf4fc964ff";
 
-struct Stores : ::testing::Test {
+struct RaftStores : ::testing::Test {
     // Stores a term, a vote and entries 1 to 5, of which the first is the configuration.
     void SetUp() override {
         auto store = RaftStore::open(dir.path, kId);
         ASSERT_TRUE(store) << store.error().message();
         Ready todo;
         todo.state = HardState{2, "b", 3};
-        todo.entries = {Core::first_entry({{kId, "10.0.0.1:4647", true}, {"b", "10.0.0.2:4647", false}})};
+        todo.entries = {RaftCore::first_entry({{kId, "10.0.0.1:4647", true}, {"b", "10.0.0.2:4647", false}})};
         for (uint64_t index = 2; index <= 5; ++index) todo.entries.push_back(command(index, 2));
         ASSERT_TRUE((*store)->write(todo));
     }
@@ -38,7 +38,7 @@ struct Stores : ::testing::Test {
     LogDir dir;
 };
 
-TEST_F(Stores, GiveBackWhatWasWritten) {
+TEST_F(RaftStores, RoundTripStateAndEntries) {
     {
         auto store = RaftStore::open(dir.path, "another");
         ASSERT_TRUE(store);
@@ -60,55 +60,55 @@ TEST_F(Stores, GiveBackWhatWasWritten) {
     EXPECT_EQ(*stored.entries[3].command, "command 4 of 3");
 }
 
-TEST_F(Stores, FindACorruptSector) {
+TEST_F(RaftStores, FindACorruptSector) {
     damage("UPDATE entries SET command = 'kommand 3 of 2' WHERE idx = 3");
     EXPECT_NE(refusal().find("entry 3 does not match its checksum"), std::string::npos);
 }
 
-TEST_F(Stores, FindAMisdirectedWrite) {
+TEST_F(RaftStores, FindAMisdirectedWrite) {
     damage(
         "UPDATE entries SET (command, crc) = (SELECT command, crc FROM entries WHERE idx = 2) WHERE idx = 4");
     EXPECT_NE(refusal().find("entry 4 does not match its checksum"), std::string::npos);
 }
 
-TEST_F(Stores, FindWhatIsMissing) {
+TEST_F(RaftStores, FindGaps) {
     damage("DELETE FROM entries WHERE idx = 3");
     EXPECT_NE(refusal().find("entry 4 follows 2"), std::string::npos);
     damage("DELETE FROM entries WHERE idx < 5");
     EXPECT_NE(refusal().find("entry 5 follows 0"), std::string::npos) << "the snapshot has gone";
 }
 
-TEST_F(Stores, RejectASecondOpen) {
+TEST_F(RaftStores, RejectASecondOpen) {
     const auto first = RaftStore::open(dir.path, kId).value();
     const auto second = RaftStore::open(dir.path, kId);
     ASSERT_FALSE(second);
     EXPECT_EQ(second.error().code(), Code::Unavailable);
 }
 
-TEST_F(Stores, ReportUnreadableMembers) {
+TEST_F(RaftStores, ReportUnreadableMembers) {
     damage("DROP TABLE members");
     const auto store = RaftStore::open(dir.path, kId);
     ASSERT_FALSE(store);
     EXPECT_NE(store.error().message().find("read members"), std::string::npos);
 }
 
-TEST_F(Stores, FindALostTail) {
+TEST_F(RaftStores, FindALostTail) {
     damage("DELETE FROM entries WHERE idx = 5");
     EXPECT_NE(refusal().find("has lost acknowledged writes"), std::string::npos);
 }
 
-TEST_F(Stores, FindALostVote) {
+TEST_F(RaftStores, FindALostVote) {
     damage("DELETE FROM meta WHERE key = 'vote'");
     EXPECT_NE(refusal().find("has lost acknowledged writes"), std::string::npos);
 }
 
-TEST_F(Stores, FindAMissingLog) {
+TEST_F(RaftStores, FindAMissingLog) {
     ASSERT_TRUE(remove_tree(dir.path + "/raft.db"));
     EXPECT_NE(refusal().find("is missing or empty"), std::string::npos);
     EXPECT_FALSE(path_exists(dir.path + "/raft.db"));
 }
 
-TEST_F(Stores, FindADamagedWalAndKeepIt) {
+TEST_F(RaftStores, FindADamagedWalAndKeepIt) {
     const LogDir crashed;
     const auto store = RaftStore::open(dir.path, kId).value();
     for (uint64_t index = 6; index <= 20; ++index) {
@@ -127,7 +127,7 @@ TEST_F(Stores, FindADamagedWalAndKeepIt) {
     EXPECT_TRUE(*read_file(crashed.path + "/raft.db-wal") == wal);
 }
 
-TEST_F(Stores, RecoverFromADamagedWatermarkUntilMembersAreReplaced) {
+TEST_F(RaftStores, RecoverFromADamagedWatermarkUntilMembersAreReplaced) {
     ASSERT_TRUE(write_file(dir.path + "/raft.watermark", "damaged"));
     ASSERT_TRUE(RaftStore::open(dir.path, kId).value()->write({}));
     {
@@ -139,7 +139,7 @@ TEST_F(Stores, RecoverFromADamagedWatermarkUntilMembersAreReplaced) {
     EXPECT_FALSE(RaftStore::open(dir.path, kId).value()->take_stored().state.recovering);
 }
 
-TEST_F(Stores, KnowTheAppliedIndexExactlyExceptAfterAPowerFailure) {
+TEST_F(RaftStores, KnowTheAppliedIndexExactlyExceptAfterAPowerFailure) {
     const auto file = dir.path + "/raft.watermark", boot = dir.path + "/boot_id";
     const auto reopen = [&] { return RaftStore::open(dir.path, kId).value()->take_stored(); };
     ASSERT_TRUE(write_file(boot, kId));
@@ -159,7 +159,7 @@ TEST_F(Stores, KnowTheAppliedIndexExactlyExceptAfterAPowerFailure) {
 }
 
 // Simulates a crash after each step of installing a leader's snapshot.
-TEST_F(Stores, FinishAnInstallationThatWasCutOff) {
+TEST_F(RaftStores, FinishAnInterruptedSnapshotInstallation) {
     const std::string incoming = dir.path + "/snapshot.incoming";
     const auto arrives = [&] {
         return write_snapshot_file(incoming, 90, 7, [](const RecordSink& sink) { return sink("state"); });

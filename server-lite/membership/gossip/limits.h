@@ -13,9 +13,9 @@ constexpr size_t kTagsMax = 32;
 constexpr size_t kTagBytesMax = 768;     // total of names and values, so that a member fits one datagram
 constexpr size_t kDatagramBytes = 1300;  // fits common MTUs after encryption and IP headers
 constexpr size_t kRelaysMax = 256;       // concurrent indirect probes on behalf of other members
-constexpr size_t kWholeBytesMax = 8u << 20;
+constexpr size_t kFullStateBytesMax = 8u << 20;
 static_assert(kTagBytesMax + 2 * kNameBytesMax < kDatagramBytes);
-static_assert(kMembersMax * (kTagBytesMax + 2 * kNameBytesMax) < kWholeBytesMax);
+static_assert(kMembersMax * (kTagBytesMax + 2 * kNameBytesMax) < kFullStateBytesMax);
 
 struct Profile {
     int64_t probe_interval_ns;  // between probes, each of one member

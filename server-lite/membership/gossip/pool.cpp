@@ -11,7 +11,7 @@ constexpr size_t kRefusalBytesMax = 500;
 constexpr uint64_t kIncarnationMax = uint64_t{1} << 62;  // far from overflow
 
 // Validates a received member. An invalid one is skipped, and the rest of the packet is still processed.
-bool sane(const Member& member) {
+bool is_valid(const Member& member) {
     if (member.name().empty() || member.name().size() > kNameBytesMax ||
         member.accuser().size() > kNameBytesMax || member.host().empty() ||
         member.host().size() > kNameBytesMax || member.port() == 0 || member.port() > 65535 ||
@@ -37,7 +37,7 @@ std::string_view tag(const Member& member, const char* name) {
 }
 
 // Whether two servers of one region belong to different clusters.
-bool strangers(const Member& a, const Member& b) {
+bool in_different_clusters(const Member& a, const Member& b) {
     const auto cluster = tag(a, "cluster"), other = tag(b, "cluster");
     return a.name() != b.name() && tag(a, "region") == tag(b, "region") && !cluster.empty() &&
            !other.empty() && cluster != other;
@@ -54,22 +54,22 @@ Pool::Pool(std::string id, const Profile& profile, Member self, uint64_t seed, i
       next_gossip_(now),
       next_exchange_(now + profile.exchange_interval_ns),
       next_reconnect_(now + profile.reconnect_interval_ns) {
-    DROVER_ASSERT(sane(self));
+    DROVER_ASSERT(is_valid(self));
     self.set_incarnation(1);
     self.set_state(ALIVE);
     rows_[name_] = {.member = std::move(self), .since = now, .accusers = {}};
 }
 
 Status Pool::step(int64_t now, const Address& from, const Packet& packet) {
-    after_a_pause(now);
-    for (const Member& member : packet.news()) learn(now, member, false, packet.sender());
+    compensate_pause(now);
+    for (const Member& member : packet.news()) merge(now, member, false, packet.sender());
     switch (packet.body_case()) {
         case Packet::kPing:
             // Ignore a ping for another server that used to have this address.
             if (packet.ping().target() == name_) {
                 Packet ack = this->packet();
                 ack.set_ack(packet.ping().number());
-                add_news(now, packet.sender(), ack);
+                piggyback(now, packet.sender(), ack);
                 ready_.out.push_back({Channel::Datagram, from, std::move(ack)});
             }
             break;
@@ -84,7 +84,7 @@ Status Pool::step(int64_t now, const Address& from, const Packet& packet) {
                 --probe_->nacks_missing;
             break;
         case Packet::kWhole:
-            for (const Member& member : packet.whole().members()) learn(now, member, true, packet.sender());
+            for (const Member& member : packet.whole().members()) merge(now, member, true, packet.sender());
             break;
         case Packet::kRefusal:
             return make_error(Code::FailedPrecondition, "{}", packet.refusal().substr(0, kRefusalBytesMax));
@@ -95,7 +95,7 @@ Status Pool::step(int64_t now, const Address& from, const Packet& packet) {
 }
 
 Packet Pool::answer(int64_t now, const Packet& request) {
-    after_a_pause(now);
+    compensate_pause(now);
     Packet out = packet();
     if (request.has_ping()) {
         if (request.ping().target() == name_)
@@ -111,32 +111,31 @@ Packet Pool::answer(int64_t now, const Packet& request) {
     const auto sender = std::find_if(request.whole().members().begin(), request.whole().members().end(),
                                      [&](const Member& member) { return member.name() == request.sender(); });
     if (sender != request.whole().members().end())
-        if (auto why = why_not(*sender); !why.empty()) {
+        if (auto why = join_refusal(*sender); !why.empty()) {
             out.set_refusal(std::move(why));
             return out;
         }
     // Respond with the state before the merge, so that a rejoining server can refute stale entries about
     // itself.
-    out = whole(now);
-    for (const Member& member : request.whole().members()) learn(now, member, true, request.sender());
+    out = full_state(now);
+    for (const Member& member : request.whole().members()) merge(now, member, true, request.sender());
     return out;
 }
 
 // Returns why the server may not join, or "" if it may.
-std::string Pool::why_not(const Member& member) {
+std::string Pool::join_refusal(const Member& member) {
     for (const auto& [name, row] : rows_) {
         const Member& known = row.member;
         if (!is_up(known)) continue;
         if (name == member.name() && address_of(known) != address_of(member)) {
-            twin(member);
+            report_conflict(member);
             return fmt::format("the name {} is in use by a live server at {}:{}: server names must be unique",
                                name, known.host(), known.port());
         }
-        if (strangers(known, member))
+        if (in_different_clusters(known, member))
             return fmt::format(
-                "{} and {} {} in region \"{}\": give one of them another "
-                "region, or "
-                "an empty data_dir and the bootstrap_expect of the others",
+                "{} and {} {} in region \"{}\": give one of them another region, or an empty data_dir and "
+                "the bootstrap_expect of the others",
                 member.name(), name, kDifferentClusters, tag(member, "region"));
     }
     return "";
@@ -153,20 +152,20 @@ Packet Pool::packet() const {
     return packet;
 }
 
-void Pool::write_account(int64_t now, const Row& row, Member& out) const {
+void Pool::write_member(int64_t now, const Row& row, Member& out) const {
     out = row.member;
     if (!is_up(out)) out.set_age_s(static_cast<uint32_t>(std::max<int64_t>(now - row.since, 0) / kSecond));
 }
 
-void Pool::tell(Row& row) {
-    untold_.erase({row.told, row.member.name()});
-    row.told = 0;
-    untold_.emplace(0, row.member.name());
+void Pool::broadcast(Row& row) {
+    broadcasts_.erase({row.transmits, row.member.name()});
+    row.transmits = 0;
+    broadcasts_.emplace(0, row.member.name());
 }
 
-Packet Pool::whole(int64_t now) const {
+Packet Pool::full_state(int64_t now) const {
     Packet out = packet();
-    for (const auto& [name, row] : rows_) write_account(now, row, *out.mutable_whole()->add_members());
+    for (const auto& [name, row] : rows_) write_member(now, row, *out.mutable_whole()->add_members());
     return out;
 }
 
@@ -182,55 +181,55 @@ const Member* Pool::find(const std::string& name) const {
     return found == rows_.end() ? nullptr : &found->second.member;
 }
 
-void Pool::learn(int64_t now, const Member& news, bool of_whole_view, const std::string& sender) {
-    if (!sane(news)) return;
-    if (news.name() == name_) return learn_of_self(news);
-    const auto found = rows_.find(news.name());
+void Pool::merge(int64_t now, const Member& update, bool from_full_state, const std::string& sender) {
+    if (!is_valid(update)) return;
+    if (update.name() == name_) return merge_self(update);
+    const auto found = rows_.find(update.name());
     if (found == rows_.end()) {
-        const int64_t kept = news.state() == FAILED ? profile_.failed_kept_ns : profile_.left_kept_ns;
+        const int64_t kept = update.state() == FAILED ? profile_.failed_kept_ns : profile_.left_kept_ns;
         // Do not resurrect a reaped member that others still list.
-        if (rows_.size() >= kMembersMax || (!is_up(news) && news.age_s() >= kept / kSecond)) return;
-        return put(now, news);
+        if (rows_.size() >= kMembersMax || (!is_up(update) && update.age_s() >= kept / kSecond)) return;
+        return put(now, update);
     }
     Row& row = found->second;
     const Member& known = row.member;
-    if (is_up(known) && address_of(known) != address_of(news)) {
+    if (is_up(known) && address_of(known) != address_of(update)) {
         // Accept a new address only after the member has failed at its old one.
-        if (news.state() == ALIVE) twin(news);
+        if (update.state() == ALIVE) report_conflict(update);
         return;
     }
     // This may be the other side's view after a partition. Only suspect the member, so that it can refute.
-    if (of_whole_view && news.state() == FAILED && is_up(known)) {
-        Member suspected = news;
+    if (from_full_state && update.state() == FAILED && is_up(known)) {
+        Member suspected = update;
         suspected.set_state(SUSPECT);
         suspected.set_accuser(sender);
-        return learn(now, suspected, false, sender);
+        return merge(now, suspected, false, sender);
     }
     const auto rank = [](const Member& member) { return std::pair(member.incarnation(), member.state()); };
-    if (known.state() == SUSPECT && rank(known) == rank(news)) return suspect(now, row, news.accuser());
-    if (rank(news) > rank(known)) put(now, news);
+    if (known.state() == SUSPECT && rank(known) == rank(update)) return suspect(now, row, update.accuser());
+    if (rank(update) > rank(known)) put(now, update);
 }
 
 // Refutes a suspicion of this server, or stale data from before its restart.
-void Pool::learn_of_self(const Member& news) {
+void Pool::merge_self(const Member& update) {
     const Member& own = self();
     if (own.state() == LEFT) return;
-    if (news.state() == ALIVE) {
-        if (address_of(news) != address_of(own)) return twin(news);
-        if (news.incarnation() < own.incarnation() ||
-            (news.incarnation() == own.incarnation() && same_tags(news, own)))
+    if (update.state() == ALIVE) {
+        if (address_of(update) != address_of(own)) return report_conflict(update);
+        if (update.incarnation() < own.incarnation() ||
+            (update.incarnation() == own.incarnation() && same_tags(update, own)))
             return;
-    } else if (news.incarnation() < own.incarnation()) {
+    } else if (update.incarnation() < own.incarnation()) {
         return;
     }
-    if (news.state() == SUSPECT) slower(+1);
-    contradict(news.incarnation());
+    if (update.state() == SUSPECT) adjust_slowness(+1);
+    refute(update.incarnation());
 }
 
-void Pool::contradict(uint64_t incarnation) {
+void Pool::refute(uint64_t incarnation) {
     Row& own = rows_.at(name_);
     own.member.set_incarnation(incarnation + 1);
-    tell(own);
+    broadcast(own);
 }
 
 void Pool::put(int64_t now, Member member) {
@@ -242,9 +241,9 @@ void Pool::put(int64_t now, Member member) {
     row.since = now - (is_up(member) ? 0 : member.age_s() * kSecond);
     row.accusers.clear();
     row.member = std::move(member);
-    tell(row);
+    broadcast(row);
     // that member may have missed our leave
-    if (self().state() == LEFT && is_up(row.member)) tell(rows_.at(name_));
+    if (self().state() == LEFT && is_up(row.member)) broadcast(rows_.at(name_));
     announce(before ? &*before : nullptr, row.member);
     if (row.member.state() == SUSPECT) suspect(now, row, accuser);
 }
@@ -271,11 +270,11 @@ void Pool::set_tags(const std::map<std::string, std::string>& tags) {
     Member next = self();
     next.clear_tags();
     for (const auto& [name, value] : tags) (*next.mutable_tags())[name] = value;
-    DROVER_ASSERT(sane(next));
+    DROVER_ASSERT(is_valid(next));
     if (same_tags(next, self())) return;
     const uint64_t incarnation = next.incarnation();
     rows_.at(name_).member = std::move(next);
-    contradict(incarnation);
+    refute(incarnation);
 }
 
 void Pool::leave(int64_t now) {
@@ -283,12 +282,12 @@ void Pool::leave(int64_t now) {
     if (row.member.state() == LEFT) return;
     row.member.set_state(LEFT);
     row.since = now;
-    tell(row);
+    broadcast(row);
     probe_.reset();
 }
 
-bool Pool::told() const {
-    return size_up() == 0 || !untold_.contains({rows_.at(name_).told, name_});
+bool Pool::leave_announced() const {
+    return live_peers() == 0 || !broadcasts_.contains({rows_.at(name_).transmits, name_});
 }
 
 Status Pool::force_leave(int64_t now, const std::string& name, bool prune) {

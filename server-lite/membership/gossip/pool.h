@@ -46,8 +46,8 @@ enum class Change {
     Updated,
     Failed,
     Left,
-    Gone,  // pruned, or reaped long after it left or failed
-    Twin,  // another server claims a live member's name; the list is unchanged
+    Gone,          // pruned, or reaped long after it left or failed
+    NameConflict,  // another server claims a live member's name; the list is unchanged
 };
 struct Event {
     Change change;
@@ -73,11 +73,11 @@ class Pool {
     Ready ready();
 
     // To join, send this packet on a stream to any member, and pass the response to step().
-    Packet whole(int64_t now) const;
+    Packet full_state(int64_t now) const;
     void set_tags(const std::map<std::string, std::string>& tags);
     // Starts a graceful leave. Wait for leave_announced() before stopping the server.
     void leave(int64_t now);
-    bool told() const;
+    bool leave_announced() const;
     // Marks a failed member as left. `prune` also hides it from members().
     Status force_leave(int64_t now, const std::string& name, bool prune);
 
@@ -86,7 +86,6 @@ class Pool {
     const Member* find(const std::string& name) const;  // includes pruned members; null if unknown
     // sorted by name; includes this server, but no pruned ones
     std::vector<Member> members() const;
-    int slowness() const { return slowness_; }
 
  private:
     struct Row {
@@ -94,13 +93,13 @@ class Pool {
         int64_t since = 0;  // time of the last state change
         std::set<std::string> accusers;
         int64_t fails_at = 0;  // when a suspect fails, unless it refutes
-        int told = 0;          // how often its queued update has been sent
+        int transmits = 0;     // how often its queued update has been sent
     };
     struct Probe {
         std::string target;
         uint64_t number = 0;
-        int64_t asks_others_at = 0, ends_at = 0;
-        bool answered = false, others_asked = false;
+        int64_t indirect_at = 0, ends_at = 0;
+        bool answered = false, indirect_sent = false;
         int nacks_missing = 0;
     };
     struct Relay {
@@ -111,49 +110,49 @@ class Pool {
     };
 
     // pool.cpp: membership state
-    void learn(int64_t now, const Member& news, bool of_whole_view, const std::string& sender);
-    void learn_of_self(const Member& news);
-    std::string why_not(const Member& member);
+    void merge(int64_t now, const Member& update, bool from_full_state, const std::string& sender);
+    void merge_self(const Member& update);
+    std::string join_refusal(const Member& member);
     void put(int64_t now, Member member);
     void announce(const Member* before, const Member& after);
-    void twin(const Member& other) { ready_.events.push_back({Change::Twin, other}); }
-    void contradict(uint64_t incarnation);
-    void tell(Row& row);
-    void write_account(int64_t now, const Row& row, Member& out) const;
+    void report_conflict(const Member& other) { ready_.events.push_back({Change::NameConflict, other}); }
+    void refute(uint64_t incarnation);
+    void broadcast(Row& row);
+    void write_member(int64_t now, const Row& row, Member& out) const;
 
     // pool_tick.cpp: timers
     int64_t next_timer() const;  // excludes the gossip timer
-    void after_a_pause(int64_t now);
+    void compensate_pause(int64_t now);
     void end_probe(int64_t now);
     void begin_probe(int64_t now);
-    void ask_others(int64_t now);
+    void probe_indirectly(int64_t now);
     void suspect(int64_t now, Row& row, const std::string& accuser);
     int64_t suspicion_ns(size_t accusers) const;
     void run_relays(int64_t now);
     void relay(int64_t now, const Address& from, const Ping& ping);
     void acknowledged(int64_t now, uint64_t number);
     void run_suspicions(int64_t now);
-    void forget_old(int64_t now);
+    void reap_members(int64_t now);
     void gossip(int64_t now);
     void exchange(int64_t now);
     void send(int64_t now, Channel channel, const Member& to, Packet packet);
-    void add_news(int64_t now, const std::string& about_first, Packet& packet);
+    void piggyback(int64_t now, const std::string& recipient, Packet& packet);
     Packet packet() const;
     template <class Wanted>
     std::vector<Row*> pick(size_t count, Wanted wanted);
-    size_t size_up() const;
-    void slower(int by);
+    size_t live_peers() const;
+    void adjust_slowness(int by);
 
     const std::string id_, name_;
     const Profile profile_;
     std::mt19937_64 random_;
     std::map<std::string, Row> rows_;
-    std::set<std::pair<int, std::string>> untold_;  // queued updates, as (Row::transmits, name)
-    std::vector<std::string> round_;                // members left to probe, taken from the back
+    std::set<std::pair<int, std::string>> broadcasts_;  // queued updates, as (Row::transmits, name)
+    std::vector<std::string> round_;                    // members left to probe, taken from the back
     std::optional<Probe> probe_;
     std::map<uint64_t, Relay> relays_;  // by the sequence number of our ping
     uint64_t last_number_ = 0;
-    int slowness_ = 0;
+    int slowness_ = 0;  // Lifeguard's local health multiplier, which stretches probe timeouts
     static constexpr int64_t kNever = std::numeric_limits<int64_t>::max();
     int64_t next_probe_, next_gossip_, next_exchange_, next_reconnect_;
     int64_t next_failure_ = kNever;  // earliest time at which a suspect can fail

@@ -9,8 +9,8 @@ namespace drover::server::gossip {
 namespace {
 
 constexpr int kSlownessMax = 8;
-constexpr size_t kAskedOthers = 3;
-constexpr int kRetellings = 4;  // an update is sent this many times log10(members)
+constexpr size_t kIndirectProbes = 3;
+constexpr int kRetransmitFactor = 4;  // an update is sent this many times log10(members)
 constexpr int64_t kPauseNs = 2 * kSecond;
 
 int log10_up(size_t n) {
@@ -20,7 +20,7 @@ int log10_up(size_t n) {
 }  // namespace
 
 int64_t Pool::due() const {
-    return untold_.empty() ? next_timer() : std::min(next_timer(), next_gossip_);
+    return broadcasts_.empty() ? next_timer() : std::min(next_timer(), next_gossip_);
 }
 
 int64_t Pool::next_timer() const {
@@ -28,15 +28,15 @@ int64_t Pool::next_timer() const {
     for (const auto& [number, relay] : relays_) at = std::min(at, relay.nack_at);
     if (self().state() == LEFT) return at;
     if (!probe_) return std::min(at, next_probe_);
-    return std::min(at, probe_->others_asked || probe_->answered ? probe_->ends_at : probe_->asks_others_at);
+    return std::min(at, probe_->indirect_sent || probe_->answered ? probe_->ends_at : probe_->indirect_at);
 }
 
 void Pool::tick(int64_t now) {
-    after_a_pause(now);
+    compensate_pause(now);
     run_relays(now);
     if (self().state() != LEFT) {
-        if (probe_ && !probe_->answered && !probe_->others_asked && now >= probe_->asks_others_at)
-            ask_others(now);
+        if (probe_ && !probe_->answered && !probe_->indirect_sent && now >= probe_->indirect_at)
+            probe_indirectly(now);
         if (probe_ && now >= probe_->ends_at) end_probe(now);
         if (!probe_ && now >= next_probe_) begin_probe(now);
     }
@@ -46,7 +46,7 @@ void Pool::tick(int64_t now) {
 }
 
 // If this process was stopped or suspended, shifts the timers so that no peer is blamed for the silence.
-void Pool::after_a_pause(int64_t now) {
+void Pool::compensate_pause(int64_t now) {
     const int64_t late = now - next_timer();
     if (late < kPauseNs) return;
     for (auto& [name, row] : rows_)
@@ -58,14 +58,14 @@ void Pool::after_a_pause(int64_t now) {
     next_gossip_ = now;
     next_exchange_ = std::max(next_exchange_, now);
     next_reconnect_ = std::max(next_reconnect_, now);
-    slower(+1);
+    adjust_slowness(+1);
 }
 
-void Pool::slower(int by) {
+void Pool::adjust_slowness(int by) {
     slowness_ = std::clamp(slowness_ + by, 0, kSlownessMax);
 }
 
-size_t Pool::size_up() const {
+size_t Pool::live_peers() const {
     return static_cast<size_t>(std::count_if(rows_.begin(), rows_.end(), [this](const auto& row) {
         return row.first != name_ && is_up(row.second.member);
     }));
@@ -100,7 +100,7 @@ void Pool::begin_probe(int64_t now) {
         next_probe_ = now + slowness * profile_.probe_interval_ns;
         probe_ = Probe{.target = name,
                        .number = ++last_number_,
-                       .asks_others_at = now + slowness * profile_.probe_timeout_ns,
+                       .indirect_at = now + slowness * profile_.probe_timeout_ns,
                        .ends_at = next_probe_};
         Packet ping = packet();
         ping.mutable_ping()->set_number(last_number_);
@@ -109,12 +109,13 @@ void Pool::begin_probe(int64_t now) {
     }
 }
 
-void Pool::ask_others(int64_t now) {
-    probe_->others_asked = true;
+void Pool::probe_indirectly(int64_t now) {
+    probe_->indirect_sent = true;
     const auto target = rows_.find(probe_->target);
     if (target == rows_.end()) return;
-    const auto others = pick(
-        kAskedOthers, [&](const Row& row) { return row.member.state() == ALIVE && &row != &target->second; });
+    const auto others = pick(kIndirectProbes, [&](const Row& row) {
+        return row.member.state() == ALIVE && &row != &target->second;
+    });
     probe_->nacks_missing = static_cast<int>(others.size());
     Packet ask = packet();
     ask.mutable_relay()->set_number(probe_->number);
@@ -136,7 +137,7 @@ void Pool::acknowledged(int64_t now, uint64_t number) {
     if (found == relays_.end()) return;
     Packet ack = packet();
     ack.set_ack(found->second.number);
-    add_news(now, "", ack);
+    piggyback(now, "", ack);
     ready_.out.push_back({Channel::Datagram, found->second.from, std::move(ack)});
     relays_.erase(found);
 }
@@ -144,9 +145,9 @@ void Pool::acknowledged(int64_t now, uint64_t number) {
 void Pool::end_probe(int64_t now) {
     const Probe probe = std::move(*probe_);
     probe_.reset();
-    if (probe.answered) return slower(-1);
+    if (probe.answered) return adjust_slowness(-1);
     // The relays should at least have sent a nack. Missing nacks suggest that the problem is local.
-    slower(probe.nacks_missing);
+    adjust_slowness(probe.nacks_missing);
     const auto row = rows_.find(probe.target);
     if (row == rows_.end() || !is_up(row->second.member)) return;
     if (row->second.member.state() == SUSPECT) return suspect(now, row->second, name_);
@@ -191,7 +192,7 @@ void Pool::run_relays(int64_t now) {
 
 // Returns how long a suspect has to refute. The timeout shrinks with each independent accuser.
 int64_t Pool::suspicion_ns(size_t accusers) const {
-    const size_t others = size_up();
+    const size_t others = live_peers();
     const double scale = std::max(1.0, std::log10(static_cast<double>(others + 1)));
     const auto least = static_cast<double>(profile_.suspicion_factor * profile_.probe_interval_ns) * scale;
     const auto wanted = static_cast<size_t>(profile_.suspicion_factor - 2);
@@ -209,7 +210,7 @@ void Pool::suspect(int64_t now, Row& row, const std::string& accuser) {
     row.member.set_accuser(accuser);
     row.fails_at = std::max(now, row.since + suspicion_ns(row.accusers.size()));
     next_failure_ = std::min(next_failure_, row.fails_at);
-    tell(row);
+    broadcast(row);
 }
 
 void Pool::run_suspicions(int64_t now) {
@@ -229,7 +230,7 @@ void Pool::run_suspicions(int64_t now) {
     }
 }
 
-void Pool::forget_old(int64_t now) {
+void Pool::reap_members(int64_t now) {
     for (auto it = rows_.begin(); it != rows_.end();) {
         const Row& row = it->second;
         const int64_t kept = row.member.state() == FAILED ? profile_.failed_kept_ns : profile_.left_kept_ns;
@@ -238,7 +239,7 @@ void Pool::forget_old(int64_t now) {
             continue;
         }
         if (row.member.state() != PRUNED) ready_.events.push_back({Change::Gone, row.member});
-        untold_.erase({row.told, it->first});
+        broadcasts_.erase({row.transmits, it->first});
         it = rows_.erase(it);
     }
 }
@@ -253,17 +254,17 @@ void Pool::gossip(int64_t now) {
                (row.member.state() == FAILED && now - row.since < profile_.reconnect_interval_ns);
     });
     for (const Row* row : targets) {
-        if (untold_.empty()) return;
+        if (broadcasts_.empty()) return;
         send(now, Channel::Datagram, row->member, packet());
     }
-    if (targets.empty()) untold_.clear();
+    if (targets.empty()) broadcasts_.clear();
 }
 
 void Pool::exchange(int64_t now) {
-    forget_old(now);
+    reap_members(now);
     auto with = [&](auto wanted) {
         for (const Row* row : pick(1, wanted))
-            ready_.out.push_back({Channel::Stream, address_of(row->member), whole(now)});
+            ready_.out.push_back({Channel::Stream, address_of(row->member), full_state(now)});
     };
     if (now >= next_exchange_) {
         // Exchange less often in large pools.
@@ -278,33 +279,33 @@ void Pool::exchange(int64_t now) {
 }
 
 void Pool::send(int64_t now, Channel channel, const Member& to, Packet packet) {
-    add_news(now, to.name(), packet);
+    piggyback(now, to.name(), packet);
     ready_.out.push_back({channel, address_of(to), std::move(packet)});
 }
 
 // Adds the least-sent updates to the packet. Any update that the receiver may need to refute goes first.
-void Pool::add_news(int64_t now, const std::string& about_first, Packet& packet) {
+void Pool::piggyback(int64_t now, const std::string& recipient, Packet& packet) {
     size_t bytes = packet.ByteSizeLong();
     auto add = [&](const Row& row) {
         constexpr size_t kHeadAndAge = 10;
         const size_t more = row.member.ByteSizeLong() + kHeadAndAge;
         if (bytes + more > kDatagramBytes) return false;
         bytes += more;
-        write_account(now, row, *packet.add_news());
+        write_member(now, row, *packet.add_news());
         return true;
     };
-    const auto receiver = rows_.find(about_first);
+    const auto receiver = rows_.find(recipient);
     if (receiver != rows_.end() && receiver->second.member.state() != ALIVE) add(receiver->second);
-    const int enough = kRetellings * log10_up(rows_.size());
+    const int enough = kRetransmitFactor * log10_up(rows_.size());
     std::vector<Row*> sent;
-    for (const auto& [told, name] : untold_) {
+    for (const auto& [transmits, name] : broadcasts_) {
         Row& row = rows_.at(name);
         if (!add(row)) break;
         sent.push_back(&row);
     }
     for (Row* row : sent) {
-        untold_.erase({row->told, row->member.name()});
-        if (++row->told < enough) untold_.emplace(row->told, row->member.name());
+        broadcasts_.erase({row->transmits, row->member.name()});
+        if (++row->transmits < enough) broadcasts_.emplace(row->transmits, row->member.name());
     }
 }
 

@@ -48,7 +48,9 @@ class Simulation {
         drain(n);
     }
     void kill(size_t n) { servers[n].pool.reset(); }
-    void join(size_t n, size_t to) { stream(n, address_of(servers[to].self), servers[n].pool->whole(now)); }
+    void join(size_t n, size_t to) {
+        stream(n, address_of(servers[to].self), servers[n].pool->full_state(now));
+    }
     void resume(size_t n) {
         servers[n].paused = false;
         for (auto& handle : std::exchange(servers[n].waiting, {})) handle();
@@ -113,7 +115,7 @@ class Simulation {
 
  private:
     void at(int64_t when, std::function<void()> what) { queue_[{when, ++order_}] = std::move(what); }
-    int64_t travels() {
+    int64_t arrival_time() {
         return now + 1 + static_cast<int64_t>(random() % static_cast<uint64_t>(delay_ns_max));
     }
     bool reaches(size_t from, size_t to) const {
@@ -136,7 +138,7 @@ class Simulation {
             const auto to = at_.find(out.to);
             if (to == at_.end() || static_cast<double>(random() % 10'000) < loss * 10'000) continue;
             auto packet = std::make_shared<const Packet>(std::move(out.packet));
-            at(travels(), [this, n, to = to->second, packet] {
+            at(arrival_time(), [this, n, to = to->second, packet] {
                 if (reaches(n, to)) handle(to, [this, n, to, packet] { step(to, n, *packet); });
             });
         }
@@ -170,11 +172,11 @@ class Simulation {
         const auto found = at_.find(address);
         if (found == at_.end()) return;
         auto packet = std::make_shared<const Packet>(std::move(request));
-        at(travels(), [this, from, to = found->second, packet] {
+        at(arrival_time(), [this, from, to = found->second, packet] {
             if (!reaches(from, to) || servers[to].paused) return;
             handle(to, [this, from, to, packet] {
                 auto answer = std::make_shared<const Packet>(servers[to].pool->answer(now, *packet));
-                at(travels(), [this, from, to, answer] {
+                at(arrival_time(), [this, from, to, answer] {
                     if (reaches(to, from))
                         handle(from, [this, from, to, answer] { step(from, to, *answer); });
                 });

@@ -27,7 +27,7 @@ std::vector<uint64_t> seeds(uint64_t count) {
     return all;
 }
 
-TEST(GossipSimulation, HundredsFindOneAnother) {
+TEST(GossipSimulation, ALargePoolConverges) {
     Simulation world(1);
     world.loss = 0.02;
     join_all(world, 150);
@@ -41,7 +41,7 @@ TEST(GossipSimulation, HundredsFindOneAnother) {
 }
 
 // The limits allow for a probe, the suspicion timeout and dissemination.
-TEST(GossipSimulation, ADeadServerIsFoundInTime) {
+TEST(GossipSimulation, DetectsAFailureInTime) {
     for (const uint64_t seed : seeds(10)) {
         Simulation world(seed);
         world.loss = 0.05;
@@ -57,7 +57,7 @@ TEST(GossipSimulation, ADeadServerIsFoundInTime) {
     }
 }
 
-TEST(GossipSimulation, ALivingServerIsNotGivenUpForBadNetworkOrASlowNeighbour) {
+TEST(GossipSimulation, PacketLossAndASlowPeerCauseNoFalseFailures) {
     for (const uint64_t seed : seeds(3)) {
         Simulation world(seed);
         join_all(world, 15);
@@ -77,7 +77,7 @@ TEST(GossipSimulation, ALivingServerIsNotGivenUpForBadNetworkOrASlowNeighbour) {
     }
 }
 
-TEST(GossipSimulation, HalvesThatGaveOneAnotherUpBecomeOneAgain) {
+TEST(GossipSimulation, MergesAfterAPartition) {
     for (const uint64_t seed : seeds(10)) {
         Simulation world(seed);
         const size_t count = 2 + world.random() % 20;
@@ -100,7 +100,7 @@ TEST(GossipSimulation, HalvesThatGaveOneAnotherUpBecomeOneAgain) {
     }
 }
 
-TEST(GossipSimulation, AServerThatWasStoppedBlamesNobody) {
+TEST(GossipSimulation, APausedServerDeclaresNoPeerFailed) {
     for (const uint64_t seed : seeds(10)) {
         Simulation world(seed);
         join_all(world, 5);
@@ -115,13 +115,13 @@ TEST(GossipSimulation, AServerThatWasStoppedBlamesNobody) {
 }
 
 // After a series of random faults, all live servers converge.
-TEST(GossipSimulation, AfterAnyTroubleAllAgree) {
+TEST(GossipSimulation, ConvergesAfterRandomFaults) {
     for (const uint64_t seed : seeds(50)) {
         Simulation world(seed);
         const size_t count = 2 + world.random() % 9;
         join_all(world, count);
         world.run(10 * kSecond);
-        for (int trouble = 0; trouble < 12; ++trouble) {
+        for (int fault = 0; fault < 12; ++fault) {
             const size_t one = world.random() % count;
             auto& server = world.servers[one];
             switch (world.random() % 8) {
@@ -166,7 +166,7 @@ TEST(GossipSimulation, AfterAnyTroubleAllAgree) {
     }
 }
 
-TEST(GossipSimulation, TheSameSeedIsTheSameHistory) {
+TEST(GossipSimulation, RepeatsExactlyFromItsSeed) {
     auto history = [] {
         Simulation world(7);
         world.loss = 0.3;

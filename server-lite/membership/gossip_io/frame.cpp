@@ -5,7 +5,7 @@ namespace drover::server::gossip {
 namespace {
 
 using namespace std::string_view_literals;
-constexpr auto kPlain = "drvg\x01\x00"sv, kSealed = "drvg\x01\x01"sv;
+constexpr auto kPlain = "drvg\x01\x00"sv, kEncrypted = "drvg\x01\x01"sv;
 constexpr size_t kMagicBytes = 4;
 
 }  // namespace
@@ -13,8 +13,8 @@ constexpr size_t kMagicBytes = 4;
 Result<std::string> encode(const Packet& packet, const Keys& keys) {
     std::string plain = packet.SerializeAsString();
     if (!keys.any()) return std::string(kPlain) + plain;
-    DROVER_TRY(auto sealed, keys.encrypt(plain, kSealed));
-    return std::string(kSealed) + sealed;
+    DROVER_TRY(auto ciphertext, keys.encrypt(plain, kEncrypted));
+    return std::string(kEncrypted) + ciphertext;
 }
 
 std::string refusal(const Error& error) {
@@ -33,17 +33,17 @@ Result<Packet> decode(std::string_view frame, const Keys& keys) {
                           static_cast<int>(static_cast<unsigned char>(head[kMagicBytes])),
                           static_cast<int>(kPlain[kMagicBytes]));
     std::string opened;
-    if (head == kSealed) {
+    if (head == kEncrypted) {
         if (!keys.any())
             return make_error(Code::PermissionDenied,
                               "the message is encrypted, but this server has no gossip key");
-        DROVER_TRY(opened, keys.decrypt(body, kSealed));
+        DROVER_TRY(opened, keys.decrypt(body, kEncrypted));
     }
     Packet packet;
-    const std::string_view plain = head == kSealed ? std::string_view(opened) : body;
+    const std::string_view plain = head == kEncrypted ? std::string_view(opened) : body;
     if (!packet.ParseFromArray(plain.data(), static_cast<int>(plain.size())))
         return make_error(Code::InvalidArgument, "the message is malformed");
-    if (head == kSealed || !keys.any()) return packet;
+    if (head == kEncrypted || !keys.any()) return packet;
     if (packet.body_case() != Packet::kRefusal)
         return make_error(Code::PermissionDenied,
                           "the message is not encrypted, but this server has a gossip key");

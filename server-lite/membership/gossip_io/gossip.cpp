@@ -13,7 +13,7 @@ namespace drover::server::gossip {
 namespace {
 
 constexpr size_t kStreamsMax = 128;
-constexpr int64_t kGoodbyeNs = 5 * kSecond;
+constexpr int64_t kLeaveTimeoutNs = 5 * kSecond;
 
 Member member_of(const Options& o, const HostPort& address) {
     Member member;
@@ -26,7 +26,7 @@ Member member_of(const Options& o, const HostPort& address) {
 
 }  // namespace
 
-Address plain(const asio::ip::address& ip, uint16_t port) {
+Address to_address(const asio::ip::address& ip, uint16_t port) {
     const bool mapped = ip.is_v6() && ip.to_v6().is_v4_mapped();
     return {mapped ? asio::ip::make_address_v4(asio::ip::v4_mapped, ip.to_v6()).to_string() : ip.to_string(),
             port};
@@ -66,15 +66,16 @@ Status Gossip::Impl::listen() {
         return make_error(error == asio::error::address_in_use ? Code::AlreadyExists : Code::Unavailable,
                           "listen on {} for gossip: {}", join_host_port(o.bind_host, o.port),
                           error.message());
-    DROVER_TRY(HostPort told, parse_host_port(o.advertise));
-    if (told.port == 0 || o.port == 0) told.port = port;
-    if (asio::ip::make_address(told.host, error); error) {
-        const auto found = tcp::resolver(io).resolve(told.host, "", error);
+    DROVER_TRY(HostPort advertised, parse_host_port(o.advertise));
+    if (advertised.port == 0 || o.port == 0) advertised.port = port;
+    if (asio::ip::make_address(advertised.host, error); error) {
+        const auto found = tcp::resolver(io).resolve(advertised.host, "", error);
         if (error)
-            return make_error(Code::InvalidArgument, "advertise.serf {}: {}", told.host, error.message());
-        told.host = found.begin()->endpoint().address().to_string();
+            return make_error(Code::InvalidArgument, "advertise.serf {}: {}", advertised.host,
+                              error.message());
+        advertised.host = found.begin()->endpoint().address().to_string();
     }
-    const auto self = member_of(o, told);
+    const auto self = member_of(o, advertised);
     std::random_device random;
     const int64_t now = mono_now();
     lan = std::make_unique<Pool>("lan." + o.region, kLan, self, random(), now);
@@ -86,9 +87,9 @@ Status Gossip::Impl::listen() {
 void Gossip::Impl::run() {
     receive();
     accept();
-    meet();
+    join_lan();
     pump();
-    if (!o.retry_join.empty() || !remembered().empty()) asio::post(io, [this] { keep_joining(1); });
+    if (!o.retry_join.empty() || !stored_peers().empty()) asio::post(io, [this] { retry_join(1); });
     thread_ = std::thread([this] {
         const auto work = asio::make_work_guard(io);
         io.run();
@@ -99,11 +100,11 @@ void Gossip::Impl::receive() {
     udp_.async_receive_from(asio::buffer(datagram_), from_, [this](const error_code& error, size_t bytes) {
         if (error == asio::error::operation_aborted) return;
         if (!error) {  // ignore errors: they are ICMP replies to earlier sends
-            const auto from = plain(from_.address(), from_.port());
+            const auto from = to_address(from_.address(), from_.port());
             auto packet = decode({datagram_.data(), bytes}, keys_);
             auto to = packet ? pool(*packet) : Result<Pool*>(packet.error());
             auto done = to ? (*to)->step(mono_now(), from, *packet) : Status(to.error());
-            if (!done) complaints_.note(done.error().message(), from.host);
+            if (!done) warnings_.warn(done.error().message(), from.host);
             pump();
         }
         receive();
@@ -121,15 +122,15 @@ void Gossip::Impl::accept() {
         }
         error_code gone;
         const auto peer = socket.remote_endpoint(gone);
-        const std::string from = gone ? "" : plain(peer.address(), peer.port()).host;
+        const std::string from = gone ? "" : to_address(peer.address(), peer.port()).host;
         if (*streams_ >= kStreamsMax) {
-            complaints_.note("too many connections are open", from);
+            warnings_.warn("too many connections are open", from);
         } else {
             ++*streams_;
             const std::shared_ptr<void> open(nullptr, [count = streams_](void*) { --*count; });
             std::make_shared<Stream>(std::move(socket))
-                ->serve([this, from, open](Result<std::string> question) {
-                    return answer(from, std::move(question));
+                ->serve([this, from, open](Result<std::string> request) {
+                    return answer(from, std::move(request));
                 });
         }
         accept();
@@ -149,7 +150,7 @@ std::string Gossip::Impl::answer(const std::string& from, Result<std::string> fr
     auto packet = frame ? decode(*frame, keys_) : Result<Packet>(frame.error());
     auto to = packet ? pool(*packet) : Result<Pool*>(packet.error());
     if (!to) {
-        complaints_.note(to.error().message(), from);
+        warnings_.warn(to.error().message(), from);
         return refusal(to.error());
     }
     Packet out;
@@ -158,7 +159,7 @@ std::string Gossip::Impl::answer(const std::string& from, Result<std::string> fr
     } else {
         (*to)->set_tags(o.tags());
         out = (*to)->answer(mono_now(), *packet);
-        if (out.has_refusal()) complaints_.note(out.refusal(), from);
+        if (out.has_refusal()) warnings_.warn(out.refusal(), from);
     }
     auto bytes = encode(out, keys_);
     pump();
@@ -176,7 +177,7 @@ void Gossip::Impl::send(Pool& pool, Outgoing out) {
         udp_.send_to(asio::buffer(*bytes), {ip, to_port}, 0, error);  // the protocol tolerates loss
         return;
     }
-    Stream::ask(io, {ip, to_port}, std::move(*bytes), [this, &pool, to = out.to](Result<std::string> frame) {
+    Stream::call(io, {ip, to_port}, std::move(*bytes), [this, &pool, to = out.to](Result<std::string> frame) {
         auto packet = frame ? decode(*frame, keys_) : Result<Packet>(frame.error());
         if (packet && pool.step(mono_now(), to, *packet)) pump();
     });
@@ -191,12 +192,12 @@ void Gossip::Impl::pump() {
         if (now >= pool->due()) pool->tick(now);
         Ready ready = pool->ready();
         for (auto& out : ready.out) send(*pool, std::move(out));
-        for (const auto& event : ready.events) note(*pool, event);
+        for (const auto& event : ready.events) handle_event(*pool, event);
         changed = changed || !ready.events.empty();
     }
     if (changed) {
         publish();
-        remember();
+        store_peers();
         if (o.changed) o.changed();
     }
     const int64_t due = std::min(lan->due(), wan->due());
@@ -206,11 +207,11 @@ void Gossip::Impl::pump() {
     });
 }
 
-void Gossip::Impl::note(const Pool& pool, const Event& event) {
+void Gossip::Impl::handle_event(const Pool& pool, const Event& event) {
     const Member& member = event.member;
     const std::string address = join_host_port(member.host(), member.port());
-    if (event.change == Change::Twin)
-        return complaints_.note(
+    if (event.change == Change::NameConflict)
+        return warnings_.warn(
             fmt::format(
                 "another server has the name {}, or it has moved and its old address has not failed yet",
                 member.name()),
@@ -240,21 +241,22 @@ void Gossip::Impl::publish() {
 }
 
 // Stores the live peers' addresses, so that the server can rejoin them after a restart.
-void Gossip::Impl::remember() {
+void Gossip::Impl::store_peers() {
     std::string text;
     for (const Member& member : wan->members())
         if (is_up(member) && member.name() != wan->self().name())
             text += join_host_port(member.host(), member.port()) + "\n";
-    if (text.empty() || text == remembered_text_ || memory().empty() || wan->self().state() == LEFT) return;
-    if (auto written = write_file(memory(), text); !written)
-        return complaints_.note(written.error().message(), "");
-    remembered_text_ = std::move(text);
+    if (text.empty() || text == stored_peers_text_ || peers_path().empty() || wan->self().state() == LEFT)
+        return;
+    if (auto written = write_file(peers_path(), text); !written)
+        return warnings_.warn(written.error().message(), "");
+    stored_peers_text_ = std::move(text);
 }
 
-std::vector<std::string> Gossip::Impl::remembered() const {
+std::vector<std::string> Gossip::Impl::stored_peers() const {
     std::vector<std::string> addresses;
-    if (memory().empty()) return addresses;
-    for (auto& line : split(read_file(memory(), 1 << 20).value_or(""), '\n'))
+    if (peers_path().empty()) return addresses;
+    for (auto& line : split(read_file(peers_path(), 1 << 20).value_or(""), '\n'))
         if (!line.empty()) addresses.push_back(std::move(line));
     return addresses;
 }
@@ -319,8 +321,8 @@ Result<ports::GossipKeys> Gossip::keyring(const std::string& action, const std::
     std::promise<Result<ports::GossipKeys>> promise;
     auto future = promise.get_future();
     asio::post(impl_->io, [&] {
-        impl_->ask_all(action, key,
-                       [&promise](Result<ports::GossipKeys> keys) { promise.set_value(std::move(keys)); });
+        impl_->broadcast_keyring_request(
+            action, key, [&promise](Result<ports::GossipKeys> keys) { promise.set_value(std::move(keys)); });
     });
     return future.get();
 }
@@ -329,8 +331,8 @@ void Gossip::leave() {
     impl_->on_thread([this] { impl_->leave(); });
     const int64_t begin = mono_now();
     // Also wait for joins in flight, since they announce this server as alive.
-    while (mono_now() - begin < kGoodbyeNs && !impl_->on_thread([this] {
-        return impl_->greetings == 0 && impl_->lan->told() && impl_->wan->told();
+    while (mono_now() - begin < kLeaveTimeoutNs && !impl_->on_thread([this] {
+        return impl_->joins_in_flight == 0 && impl_->lan->leave_announced() && impl_->wan->leave_announced();
     }))
         std::this_thread::sleep_for(std::chrono::milliseconds(50));
 }

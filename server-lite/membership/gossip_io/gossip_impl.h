@@ -26,7 +26,7 @@ using asio::ip::udp;
 using boost::system::error_code;
 
 // Converts a socket address, turning an IPv4-mapped IPv6 address into plain IPv4.
-Address plain(const asio::ip::address& ip, uint16_t port);
+Address to_address(const asio::ip::address& ip, uint16_t port);
 
 class Gossip::Impl {
  public:
@@ -56,8 +56,8 @@ class Gossip::Impl {
         std::function<void(const Joined&)> done;
     };
     void join(const std::vector<std::string>& addresses, std::function<void(const Joined&)> done);
-    void ask_all(const std::string& action, const std::string& key,
-                 std::function<void(Result<ports::GossipKeys>)> done);
+    void broadcast_keyring_request(const std::string& action, const std::string& key,
+                                   std::function<void(Result<ports::GossipKeys>)> done);
     void leave();
     void pump();
 
@@ -66,7 +66,7 @@ class Gossip::Impl {
     mutable std::mutex mutex;
     std::vector<Member> view;  // guarded by the mutex
     uint16_t port = 0;
-    int greetings = 0;
+    int joins_in_flight = 0;
     std::unique_ptr<Pool> lan, wan;
 
  private:
@@ -76,26 +76,26 @@ class Gossip::Impl {
     std::string answer(const std::string& from, Result<std::string> frame);
     Result<Pool*> pool(const Packet& packet);
     void send(Pool& pool, Outgoing out);
-    void greet(Pool& pool, const Address& whom, std::function<void(Result<std::string> sender)> done);
-    void note(const Pool& pool, const Event& event);
+    void join_peer(Pool& pool, const Address& peer, std::function<void(Result<std::string> sender)> done);
+    void handle_event(const Pool& pool, const Event& event);
     void publish();
-    void remember();
-    void meet();
+    void store_peers();
+    void join_lan();
     bool in_region(const Member& member) const { return member.name().ends_with("." + o.region); }
     KeyringAnswer change_keys(const KeyringRequest& request);
-    void keep_joining(int64_t attempt);
-    std::vector<std::string> remembered() const;
-    std::string memory() const { return o.dir.empty() ? "" : join_path(o.dir, "gossip.members"); }
+    void retry_join(int64_t attempt);
+    std::vector<std::string> stored_peers() const;
+    std::string peers_path() const { return o.dir.empty() ? "" : join_path(o.dir, "gossip.members"); }
 
     Keys keys_;
-    ThrottledLog complaints_;
+    ThrottledLog warnings_;
     udp::socket udp_{io};
     tcp::acceptor tcp_{io};
     udp::endpoint from_;
     std::array<char, 65536> datagram_{};
-    asio::steady_timer tick_{io}, meet_{io}, retry_{io}, accept_again_{io};
+    asio::steady_timer tick_{io}, join_lan_{io}, retry_{io}, accept_again_{io};
     std::shared_ptr<size_t> streams_ = std::make_shared<size_t>(0);
-    std::string remembered_text_;
+    std::string stored_peers_text_;
     bool v6_ = false;
     std::thread thread_;
 };

@@ -92,7 +92,7 @@ TEST(Gossip, RegionsMeetInTheWanPoolOnly) {
         EXPECT_TRUE(eventually([&] { return seen(**one) == all; })) << seen(**one);
 }
 
-TEST(Gossip, ASecondServerOfANameIsToldSo) {
+TEST(Gossip, ADuplicateNameFailsToJoin) {
     auto a = start(options("a")), b = start(options("b")), twin = start(options("b"));
     EXPECT_EQ(b->join({address(*a)}).value_or(-1), 1);
     const auto refused = twin->join({address(*a)});
@@ -124,7 +124,7 @@ TEST(Gossip, ARegionHasOneCluster) {
     EXPECT_EQ(seen(*b), "b.global=ALIVE");
 }
 
-TEST(Gossip, OnlyThoseWithTheKeyComeIn) {
+TEST(Gossip, JoiningRequiresTheKey) {
     auto keyed = [](const std::string& name, const std::string& key) {
         Options o = options(name);
         o.encrypt = key;
@@ -171,7 +171,7 @@ TEST(Gossip, TheKeyIsChangedWhileServersRun) {
     static_cast<void>(remove_tree(first.dir).has_value());
 }
 
-TEST(Gossip, AServerThatIsStartedAnewLooksForThoseItKnew) {
+TEST(Gossip, RejoinsStoredPeersAfterARestart) {
     Options o = options("a");
     o.dir = dir();
     auto a = start(o), b = start(options("b"));
@@ -186,7 +186,7 @@ TEST(Gossip, AServerThatIsStartedAnewLooksForThoseItKnew) {
     static_cast<void>(remove_tree(o.dir).has_value());
 }
 
-TEST(Gossip, RetryJoinGoesOnUntilSomebodyIsThere) {
+TEST(Gossip, RetryJoinContinuesUntilAPeerIsUp) {
     auto reserved = start(options("x"));
     const uint16_t port = reserved->port();
     reserved.reset();
@@ -208,7 +208,7 @@ TEST(Gossip, RetryJoinGoesOnUntilSomebodyIsThere) {
     EXPECT_FALSE(Gossip::start(o));
 }
 
-TEST(Gossip, GarbageHarmsNobody) {
+TEST(Gossip, SurvivesMalformedInput) {
     auto a = start(options("a")), b = start(options("b"));
     std::atomic<int> lines = 0;
     const int tap = log::add_tap(log::Level::Warn, [&](std::string_view) { ++lines; });

@@ -7,47 +7,47 @@ namespace drover::server::gossip {
 namespace {
 
 constexpr int kDefaultPort = 4648;
-constexpr int64_t kMeetEveryNs = 5 * kSecond;
+constexpr int64_t kJoinLanEveryNs = 5 * kSecond;
 
 }  // namespace
 
-void Gossip::Impl::greet(Pool& pool, const Address& whom,
-                         std::function<void(Result<std::string> sender)> done) {
+void Gossip::Impl::join_peer(Pool& pool, const Address& peer,
+                             std::function<void(Result<std::string> sender)> done) {
     error_code error;
-    const auto ip = asio::ip::make_address(whom.host, error);
-    if (error) return done(make_error(Code::InvalidArgument, "{} is not an IP address", whom.host));
+    const auto ip = asio::ip::make_address(peer.host, error);
+    if (error) return done(make_error(Code::InvalidArgument, "{} is not an IP address", peer.host));
     pool.set_tags(o.tags());
-    auto bytes = encode(pool.whole(mono_now()), keys_);
+    auto bytes = encode(pool.full_state(mono_now()), keys_);
     if (!bytes) return done(std::move(bytes).error());
-    ++greetings;
-    Stream::ask(io, {ip, static_cast<uint16_t>(whom.port)}, std::move(*bytes),
-                [this, &pool, whom, done = std::move(done)](Result<std::string> frame) {
-                    --greetings;
-                    auto packet = frame ? decode(*frame, keys_) : Result<Packet>(frame.error());
-                    if (!packet) return done(std::move(packet).error());
-                    if (auto stepped = pool.step(mono_now(), whom, *packet); !stepped) {
-                        const auto& reason = stepped.error().message();
-                        const bool other_cluster = packet->sender().ends_with("." + o.region) &&
-                                                   reason.find(kDifferentClusters) != std::string::npos;
-                        return done(other_cluster ? Error(Code::AlreadyExists, reason) : stepped.error());
-                    }
-                    pump();
-                    done(packet->sender());
-                });
+    ++joins_in_flight;
+    Stream::call(io, {ip, static_cast<uint16_t>(peer.port)}, std::move(*bytes),
+                 [this, &pool, peer, done = std::move(done)](Result<std::string> frame) {
+                     --joins_in_flight;
+                     auto packet = frame ? decode(*frame, keys_) : Result<Packet>(frame.error());
+                     if (!packet) return done(std::move(packet).error());
+                     if (auto stepped = pool.step(mono_now(), peer, *packet); !stepped) {
+                         const auto& reason = stepped.error().message();
+                         const bool other_cluster = packet->sender().ends_with("." + o.region) &&
+                                                    reason.find(kDifferentClusters) != std::string::npos;
+                         return done(other_cluster ? Error(Code::AlreadyExists, reason) : stepped.error());
+                     }
+                     pump();
+                     done(packet->sender());
+                 });
 }
 
 // Periodically joins a server of this region that only the WAN pool knows. One join merges the two LAN pools.
-void Gossip::Impl::meet() {
+void Gossip::Impl::join_lan() {
     for (Pool* pool : {lan.get(), wan.get()}) pool->set_tags(o.tags());
     for (const Member& member : wan->members()) {
         const Member* here = lan->find(member.name());
         if (!is_up(member) || !in_region(member) || (here && is_up(*here))) continue;
-        greet(*lan, address_of(member), [](auto) {});
+        join_peer(*lan, address_of(member), [](auto) {});
         break;
     }
-    meet_.expires_after(std::chrono::nanoseconds(kMeetEveryNs));
-    meet_.async_wait([this](const error_code& error) {
-        if (!error) meet();
+    join_lan_.expires_after(std::chrono::nanoseconds(kJoinLanEveryNs));
+    join_lan_.async_wait([this](const error_code& error) {
+        if (!error) join_lan();
     });
 }
 
@@ -63,7 +63,7 @@ void Gossip::Impl::join(const std::vector<std::string>& addresses, std::function
             ++joined->count;
         if (!sender && sender.error().code() == Code::AlreadyExists) joined->other_cluster = true;
         if (--joined->left > 0) return;
-        if (joined->count > 0) meet();
+        if (joined->count > 0) join_lan();
         joined->done(*joined);
     };
     for (const std::string& text : addresses) {
@@ -81,15 +81,15 @@ void Gossip::Impl::join(const std::vector<std::string>& addresses, std::function
             [this, finish, text, resolver](const error_code& error, const auto& found) {
                 if (error) return finish(text, make_error(Code::NotFound, "{}", error.message()));
                 const auto at = found.begin()->endpoint();
-                greet(*wan, plain(at.address(), at.port()),
-                      [finish, text](Result<std::string> sender) { finish(text, sender); });
+                join_peer(*wan, to_address(at.address(), at.port()),
+                          [finish, text](Result<std::string> sender) { finish(text, sender); });
             });
     }
     if (addresses.empty()) joined->done(*joined);
 }
 
-void Gossip::Impl::keep_joining(int64_t attempt) {
-    std::vector<std::string> addresses = remembered();
+void Gossip::Impl::retry_join(int64_t attempt) {
+    std::vector<std::string> addresses = stored_peers();
     addresses.insert(addresses.end(), o.retry_join.begin(), o.retry_join.end());
     join(addresses, [this, attempt](const Joined& joined) {
         const auto members = wan->members();
@@ -110,15 +110,15 @@ void Gossip::Impl::keep_joining(int64_t attempt) {
         }
         retry_.expires_after(std::chrono::nanoseconds(std::max(o.retry_interval_ns, kSecond)));
         retry_.async_wait([this, attempt](const error_code& error) {
-            if (!error) keep_joining(attempt + 1);
+            if (!error) retry_join(attempt + 1);
         });
     });
 }
 
 // ---- operator requests
 
-void Gossip::Impl::ask_all(const std::string& action, const std::string& key,
-                           std::function<void(Result<ports::GossipKeys>)> done) {
+void Gossip::Impl::broadcast_keyring_request(const std::string& action, const std::string& key,
+                                             std::function<void(Result<ports::GossipKeys>)> done) {
     if (!keys_.any())
         return done(make_error(Code::FailedPrecondition,
                                "gossip is not encrypted: start the servers with server {{ encrypt }} first"));
@@ -142,19 +142,19 @@ void Gossip::Impl::ask_all(const std::string& action, const std::string& key,
         done(make_error(Code::FailedPrecondition, "{}/{} nodes reported failure{}", round->failed,
                         round->keys.servers, round->errors));
     };
-    Packet ask;
-    ask.set_pool(wan->id());
-    ask.set_sender(wan->self().name());
-    ask.mutable_keyring()->set_action(action);
-    ask.mutable_keyring()->set_key(key);
-    const auto bytes = encode(ask, keys_);  // encode before the local keys change
+    Packet request;
+    request.set_pool(wan->id());
+    request.set_sender(wan->self().name());
+    request.mutable_keyring()->set_action(action);
+    request.mutable_keyring()->set_key(key);
+    const auto bytes = encode(request, keys_);  // encode before the local keys change
     std::vector<Member> up;
     for (auto& member : wan->members())
         if (is_up(member)) up.push_back(std::move(member));
     round->left = round->keys.servers = static_cast<int>(up.size());
     for (const Member& member : up) {
         if (member.name() == wan->self().name()) {
-            finish(member.name(), change_keys(ask.keyring()));
+            finish(member.name(), change_keys(request.keyring()));
             continue;
         }
         error_code error;
@@ -163,21 +163,21 @@ void Gossip::Impl::ask_all(const std::string& action, const std::string& key,
             finish(member.name(), make_error(Code::Internal, "cannot send the request"));
             continue;
         }
-        Stream::ask(io, {ip, static_cast<uint16_t>(member.port())}, *bytes,
-                    [this, finish, name = member.name()](Result<std::string> frame) {
-                        auto packet = frame ? decode(*frame, keys_) : Result<Packet>(frame.error());
-                        if (!packet) return finish(name, packet.error());
-                        if (packet->has_refusal())
-                            return finish(name,
-                                          make_error(Code::FailedPrecondition, "{}", packet->refusal()));
-                        finish(name, packet->keyring_answer());
-                    });
+        Stream::call(io, {ip, static_cast<uint16_t>(member.port())}, *bytes,
+                     [this, finish, name = member.name()](Result<std::string> frame) {
+                         auto packet = frame ? decode(*frame, keys_) : Result<Packet>(frame.error());
+                         if (!packet) return finish(name, packet.error());
+                         if (packet->has_refusal())
+                             return finish(name,
+                                           make_error(Code::FailedPrecondition, "{}", packet->refusal()));
+                         finish(name, packet->keyring_answer());
+                     });
     }
 }
 
 KeyringAnswer Gossip::Impl::change_keys(const KeyringRequest& request) {
     KeyringAnswer answer;
-    auto done = keys_.any() ? keys_.act(request.action(), request.key())
+    auto done = keys_.any() ? keys_.apply(request.action(), request.key())
                             : Status(make_error(Code::FailedPrecondition, "gossip is not encrypted here"));
     if (!done) answer.set_error(done.error().message());
     for (auto& key : keys_.list()) answer.add_keys(std::move(key));
@@ -187,7 +187,7 @@ KeyringAnswer Gossip::Impl::change_keys(const KeyringRequest& request) {
 void Gossip::Impl::leave() {
     retry_.cancel();
     for (Pool* pool : {lan.get(), wan.get()}) pool->leave(mono_now());
-    if (!memory().empty() && !o.rejoin_after_leave) ::unlink(memory().c_str());
+    if (!peers_path().empty() && !o.rejoin_after_leave) ::unlink(peers_path().c_str());
     pump();
 }
 

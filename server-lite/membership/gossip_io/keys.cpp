@@ -43,7 +43,7 @@ Result<Keys> Keys::open(std::string file, const std::string& encrypt) {
         configured.push_back(std::move(key));
     }
     if (keys.file_.empty() || !path_exists(keys.file_)) {
-        if (!configured.empty()) DROVER_CHECK(keys.keep(std::move(configured)));
+        if (!configured.empty()) DROVER_CHECK(keys.store(std::move(configured)));
         return keys;
     }
     constexpr uint64_t kFileBytesMax = 64 << 10;
@@ -67,7 +67,7 @@ std::vector<std::string> Keys::list() const {
     return texts;
 }
 
-Status Keys::act(const std::string& action, const std::string& text) {
+Status Keys::apply(const std::string& action, const std::string& text) {
     if (action == "list") return {};
     DROVER_TRY(auto key, parse_key(text));
     std::vector<crypto::Key> next = keys_;
@@ -92,10 +92,10 @@ Status Keys::act(const std::string& action, const std::string& text) {
         return make_error(Code::InvalidArgument,
                           "keyring action \"{}\": list, install, use or remove is expected", action);
     }
-    return keep(std::move(next));
+    return store(std::move(next));
 }
 
-Status Keys::keep(std::vector<crypto::Key> keys) {
+Status Keys::store(std::vector<crypto::Key> keys) {
     if (!file_.empty()) {
         std::string text;
         for (const crypto::Key& key : keys) text += base64_encode(key.bytes()) + "\n";
@@ -107,13 +107,13 @@ Status Keys::keep(std::vector<crypto::Key> keys) {
     return {};
 }
 
-Result<std::string> Keys::encrypt(std::string_view plain, std::string_view about) const {
-    return crypto::encrypt(keys_.at(0), plain, about);
+Result<std::string> Keys::encrypt(std::string_view plain, std::string_view aad) const {
+    return crypto::encrypt(keys_.at(0), plain, aad);
 }
 
-Result<std::string> Keys::decrypt(std::string_view sealed, std::string_view about) const {
+Result<std::string> Keys::decrypt(std::string_view ciphertext, std::string_view aad) const {
     for (const crypto::Key& key : keys_)
-        if (auto plain = crypto::decrypt(key, sealed, about)) return plain;
+        if (auto plain = crypto::decrypt(key, ciphertext, aad)) return plain;
     return make_error(Code::PermissionDenied,
                       "the message is encrypted with a key that this server does not have");
 }

@@ -21,13 +21,13 @@ class Keys {
     std::vector<std::string> list() const;  // in base64, primary key first
     // Performs "install", "use" or "remove". The change is stored before it takes effect. "list" does
     // nothing.
-    Status act(const std::string& action, const std::string& key);
+    Status apply(const std::string& action, const std::string& key);
 
-    Result<std::string> encrypt(std::string_view plain, std::string_view about) const;
-    Result<std::string> decrypt(std::string_view sealed, std::string_view about) const;
+    Result<std::string> encrypt(std::string_view plain, std::string_view aad) const;
+    Result<std::string> decrypt(std::string_view ciphertext, std::string_view aad) const;
 
  private:
-    Status keep(std::vector<crypto::Key> keys);
+    Status store(std::vector<crypto::Key> keys);
     std::string file_;
     std::vector<crypto::Key> keys_;
 };

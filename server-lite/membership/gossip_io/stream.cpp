@@ -11,11 +11,11 @@ namespace {
 
 namespace asio = boost::asio;
 using boost::system::error_code;
-constexpr std::chrono::seconds kWholeTime{10};
+constexpr std::chrono::seconds kExchangeTimeout{10};
 
 Error failed(const error_code& error) {
     if (error == asio::error::operation_aborted)
-        return make_error(Code::DeadlineExceeded, "no answer within {} s", kWholeTime.count());
+        return make_error(Code::DeadlineExceeded, "no answer within {} s", kExchangeTimeout.count());
     if (error == asio::error::eof) return make_error(Code::Unavailable, "the connection was closed");
     return make_error(Code::Unavailable, "{}", error.message());
 }
@@ -23,7 +23,7 @@ Error failed(const error_code& error) {
 }  // namespace
 
 void Stream::begin() {
-    timer_.expires_after(kWholeTime);
+    timer_.expires_after(kExchangeTimeout);
     timer_.async_wait([weak = weak_from_this()](const error_code& error) {
         if (auto self = weak.lock(); self && !error) self->close();
     });
@@ -40,7 +40,7 @@ void Stream::read(Done done) {
             if (error) return done(failed(error));
             size_t bytes = 0;
             for (const unsigned char part : self->length_) bytes = bytes << 8 | part;
-            if (bytes > kWholeBytesMax)
+            if (bytes > kFullStateBytesMax)
                 return done(make_error(Code::ResourceExhausted,
                                        "the message is too long, or not a drover gossip message"));
             self->in_.resize(bytes);
@@ -62,13 +62,13 @@ void Stream::write(std::string bytes, std::function<void(const error_code&)> don
                       });
 }
 
-void Stream::ask(asio::io_context& io, const asio::ip::tcp::endpoint& whom, std::string question, Done done) {
+void Stream::call(asio::io_context& io, const asio::ip::tcp::endpoint& peer, std::string request, Done done) {
     auto stream = std::make_shared<Stream>(asio::ip::tcp::socket(io));
     stream->begin();
-    stream->socket_.async_connect(whom, [stream, question = std::move(question),
+    stream->socket_.async_connect(peer, [stream, request = std::move(request),
                                          done = std::move(done)](const error_code& error) mutable {
         if (error) return done(failed(error));
-        stream->write(std::move(question), [stream, done = std::move(done)](const error_code& failure) {
+        stream->write(std::move(request), [stream, done = std::move(done)](const error_code& failure) {
             if (failure) return done(failed(failure));
             stream->read(done);
         });
@@ -77,8 +77,8 @@ void Stream::ask(asio::io_context& io, const asio::ip::tcp::endpoint& whom, std:
 
 void Stream::serve(std::function<std::string(Result<std::string>)> answer) {
     begin();
-    read([self = shared_from_this(), answer = std::move(answer)](Result<std::string> question) {
-        self->write(answer(std::move(question)), [self](const error_code&) { self->close(); });
+    read([self = shared_from_this(), answer = std::move(answer)](Result<std::string> request) {
+        self->write(answer(std::move(request)), [self](const error_code&) { self->close(); });
     });
 }
 

@@ -20,8 +20,8 @@ class Stream : public std::enable_shared_from_this<Stream> {
     explicit Stream(boost::asio::ip::tcp::socket socket)
         : socket_(std::move(socket)), timer_(socket_.get_executor()) {}
 
-    static void ask(boost::asio::io_context& io, const boost::asio::ip::tcp::endpoint& whom,
-                    std::string question, Done done);
+    static void call(boost::asio::io_context& io, const boost::asio::ip::tcp::endpoint& peer,
+                     std::string request, Done done);
     // Calls `answer` with the request or the read error, and sends what it returns. The stream stays alive
     // until then.
     void serve(std::function<std::string(Result<std::string>)> answer);

@@ -12,27 +12,27 @@ namespace drover::server::gossip {
 
 class ThrottledLog {
  public:
-    void note(const std::string& reason, const std::string& from) {
+    void warn(const std::string& reason, const std::string& from) {
         constexpr size_t kReasonsMax = 10;
         constexpr int64_t kEveryNs = 10 * kSecond;
         if (const int64_t now = mono_now(); now - since_ >= kEveryNs) {
-            if (unsaid_ > 0)
+            if (suppressed_ > 0)
                 log::warn("server.gossip", "suppressed warnings about refused messages",
-                          {{"count", unsaid_}});
+                          {{"count", suppressed_}});
             since_ = now;
-            unsaid_ = 0;
-            said_.clear();
+            suppressed_ = 0;
+            logged_.clear();
         }
-        if (said_.size() < kReasonsMax && said_.insert(reason).second)
+        if (logged_.size() < kReasonsMax && logged_.insert(reason).second)
             log::warn("server.gossip", "refused", {{"reason", reason}, {"from", from}});
         else
-            ++unsaid_;
+            ++suppressed_;
     }
 
  private:
     int64_t since_ = 0;
-    std::set<std::string> said_;
-    uint64_t unsaid_ = 0;
+    std::set<std::string> logged_;
+    uint64_t suppressed_ = 0;
 };
 
 }  // namespace drover::server::gossip

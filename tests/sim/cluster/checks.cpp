@@ -8,11 +8,11 @@ namespace drover::server::sim {
 namespace {
 
 // Longer than an election plus a new leader's heartbeat grace period.
-constexpr int64_t kPassingMax = 15 * kMinute;
+constexpr int64_t kTransientMaxNs = 15 * kMinute;
 
 }  // namespace
 
-void Checks::look(const std::vector<raft::Standing>& servers) {
+void Checks::check(const std::vector<raft::Standing>& servers) {
     for (const auto& server : servers) {
         if (server.role != raft::Role::Leader) continue;
         if (leaders_.try_emplace(server.term, server.id).first->second != server.id)
@@ -20,12 +20,12 @@ void Checks::look(const std::vector<raft::Standing>& servers) {
     }
 }
 
-void Checks::look(const State& state, int64_t now) {
+void Checks::check(const State& state, int64_t now) {
     since_before_ = std::exchange(since_, {});
-    state.nodes.each([&](std::string_view, const NodePtr& node) { look_at_node(state, *node); });
+    state.nodes.each([&](std::string_view, const NodePtr& node) { check_node(state, *node); });
     state.evals.each([&](std::string_view id, const EvalPtr& eval) {
         if (eval->status() == model::kEvalStatusPending && eval->wait_until() <= now)
-            lasts(fmt::format("evaluation {} of {} is pending", id, eval->job_id()), now);
+            note_transient(fmt::format("evaluation {} of {} is pending", id, eval->job_id()), now);
     });
     // Canaries and unknown allocations legitimately share their name with another allocation.
     std::set<std::string> names;
@@ -37,11 +37,11 @@ void Checks::look(const State& state, int64_t now) {
         const auto name = model::runs_on_every_node(record->job->type())
                               ? alloc.name() + " on " + alloc.node_name()
                               : alloc.name();
-        if (!names.insert(name).second) lasts(name + " runs twice", now);
+        if (!names.insert(name).second) note_transient(name + " runs twice", now);
     });
 }
 
-void Checks::look_at_node(const State& state, const model::Node& node) {
+void Checks::check_node(const State& state, const model::Node& node) {
     int64_t cpu = 0, memory = 0;
     std::set<std::string> taken;
     const auto take = [&](const std::string& what) {
@@ -64,10 +64,10 @@ void Checks::look_at_node(const State& state, const model::Node& node) {
         findings_.push_back(fmt::format("{} is over its capacity: {} MHz, {} MB", node.name(), cpu, memory));
 }
 
-void Checks::lasts(const std::string& what, int64_t now) {
+void Checks::note_transient(const std::string& what, int64_t now) {
     const auto before = since_before_.find(what);
     const int64_t since = since_[what] = before == since_before_.end() ? now : before->second;
-    if (now - since > kPassingMax)
+    if (now - since > kTransientMaxNs)
         findings_.push_back(fmt::format("{} for {}", what, format_duration(now - since)));
 }
 

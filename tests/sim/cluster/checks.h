@@ -13,14 +13,14 @@ namespace drover::server::sim {
 
 class Checks {
  public:
-    void look(const std::vector<raft::Standing>& servers);
-    void look(const State& state, int64_t now);
+    void check(const std::vector<raft::Standing>& servers);
+    void check(const State& state, int64_t now);
     const std::vector<std::string>& findings() const { return findings_; }
 
  private:
-    void look_at_node(const State& state, const model::Node& node);
+    void check_node(const State& state, const model::Node& node);
     // Records a condition that is allowed temporarily. It becomes a finding if it persists too long.
-    void lasts(const std::string& what, int64_t now);
+    void note_transient(const std::string& what, int64_t now);
 
     std::map<uint64_t, std::string> leaders_;  // by term
     std::map<std::string, int64_t> since_, since_before_;

@@ -42,18 +42,18 @@ State state_with_twins() {
     return state;
 }
 
-TEST(ClusterChecks, FindWhatIsWrong) {
+TEST(ClusterChecks, DetectEachViolation) {
     Checks checks;
     const auto state = state_with_twins();
-    checks.look(state, 0);
+    checks.check(state, 0);
     std::vector<std::string> expected = {"port 80 of n1 is given twice", "core 1 of n1 is given twice",
                                          "gpu-0 of n1 is given twice",
                                          "n1 is over its capacity: 1200000 MHz, 0 MB"};
     EXPECT_EQ(checks.findings(), expected);
 
-    checks.look(state, kHour);
-    checks.look({{.id = "a", .role = raft::Role::Leader, .term = 7},
-                 {.id = "b", .role = raft::Role::Leader, .term = 7}});
+    checks.check(state, kHour);
+    checks.check({{.id = "a", .role = raft::Role::Leader, .term = 7},
+                  {.id = "b", .role = raft::Role::Leader, .term = 7}});
     expected = {"evaluation e1 of web is pending for 1h0m0s", "web.g[0] runs twice for 1h0m0s",
                 "term 7 has two leaders"};
     EXPECT_EQ(std::vector(checks.findings().end() - 3, checks.findings().end()), expected);

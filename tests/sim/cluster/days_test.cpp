@@ -39,7 +39,7 @@ model::Job sized_job(const std::string& id, const std::string& type, int64_t cou
 }
 
 // These jobs all fit, except while nodes are down or a training job runs.
-std::vector<model::Job> lasting_jobs() {
+std::vector<model::Job> long_running_jobs() {
     auto web = sized_job("web", "service", 4, 60, 500), api = sized_job("api", "service", 4, 60, 500),
          cache = sized_job("cache", "service", 3, 60, 500), logs = sized_job("logs", "system", 1, 90, 100);
     auto& update = *web.mutable_task_groups(0)->mutable_update();
@@ -59,9 +59,9 @@ std::vector<model::Job> lasting_jobs() {
     return {web, api, cache, logs, sized_job("filler", "service", 9, 10, 1500)};
 }
 
-class Days {
+class FaultSimulation {
  public:
-    explicit Days(uint64_t seed) : world_(seed), trouble_(seed) {
+    explicit FaultSimulation(uint64_t seed) : world_(seed), random_(seed) {
         auto options = testing::options(dir_.path, [](auto& config) {
             config.mutable_server()->set_min_heartbeat_ttl(kMinute);
             auto& preemption =
@@ -88,14 +88,19 @@ class Days {
         for (const auto& job : jobs_) submit(job);
     }
 
-    void live(int64_t time) {
-        constexpr std::array kTroubles = {
-            &Days::kill_server,     &Days::cut_off_server, &Days::switch_off_machine,
-            &Days::cut_off_machine, &Days::drain,          &Days::fail_task,
-            &Days::update,          &Days::scale,          &Days::train,
-            &Days::spoil_disk};
-        for (const int64_t end = world_.mono_now() + time; world_.mono_now() < end && fine();) {
-            (this->*kTroubles[pick(kTroubles.size())])();
+    void run(int64_t time) {
+        constexpr std::array kFaults = {&FaultSimulation::kill_server,
+                                        &FaultSimulation::cut_off_server,
+                                        &FaultSimulation::switch_off_machine,
+                                        &FaultSimulation::cut_off_machine,
+                                        &FaultSimulation::drain,
+                                        &FaultSimulation::fail_task,
+                                        &FaultSimulation::update,
+                                        &FaultSimulation::scale,
+                                        &FaultSimulation::train,
+                                        &FaultSimulation::fail_disk};
+        for (const int64_t end = world_.mono_now() + time; world_.mono_now() < end && healthy();) {
+            (this->*kFaults[pick(kFaults.size())])();
             pass(pick(3) == 0 ? minutes(1) / 30 : minutes(30));  // some faults overlap
         }
     }
@@ -109,10 +114,10 @@ class Days {
 
     // Covers every injected fault and every log entry that any server has applied, each with its time.
     std::string digest() const { return fmt::format("{:016x}", digest_); }
-    bool fine() const { return checks_.findings().empty(); }
+    bool healthy() const { return checks_.findings().empty(); }
     std::string findings() const { return join(checks_.findings(), "\n"); }
 
-    void expect_all_whole() const {
+    void expect_all_running() const {
         std::multiset<std::string> running, wanted;
         for (const auto& machine : machines_)
             for (const auto& [id, task] : machine.tasks())
@@ -127,7 +132,7 @@ class Days {
     }
 
  private:
-    size_t pick(size_t below) { return trouble_() % below; }
+    size_t pick(size_t below) { return random_() % below; }
     int64_t minutes(size_t most) { return static_cast<int64_t>(1 + pick(most * 60)) * kSecond; }
     void record(std::string_view event) {
         const auto line = fmt::format("{} {}\n", world_.mono_now(), event);
@@ -146,17 +151,17 @@ class Days {
     }
 
     void pass(int64_t time) {
-        for (; time > 0 && fine(); time -= 30 * kSecond) {
+        for (; time > 0 && healthy(); time -= 30 * kSecond) {
             world_.run_for(std::min(time, 30 * kSecond));
-            checks_.look(servers_->standings());
-            if (const auto state = servers_->state()) checks_.look(*state, world_.unix_now());
+            checks_.check(servers_->standings());
+            if (const auto state = servers_->state()) checks_.check(*state, world_.unix_now());
         }
     }
 
     // Retries the request until the cluster accepts it.
     template <class Response, class Request>
-    void insist(std::string_view method, const Request& request) {
-        for (int tries = 0; fine(); pass(10 * kSecond)) {
+    void call_until_accepted(std::string_view method, const Request& request) {
+        for (int tries = 0; healthy(); pass(10 * kSecond)) {
             const auto answer = servers_->call_sync<Response>(method, request);
             if (answer) return;
             ASSERT_LT(++tries, 1000) << method << ": " << answer.error().message();
@@ -165,7 +170,7 @@ class Days {
     void submit(const model::Job& job) {
         cluster::JobRegisterRequest request;
         *request.mutable_job() = job;
-        insist<cluster::JobRegisterResponse>("Job.Register", request);
+        call_until_accepted<cluster::JobRegisterResponse>("Job.Register", request);
     }
     void change(model::Job& job) {
         (*job.mutable_task_groups(0)->mutable_tasks(0)->mutable_env())["RELEASE"] =
@@ -185,16 +190,16 @@ class Days {
         servers_->set_partitioned(which, true);
         world_.after(minutes(10), [this, which] { servers_->set_partitioned(which, false); });
     }
-    void spoil_disk() {
+    void fail_disk() {
         const size_t which = pick(3);
         const bool full = pick(2) == 0;
         note(fmt::format("the disk of server {} {}", which, full ? "is full" : "hangs"));
         servers_->set_disk(which, full ? Servers::Disk::Full : Servers::Disk::Hanging);
         world_.after(minutes(10), [this, which] { servers_->set_disk(which, Servers::Disk::Healthy); });
     }
-    Machine& machine_that(std::string_view suffers) {
+    Machine& machine_that(std::string_view event) {
         auto& machine = machines_[pick(kMachines)];
-        note(fmt::format("{} {}", machine.node().name(), suffers));
+        note(fmt::format("{} {}", machine.node().name(), event));
         return machine;
     }
     void switch_off_machine() {
@@ -211,11 +216,11 @@ class Days {
         cluster::NodeUpdateDrainRequest request;
         request.set_node_id(machine_that("drains").node().id());
         request.mutable_drain_spec()->set_deadline(20 * kMinute);
-        insist<cluster::NodeUpdateResponse>("Node.UpdateDrain", request);
+        call_until_accepted<cluster::NodeUpdateResponse>("Node.UpdateDrain", request);
         pass(minutes(25));
         request.clear_drain_spec();
         request.set_mark_eligible(true);
-        insist<cluster::NodeUpdateResponse>("Node.UpdateDrain", request);
+        call_until_accepted<cluster::NodeUpdateResponse>("Node.UpdateDrain", request);
     }
     void fail_task() {
         auto& machine = machine_that("has a task that fails");
@@ -254,12 +259,12 @@ class Days {
     uint64_t digest_ = 0;
     testing::TempDir dir_;
     SimulatedRuntime world_;
-    std::mt19937_64 trouble_;
+    std::mt19937_64 random_;
     const std::unique_ptr<TimerQueue> timers_ = world_.timers();
     std::unique_ptr<Servers> servers_;
     std::optional<Environment> site_;
     std::deque<Machine> machines_;
-    std::vector<model::Job> jobs_ = lasting_jobs();
+    std::vector<model::Job> jobs_ = long_running_jobs();
     std::map<std::string, int> finished_;  // batch completions by allocation name
     int releases_ = 0;
     Checks checks_;
@@ -267,7 +272,7 @@ class Days {
 
 std::string repeat_command(uint64_t seed, uint64_t hours) {
     return fmt::format(
-        "DROVER_SIM_SEED={} DROVER_SIM_HOURS={} {} --gtest_filter=ClusterSimulation.KeepsItsPromises", seed,
+        "DROVER_SIM_SEED={} DROVER_SIM_HOURS={} {} --gtest_filter=ClusterSimulation.InvariantsHold", seed,
         hours, std::filesystem::read_symlink("/proc/self/exe").string());
 }
 
@@ -276,15 +281,15 @@ void simulate(uint64_t seed, uint64_t hours) {
     const auto command = repeat_command(seed, hours);
     fmt::print(stderr, "running {}\n", command);  // a crash prints no trace
     SCOPED_TRACE("repeat with: DROVER_SIM_LOG=1 " + command);
-    Days days(seed);
-    days.live(static_cast<int64_t>(hours) * kHour);
-    days.recover();
-    EXPECT_EQ(days.findings(), "");
-    if (days.fine()) days.expect_all_whole();
-    fmt::print(stderr, "seed {}: digest {}\n", seed, days.digest());
+    FaultSimulation simulation(seed);
+    simulation.run(static_cast<int64_t>(hours) * kHour);
+    simulation.recover();
+    EXPECT_EQ(simulation.findings(), "");
+    if (simulation.healthy()) simulation.expect_all_running();
+    fmt::print(stderr, "seed {}: digest {}\n", seed, simulation.digest());
 }
 
-TEST(ClusterSimulation, KeepsItsPromises) {
+TEST(ClusterSimulation, InvariantsHold) {
     const uint64_t first = from_environment("DROVER_SIM_SEED", 1);
     for (uint64_t seed = first; seed < first + from_environment("DROVER_SIM_SEEDS", 1); ++seed)
         simulate(seed, from_environment("DROVER_SIM_HOURS", 6));
@@ -294,9 +299,9 @@ TEST(ClusterSimulation, RepeatsExactlyFromItsSeed) {
     constexpr uint64_t kSeed = 2, kHours = 2;
     log::set_level(log::Level::Off);
     const auto digest_of = [](uint64_t seed) {
-        Days days(seed);
-        days.live(kHours * kHour);
-        return days.digest();
+        FaultSimulation simulation(seed);
+        simulation.run(kHours * kHour);
+        return simulation.digest();
     };
     const auto digest = digest_of(kSeed);
     EXPECT_EQ(digest_of(kSeed), digest)

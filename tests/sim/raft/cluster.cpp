@@ -67,7 +67,7 @@ static bool majority(const server::raft::Members& members, const Predicate& pred
     return found > voters / 2;
 }
 
-void Cluster::check_promise(const server::raft::Message& message) {
+void Cluster::check_message(const server::raft::Message& message) {
     const auto& disk = at(message.from).disk;
     if (message.term > disk.state.term)
         violation("{} sent a message in term {} before storing that term", message.from, message.term);
@@ -85,14 +85,14 @@ void Cluster::check_promise(const server::raft::Message& message) {
         violation("{} says that it has entry {}, but its disk does not", message.from, reply->index);
     if (std::holds_alternative<server::raft::TimeoutNow>(message.body)) {
         const uint64_t last = at(message.from).core().log().last_index();
-        const auto& heir = at(message.to).disk;
-        if (heir.state.term == message.term && !had(at(message.to), last, 0))
+        const auto& target = at(message.to).disk;
+        if (target.state.term == message.term && !had(at(message.to), last, 0))
             violation("{} hands over to {}, which lacks entry {}", message.from, message.to, last);
     }
 }
 
 void Cluster::sent(server::raft::Message message) {
-    check_promise(message);
+    check_message(message);
     if (connected(message.from, message.to)) deliver_(std::move(message));
 }
 
@@ -119,7 +119,7 @@ void Cluster::crash(Server& server, size_t parts) {
 void Cluster::roll_back(Server& server, Disk copy) {
     if (server.up()) crash(server);
     std::erase_if(votes_, [&](const auto& vote) { return vote.first.second == server.id(); });
-    if (!copy.state.recovering) server.shown = 0;  // it cannot know until a leader tells it
+    if (!copy.state.recovering) server.max_applied = 0;  // it cannot know until a leader tells it
     server.former_disks.push_back(std::exchange(server.disk, std::move(copy)));
 }
 
@@ -127,8 +127,9 @@ void Cluster::check(Server& server) {
     if (!server.up()) return;
     const auto& core = server.core();
     const auto& log = core.log();
-    if (core.commit() < server.shown && !core.outdated(core.commit()))
-        violation("{} would serve index {} after it has served {}", server.id(), core.commit(), server.shown);
+    if (core.commit() < server.max_applied && !core.outdated(core.commit()))
+        violation("{} would serve index {} after it has served {}", server.id(), core.commit(),
+                  server.max_applied);
     const uint64_t named = log.members_index();
     const std::array seen{core.term(),
                           core.commit(),
@@ -226,14 +227,14 @@ void Cluster::removed(const server::raft::ServerId& id, const server::raft::LogE
 
 void Cluster::applied(const server::raft::ServerId& id, const Machine& machine) {
     if (machine.index > committed_) violation("{} applied {}, which no leader committed", id, machine.index);
-    at(id).shown = std::max(at(id).shown, machine.index);
+    at(id).max_applied = std::max(at(id).max_applied, machine.index);
     if (sums_.size() <= machine.index) sums_.resize(machine.index + 1);
     auto& sum = sums_[machine.index];
     if (sum == 0) sum = machine.sum;
     if (sum != machine.sum) violation("{} has another state than others at index {}", id, machine.index);
 }
 
-void Cluster::answered(const server::raft::ServerId& id, const server::raft::ReadAnswer& answer) {
+void Cluster::answered(const server::raft::ServerId& id, const server::raft::ReadResult& answer) {
     const auto read = reads_.extract(answer.ticket);
     if (!read) violation("{} answered read {} twice", id, answer.ticket);
     if (!answer.index) {

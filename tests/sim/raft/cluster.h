@@ -62,10 +62,10 @@ class Cluster final : public Observer {
     void stored(const server::raft::LogEntry& entry, uint64_t prev_term) override;
     void removed(const server::raft::ServerId& id, const server::raft::LogEntry& entry) override;
     void applied(const server::raft::ServerId& id, const Machine& machine) override;
-    void answered(const server::raft::ServerId& id, const server::raft::ReadAnswer& answer) override;
+    void answered(const server::raft::ServerId& id, const server::raft::ReadResult& answer) override;
 
  private:
-    void check_promise(const server::raft::Message& message);
+    void check_message(const server::raft::Message& message);
     void check_elected(const Server& server);
     void check_committed(const Server& server);
     struct Commit {

@@ -13,9 +13,9 @@ from require import require_prepared  # noqa: E402
 
 
 def main() -> int:
-    player = require_prepared("go/etcd-raft")
-    stories = sorted(glob.glob(os.path.join(ROOT, "tests", "golden", "raft", "*.txt")))
-    return subprocess.run([player, *stories]).returncode
+    runner = require_prepared("go/etcd-raft")
+    scenarios = sorted(glob.glob(os.path.join(ROOT, "tests", "golden", "raft", "*.txt")))
+    return subprocess.run([runner, *scenarios]).returncode
 
 
 if __name__ == "__main__":

@@ -36,7 +36,7 @@ class Fault(NamedTuple):
         with open(os.path.join(CORE, self.file), encoding="utf-8") as file:
             text = file.read()
         if text.count(self.old) != 1:
-            sys.exit(f"faults.txt: '{self.name}': these lines must stand in {self.file} once, "
+            sys.exit(f"faults.txt: '{self.name}': these lines must occur in {self.file} once, "
                      f"not {text.count(self.old)} times:\n{self.old}")
         return text.replace(self.old, self.new)
 
@@ -56,9 +56,9 @@ class Builder:
     """Builds the simulation with a mutated core, using the normal build's commands and ccache."""
 
     def __init__(self) -> None:
-        told = subprocess.run(["ninja", "-t", "commands", "raft_sim_test"], cwd=BUILD, check=True, capture_output=True,
+        commands = subprocess.run(["ninja", "-t", "commands", "raft_sim_test"], cwd=BUILD, check=True, capture_output=True,
                               text=True)
-        lines = told.stdout.splitlines()
+        lines = commands.stdout.splitlines()
         self.compiler = next(line for line in reversed(lines) if "drover_raft_sim.dir" in line and " -c " in line)
         self.linker = lines[-1]
         shutil.rmtree(FOLDER, ignore_errors=True)
@@ -106,7 +106,7 @@ def main() -> int:
     for fault in faults:
         fault.text()
     if not words:
-        print(f"{len(faults)} faults have their place in the core")
+        print(f"{len(faults)} fault patterns match the source")
         return 0
     chosen = [fault for fault in faults if words == ["all"] or any(word in fault.name for word in words)]
     builder = Builder()

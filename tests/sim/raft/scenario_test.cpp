@@ -41,25 +41,25 @@ using server::raft::Role;
 using server::raft::ServerId;
 using Words = std::vector<std::string>;
 
-class Story {
+class Scenario {
  public:
-    Story() : cluster_([this](Message m) { wire_.push_back(std::move(m)); }) {}
+    Scenario() : cluster_([this](Message m) { wire_.push_back(std::move(m)); }) {}
 
     std::string play(const std::string& script) {
         for (const auto& line : split(script, '\n')) {
             if (line.empty()) continue;
             const auto words = split(line, ' ');
-            if (!happens(words)) told_ += fmt::format("'{}' is not a scenario command\n", line);
+            if (!run_command(words)) output_ += fmt::format("'{}' is not a scenario command\n", line);
             flow();
         }
-        return told_;
+        return output_;
     }
 
  private:
-    bool happens(const Words& words) {
+    bool run_command(const Words& words) {
         const auto& first = words[0];
         const Words rest(words.begin() + 1, words.end());
-        if (first == "cluster" || first == "spare") return found(rest, first == "cluster"), true;
+        if (first == "cluster" || first == "spare") return bootstrap(rest, first == "cluster"), true;
         if (first == "elect" || first == "impatient") return elect(rest.at(0), first == "elect"), true;
         if (first == "cut") return cut(rest), true;
         if (first == "heal") return cluster_.cut.clear(), last_.clear(), true;
@@ -69,10 +69,10 @@ class Story {
         if (first == "lose") return held_.clear(), late_.clear(), true;
         if (first == "show" || first == "committed") return show(first == "show"), true;
         if (!cluster_.servers().contains(first) || rest.empty()) return false;
-        return does(cluster_.at(first), rest[0], Words(rest.begin() + 1, rest.end()));
+        return run_server_command(cluster_.at(first), rest[0], Words(rest.begin() + 1, rest.end()));
     }
 
-    bool does(Server& server, const std::string& what, const Words& rest) {
+    bool run_server_command(Server& server, const std::string& what, const Words& rest) {
         if (what == "crashes") {
             cluster_.crash(server, rest.empty() ? 0 : std::stoul(rest.at(1)));
             return true;
@@ -94,24 +94,24 @@ class Story {
                 flow();
             }
         } else if (what == "writes") {
-            for (const auto& command : rest) tell(core.propose(command));
+            for (const auto& command : rest) print_error(core.propose(command));
         } else if (what == "reads") {
             const auto answered = cluster_.reads_answered();
             cluster_.read(server);
             flow();
-            told_ += cluster_.reads_answered() > answered ? "yes\n" : "no\n";
+            output_ += cluster_.reads_answered() > answered ? "yes\n" : "no\n";
         } else if (what == "sets") {
-            tell(core.change_members(members(rest)));
+            print_error(core.change_members(members(rest)));
         } else if (what == "hands") {
-            if (auto status = core.transfer(rest.at(2)); !status) told_ += status.error().message() + "\n";
+            if (auto status = core.transfer(rest.at(2)); !status) output_ += status.error().message() + "\n";
         } else {
             return false;
         }
         return true;
     }
 
-    void tell(const Result<uint64_t>& result) {
-        if (!result) told_ += result.error().message() + "\n";
+    void print_error(const Result<uint64_t>& result) {
+        if (!result) output_ += result.error().message() + "\n";
     }
 
     static std::vector<server::raft::Peer> members(const Words& names) {
@@ -120,7 +120,7 @@ class Story {
         return found;
     }
 
-    void found(const Words& names, bool with_log) {
+    void bootstrap(const Words& names, bool with_log) {
         for (const auto& member : members(names)) {
             server::raft::Options options;
             options.id = member.id;
@@ -129,7 +129,7 @@ class Story {
             options.trailing_entries = 0;
             auto& server = cluster_.add(std::move(options));
             if (with_log) {
-                server.disk.entries = {server::raft::Core::first_entry(members(names))};
+                server.disk.entries = {server::raft::RaftCore::first_entry(members(names))};
                 server.disk.state.term = 1;
             }
             server.start();
@@ -210,28 +210,28 @@ class Story {
 
     void show(bool everything) {
         for (auto& [id, server] : cluster_.servers()) {
-            told_ += id;
+            output_ += id;
             if (!server->up()) {
-                told_ += " is down\n";
+                output_ += " is down\n";
                 continue;
             }
             const auto& core = server->core();
             const auto& log = core.log();
-            told_ += core.role() == Role::Leader ? " leads  " : " follows";
-            if (everything) told_ += fmt::format(" term {}", core.term());
-            told_ += ":";
+            output_ += core.role() == Role::Leader ? " leads  " : " follows";
+            if (everything) output_ += fmt::format(" term {}", core.term());
+            output_ += ":";
             if (everything && log.first_index() > 1)
-                told_ += fmt::format(" snapshot {}", names(log.members_at(0)));
-            if (everything && core.commit() < log.first_index()) told_ += " |";
+                output_ += fmt::format(" snapshot {}", names(log.members_at(0)));
+            if (everything && core.commit() < log.first_index()) output_ += " |";
             for (uint64_t index = log.first_index(); index <= log.last_index(); ++index) {
                 const auto& entry = log.at(index);
                 if (entry.command)
-                    told_ += everything || index <= core.commit() ? " " + *entry.command : "";
+                    output_ += everything || index <= core.commit() ? " " + *entry.command : "";
                 else if (everything)
-                    told_ += entry.kind == LogEntry::Kind::Noop ? " ." : " " + names(entry.members);
-                if (everything && index == core.commit()) told_ += " |";
+                    output_ += entry.kind == LogEntry::Kind::Noop ? " ." : " " + names(entry.members);
+                if (everything && index == core.commit()) output_ += " |";
             }
-            told_ += "\n";
+            output_ += "\n";
         }
     }
 
@@ -239,7 +239,7 @@ class Story {
         return "{" + sim::names(members) + "}";
     }
 
-    std::string told_;
+    std::string output_;
     std::deque<Message> wire_;
     std::vector<Message> late_;
     std::string held_, last_;
@@ -247,10 +247,10 @@ class Story {
     Cluster cluster_;
 };
 
-TEST(RaftStories, EndAsTheyMust) {
-    testing::run_golden_files("tests/golden/raft", [](const testing::GoldenCase& story) {
+TEST(RaftScenarios, MatchTheGoldenFiles) {
+    testing::run_golden_files("tests/golden/raft", [](const testing::GoldenCase& scenario) {
         try {
-            return Story().play(story.input);
+            return Scenario().play(scenario.input);
         } catch (const std::exception& broken) {
             return fmt::format("broken: {}\n", broken.what());
         }

@@ -8,7 +8,7 @@ namespace {
 
 using server::raft::LogEntry;
 
-constexpr size_t kPieceBytes = 16;
+constexpr size_t kChunkBytes = 16;
 
 uint64_t mix(uint64_t sum, uint64_t value) {
     sum = (sum ^ value) * 0x9e3779b97f4a7c15;
@@ -50,14 +50,14 @@ void Server::crash(size_t parts) {
 
 bool Server::replaces() const {
     if (!writing()) return false;
-    return todo_->install || (todo_->piece && todo_->piece->last) ||
+    return todo_->install || (todo_->chunk && todo_->chunk->last) ||
            (todo_->state && todo_->state->vote != disk.state.vote) ||
            (!todo_->entries.empty() && !disk.entries.empty() &&
             todo_->entries.front().index <= disk.entries.back().index);
 }
 
 // Favours the crashes most likely to expose bugs: during an overwrite, or when a vote could be cast twice.
-uint32_t Server::danger() const {
+uint32_t Server::crash_weight() const {
     if (replaces()) return 50;
     const bool elects = core().leader().empty() && !disk.state.vote.empty();
     return elects ? 10 : writing() ? 1 : 0;
@@ -66,12 +66,12 @@ uint32_t Server::danger() const {
 bool Server::work() {
     switch (next_) {
         case Step::Ask:
-            todo_ = core_->ready(news);
+            todo_ = core_->ready(flush);
             if (todo_->empty()) {
                 todo_.reset();
                 return false;
             }
-            send_at_once();
+            send_early();
             next_ = Step::Write;
             break;
         case Step::Write:
@@ -94,13 +94,13 @@ bool Server::work() {
     return true;
 }
 
-void Server::send_at_once() {
-    for (auto& message : todo_->at_once) {
-        if (auto* piece = std::get_if<server::raft::InstallSnapshot>(&message.body)) {
-            DROVER_ASSERT(piece->snapshot.index == disk.snapshot.index);
-            piece->data =
-                disk.snapshot_data.substr(std::min(piece->offset, disk.snapshot_data.size()), kPieceBytes);
-            piece->last = piece->offset + piece->data.size() >= disk.snapshot_data.size();
+void Server::send_early() {
+    for (auto& message : todo_->early_messages) {
+        if (auto* chunk = std::get_if<server::raft::InstallSnapshot>(&message.body)) {
+            DROVER_ASSERT(chunk->snapshot.index == disk.snapshot.index);
+            chunk->data =
+                disk.snapshot_data.substr(std::min(chunk->offset, disk.snapshot_data.size()), kChunkBytes);
+            chunk->last = chunk->offset + chunk->data.size() >= disk.snapshot_data.size();
         }
         observer_.sent(std::move(message));
     }
@@ -130,10 +130,10 @@ size_t Server::write(size_t parts) {
             observer_.stored(entry, prev_term);
             disk.entries.push_back(entry);
         });
-    if (todo_->piece)
+    if (todo_->chunk)
         part([&] {
-            disk.incoming.resize(todo_->piece->offset);
-            disk.incoming += todo_->piece->data;
+            disk.incoming.resize(todo_->chunk->offset);
+            disk.incoming += todo_->chunk->data;
         });
     return done;
 }
@@ -162,8 +162,8 @@ void Server::apply() {
 }
 
 void Server::advance() {
-    if (todo_->piece && todo_->piece->last && !Machine::load(disk.incoming))
-        core_->refuse_snapshot();
+    if (todo_->chunk && todo_->chunk->last && !Machine::load(disk.incoming))
+        core_->reject_snapshot();
     else
         core_->advance();
     todo_.reset();

@@ -36,7 +36,7 @@ class Observer {
     // An entry that no local snapshot covers was removed from a disk.
     virtual void removed(const server::raft::ServerId& id, const server::raft::LogEntry& entry) = 0;
     virtual void applied(const server::raft::ServerId& id, const Machine& machine) = 0;
-    virtual void answered(const server::raft::ServerId& id, const server::raft::ReadAnswer& answer) = 0;
+    virtual void answered(const server::raft::ServerId& id, const server::raft::ReadResult& answer) = 0;
 };
 
 class Server {
@@ -51,8 +51,8 @@ class Server {
     void crash(size_t parts = 0);
     bool up() const { return core_.has_value(); }
     bool writing() const { return next_ == Step::Write && todo_; }
-    bool replaces() const;    // whether the write in progress overwrites stored data
-    uint32_t danger() const;  // the relative chance of a crash now
+    bool replaces() const;          // whether the write in progress overwrites stored data
+    uint32_t crash_weight() const;  // the relative chance of a crash now
 
     // Runs one step of the loop. Returns false when idle.
     bool work();
@@ -63,19 +63,19 @@ class Server {
     void take_snapshot();
 
     const server::raft::ServerId& id() const { return options_.id; }
-    server::raft::Core& core() { return *core_; }
-    const server::raft::Core& core() const { return *core_; }
+    server::raft::RaftCore& core() { return *core_; }
+    const server::raft::RaftCore& core() const { return *core_; }
     const Machine& machine() const { return machine_; }
     Disk disk;
     std::vector<Disk> former_disks;     // as they were before each rollback
-    uint64_t shown = 0;                 // the highest index that it has ever applied
-    bool news = true;                   // the argument for RaftCore::ready()
+    uint64_t max_applied = 0;           // the highest index that it has ever applied
+    bool flush = true;                  // the argument for RaftCore::ready()
     uint64_t installed = 0;             // number of snapshots received from leaders
     std::array<uint64_t, 7> checked{};  // its state at the last Cluster::check()
 
  private:
     enum class Step { Ask, Write, Send, Apply, Advance };
-    void send_at_once();
+    void send_early();
     size_t write(size_t parts);
     void remove_entries(uint64_t from);
     void apply();
@@ -83,7 +83,7 @@ class Server {
 
     server::raft::Options options_;
     Observer& observer_;
-    std::optional<server::raft::Core> core_;
+    std::optional<server::raft::RaftCore> core_;
     std::optional<server::raft::Ready> todo_;
     Step next_ = Step::Ask;
     Machine machine_;

@@ -12,10 +12,10 @@ using server::raft::Message;
 using server::raft::Role;
 using server::raft::ServerId;
 
-constexpr uint64_t kTroubleTicks = 600;
+constexpr uint64_t kFaultTicks = 600;
 constexpr uint64_t kHealingTicks = 1500;
-constexpr uint64_t kAloneTicks = 80;    // a little over three election timeouts on the slowest clock
-constexpr uint64_t kLatestTicks = 100;  // maximum message delay
+constexpr uint64_t kAloneTicks = 80;      // a little over three election timeouts on the slowest clock
+constexpr uint64_t kDelayTicksMax = 100;  // maximum message delay
 
 class Simulation {
  public:
@@ -25,9 +25,9 @@ class Simulation {
           rolls_back_(seed % 2 == 0),
           cluster_([this](Message m) { post(std::move(m)); }) {
         const uint32_t count = 1 + below(7);
-        const uint32_t founders = 1 + below(count);
+        const uint32_t initial_voters = 1 + below(count);
         Members members;
-        for (uint32_t i = 0; i < founders; ++i) members.push_back({name(i), "", true});
+        for (uint32_t i = 0; i < initial_voters; ++i) members.push_back({name(i), "", true});
         // Similar timeouts make several servers campaign at once.
         const uint32_t spread = chance(50) ? 1 + below(4) : UINT32_MAX;
         options_.random = [this, spread](uint32_t limit) {
@@ -38,7 +38,7 @@ class Simulation {
         if (chance(30)) options_.uncommitted_bytes_max = 500 + below(2000);
         if (chance(30)) options_.in_flight_bytes_max = 100 + below(1000);
         if (chance(30)) options_.trailing_bytes_max = below(500);
-        for (uint32_t i = 0; i < count; ++i) add(i < founders ? members : Members());
+        for (uint32_t i = 0; i < count; ++i) add(i < initial_voters ? members : Members());
         loss_ = below(3) == 0 ? 0 : below(25);
         delay_ = 1 + below(6);
         late_ = below(2) == 0 ? 0 : below(10);
@@ -51,12 +51,12 @@ class Simulation {
     }
 
     Outcome run() {
-        for (; now_ < kTroubleTicks; ++now_) {
-            trouble();
+        for (; now_ < kFaultTicks; ++now_) {
+            inject_faults();
             pass();
-            if (trace_ && cluster_.describe() != told_) say("{}", told_ = cluster_.describe());
+            if (trace_ && cluster_.describe() != output_) trace("{}", output_ = cluster_.describe());
         }
-        say("fault injection ends");
+        trace("fault injection ends");
         heal();
         if (rollbacks_.needs_operator()) return outcome_;
         read_without_writing();
@@ -64,7 +64,7 @@ class Simulation {
         write_everywhere();
         hand_over();
         write_everywhere();
-        stay_calm();
+        expect_stable_leader();
         if (rolls_back_) roll_back_undetected(*any().server);
         if (cluster_.reads_open() > 0)
             throw Violation(fmt::format("{} reads were never answered", cluster_.reads_open()));
@@ -80,8 +80,8 @@ class Simulation {
         Server* server;
         uint32_t speed;                 // clock rate in percent
         bool stopped = false;           // paused, as by SIGSTOP or a VM migration
-        std::vector<Message> unheard;   // messages that arrived while it was paused
-        uint64_t heard = 0;             // when it last received a message, or was not expected to
+        std::vector<Message> inbox;     // messages that arrived while it was paused
+        uint64_t last_contact = 0;      // when it last received a message, or was not expected to
         uint64_t disk_hangs_until = 0;  // no write completes before this tick
         bool lost = false;              // permanently gone, with its disk
 
@@ -102,7 +102,7 @@ class Simulation {
     Host& host(const ServerId& id) { return hosts_[static_cast<size_t>(id[0] - 'a')]; }
 
     template <class... Args>
-    void say(fmt::format_string<Args...> format, Args&&... args) {
+    void trace(fmt::format_string<Args...> format, Args&&... args) {
         if (trace_) fmt::print("{:5} {}\n", now_, fmt::format(format, std::forward<Args>(args)...));
     }
 
@@ -116,7 +116,7 @@ class Simulation {
         options.trailing_entries = chance(70) ? below(8) : 100;
         auto& server = cluster_.add(std::move(options));
         if (std::any_of(members.begin(), members.end(), [&](auto& m) { return m.id == server.id(); })) {
-            server.disk.entries = {server::raft::Core::first_entry(members)};
+            server.disk.entries = {server::raft::RaftCore::first_entry(members)};
             server.disk.state.term = 1;
         }
         server.start();
@@ -127,11 +127,11 @@ class Simulation {
     void post(Message message) {
         if (chance(loss_)) return;
         // Snapshot data may be corrupted.
-        auto* piece = std::get_if<server::raft::InstallSnapshot>(&message.body);
-        if (piece && !piece->data.empty() && chance(loss_ / 5)) piece->data[0] ^= 1;
+        auto* chunk = std::get_if<server::raft::InstallSnapshot>(&message.body);
+        if (chunk && !chunk->data.empty() && chance(loss_ / 5)) chunk->data[0] ^= 1;
         if (chance(loss_ / 2)) arriving(below(10 * delay_)).push_back(message);
         // Some messages arrive long after their term has ended.
-        arriving(below(chance(late_) ? kLatestTicks : delay_)).push_back(std::move(message));
+        arriving(below(chance(late_) ? kDelayTicksMax : delay_)).push_back(std::move(message));
     }
     std::vector<Message>& arriving(uint64_t ticks) {
         return wire_[(now_ + std::max<uint64_t>(ticks, 1)) % wire_.size()];
@@ -139,11 +139,11 @@ class Simulation {
 
     void pass() {
         auto& arrived = wire_[now_ % wire_.size()];
-        for (auto& message : arrived) hear(std::move(message));
+        for (auto& message : arrived) deliver(std::move(message));
         arrived.clear();
         for (auto& host : hosts_) {
             if (!host.runs()) {
-                host.heard = now_;
+                host.last_contact = now_;
                 continue;
             }
             auto& server = *host.server;
@@ -151,29 +151,29 @@ class Simulation {
                 server.core().tick();
             cluster_.check(server);
             if (server.replaces() && chance(10 * hangs_)) hang(host);
-            server.news = chance(50);
+            server.flush = chance(50);
             // The slower the disk, the fewer steps of the loop fit into a tick.
             const bool hangs = host.disk_hangs_until > now_ && server.writing();
             uint32_t steps = healing_ ? 30 : hangs ? 0 : below(12);
             for (; steps > 0 && server.work(); --steps) {
                 cluster_.check(server);
-                if (!healing_ && crashes_ > 0 && below(1000) < server.danger() * crashes_) {
+                if (!healing_ && crashes_ > 0 && below(1000) < server.crash_weight() * crashes_) {
                     crash(host);
                     break;
                 }
             }
             if (!server.up()) continue;
-            if (leads_unheard(host))
+            if (leads_while_isolated(host))
                 throw Violation(
                     fmt::format("{} still leads long after losing contact with all peers", host.id()));
             if (chance(snapshots_)) server.take_snapshot();
         }
     }
 
-    void hear(Message message) {
+    void deliver(Message message) {
         auto& to = host(message.to);
-        if (to.stopped) return to.unheard.push_back(std::move(message));
-        to.heard = now_;
+        if (to.stopped) return to.inbox.push_back(std::move(message));
+        to.last_contact = now_;
         cluster_.receive(std::move(message));
     }
 
@@ -182,16 +182,16 @@ class Simulation {
         host.disk_hangs_until = now_ + below(50);
         for (const auto& messages : wire_)
             for (const auto& message : messages)
-                if (message.to == host.id()) hear(message);
+                if (message.to == host.id()) deliver(message);
     }
 
-    bool leads_unheard(Host& host) const {
+    bool leads_while_isolated(Host& host) const {
         const auto& core = host.server->core();
-        if (core.role() != Role::Leader || voters(core.log().members()) < 2) host.heard = now_;
-        return now_ >= host.heard + kAloneTicks;
+        if (core.role() != Role::Leader || voters(core.log().members()) < 2) host.last_contact = now_;
+        return now_ >= host.last_contact + kAloneTicks;
     }
 
-    void trouble() {
+    void inject_faults() {
         if (chance(writes_)) propose();
         if (chance(20)) read();
         if (chance(2 * crashes_)) crash(any());
@@ -211,7 +211,7 @@ class Simulation {
 
     void roll_back(Host& host) {
         if (host.lost || !lost_.empty() || !rollbacks_.restore(*host.server)) return;
-        say("{} is rolled back", host.id());
+        trace("{} is rolled back", host.id());
         ++outcome_.rollbacks;
         if (chance(80)) start(host);
     }
@@ -248,15 +248,15 @@ class Simulation {
             if (host.leads()) cluster_.read(*host.server);
             if (host.runs() && chance(50))
                 while (host.server->work()) cluster_.check(*host.server);
-            for (auto& message : std::exchange(host.unheard, {})) hear(std::move(message));
+            for (auto& message : std::exchange(host.inbox, {})) deliver(std::move(message));
         }
     }
 
     void crash(Host& host) {
         if (!host.server->up()) return;
-        say("{} crashes{}", host.id(), host.server->writing() ? " while it writes" : "");
+        trace("{} crashes{}", host.id(), host.server->writing() ? " while it writes" : "");
         cluster_.crash(*host.server, chance(30) ? 1 : below(6));
-        host.unheard.clear();
+        host.inbox.clear();
         ++outcome_.crashes;
         // Restart quickly, while earlier messages may still be in flight.
         if (chance(50)) start(host);
@@ -264,7 +264,7 @@ class Simulation {
 
     void start(Host& host) {
         if (host.server->up() || host.lost) return;
-        say("{} starts", host.id());
+        trace("{} starts", host.id());
         host.server->start();
     }
 
@@ -273,14 +273,14 @@ class Simulation {
     void lose(Host& host) {
         if (host.lost || !lost_.empty() || voters(cluster_.members()) < 3 || changes_under_way()) return;
         if (rollbacks_.recovering()) return;
-        say("{} is lost", host.id());
+        trace("{} is lost", host.id());
         lost_ = host.id();
         host.lost = true;
         if (host.server->up()) cluster_.crash(*host.server);
         ++outcome_.losses;
-        const uint64_t shown = host.server->shown;
+        const uint64_t max_applied = host.server->max_applied;
         add({});
-        hosts_.back().server->shown = shown;  // clients reach the replacement at the same address
+        hosts_.back().server->max_applied = max_applied;  // clients reach the replacement at the same address
     }
 
     // Whether an uncommitted configuration exists on any disk, in memory or in flight.
@@ -300,7 +300,7 @@ class Simulation {
                    const auto& server = *host.server;
                    return (server.up() && server.core().log().members_index() > cluster_.committed()) ||
                           std::any_of(server.disk.entries.begin(), server.disk.entries.end(), changes) ||
-                          bring(host.unheard);
+                          bring(host.inbox);
                });
     }
 
@@ -318,7 +318,7 @@ class Simulation {
                     (kind == 3 && apart && !with_chosen) || (kind == 4 && chance(30)))
                     cluster_.cut.insert({from, to});
             }
-        say("partition of kind {} around {}", kind, chosen);
+        trace("partition of kind {} around {}", kind, chosen);
     }
 
     void change(Members& members, const ServerId& id) {
@@ -345,7 +345,7 @@ class Simulation {
                 }
             if (members != core.log().members() && core.change_members(members)) {
                 ++outcome_.changes;
-                say("{} changes the members: {}", host.id(), names(members));
+                trace("{} changes the members: {}", host.id(), names(members));
             }
         }
         forget_lost();
@@ -456,7 +456,7 @@ class Simulation {
     }
 
     // A server that was partitioned, cannot reach the leader or was removed must not disrupt the others.
-    void stay_calm() {
+    void expect_stable_leader() {
         Server* leader = only_leader();
         const uint64_t term = leader->core().term();
         const auto& away = any().id();
@@ -476,12 +476,12 @@ class Simulation {
 
     uint64_t random_;
     bool trace_, rolls_back_;
-    std::string told_;
+    std::string output_;
     uint64_t now_ = 0;
-    server::raft::Options options_;                            // shared by all servers
-    std::vector<Host> hosts_;                                  // in name order
-    std::array<std::vector<Message>, kLatestTicks + 1> wire_;  // messages by arrival tick
-    ServerId lost_;                                            // a lost server that is still a member
+    server::raft::Options options_;                              // shared by all servers
+    std::vector<Host> hosts_;                                    // in name order
+    std::array<std::vector<Message>, kDelayTicksMax + 1> wire_;  // messages by arrival tick
+    ServerId lost_;                                              // a lost server that is still a member
     uint32_t loss_ = 0, delay_ = 1, late_ = 0, snapshots_ = 0, writes_ = 0;
     uint32_t crashes_ = 0, partitions_ = 0, changes_ = 0, transfers_ = 0, pauses_ = 0, hangs_ = 0,
              losses_ = 0;

@@ -22,7 +22,7 @@ uint64_t number(const char* name, uint64_t otherwise) {
 
 // Prints the current seed if an assertion, a segfault or the CPU limit ends the process.
 uint64_t running = 0;
-void tell_seed(int signal) {
+void print_seed(int signal) {
     std::signal(signal, SIG_DFL);
     char text[64];
     const int size =
@@ -38,13 +38,13 @@ class Trio : public ::testing::Test {
         for (const char* id : {"a", "b", "c"}) {
             auto& server = cluster_.add({.id = id, .random = [](uint32_t) { return 0U; }});
             server.disk.entries = {
-                server::raft::Core::first_entry({{"a", "", true}, {"b", "", true}, {"c", "", true}})};
+                server::raft::RaftCore::first_entry({{"a", "", true}, {"b", "", true}, {"c", "", true}})};
             server.disk.state.term = 1;
             server.start();
         }
         for (int i = 0; i < 10; ++i) of("a").core().tick();
         settle();
-        of("a").news = false;
+        of("a").flush = false;
     }
     Server& of(const char* id) { return *cluster_.servers().at(id); }
     void settle() {
@@ -70,7 +70,7 @@ class Trio : public ::testing::Test {
     Cluster cluster_{[this](server::raft::Message message) { wire_.push_back(std::move(message)); }};
 };
 
-TEST_F(Trio, WhomNoMajorityNeedsGetsEntriesTogether) {
+TEST_F(Trio, BatchesEntriesForAFollowerOutsideTheMajority) {
     const uint64_t before = of("c").core().log().last_index();
     for (uint64_t i = 1; i < 8; ++i) EXPECT_EQ(write(), before + i);
     EXPECT_EQ(of("a").core().commit(), before + 7);
@@ -79,15 +79,15 @@ TEST_F(Trio, WhomNoMajorityNeedsGetsEntriesTogether) {
     EXPECT_EQ(of("c").core().log().last_index(), before + 8);
 }
 
-TEST_F(Trio, WhenTheQuickestFailsOneWriteWaitsForTheNews) {
+TEST_F(Trio, OneWriteWaitsForAFlushWhenTheFastestFollowerFails) {
     of("b").crash();
     const uint64_t waits = write();
     EXPECT_LT(of("a").core().commit(), waits);
-    ASSERT_TRUE(of("a").core().has_news());
-    of("a").news = true;
+    ASSERT_TRUE(of("a").core().needs_flush());
+    of("a").flush = true;
     settle();
     EXPECT_EQ(of("a").core().commit(), waits);
-    of("a").news = false;
+    of("a").flush = false;
     const uint64_t next = write();
     EXPECT_EQ(of("a").core().commit(), next);
 }
@@ -95,7 +95,7 @@ TEST_F(Trio, WhenTheQuickestFailsOneWriteWaitsForTheNews) {
 TEST_F(Trio, ARecoveringServerDoesNotCompleteAMajority) {
     Disk copy = of("b").disk;
     copy.state.recovering = true;
-    of("a").news = true;
+    of("a").flush = true;
     of("c").crash();
     const uint64_t acknowledged = write();
     cluster_.roll_back(of("b"), copy);
@@ -126,7 +126,7 @@ TEST_F(Trio, ServersThatAreAllRecoveringElectUnanimously) {
 }
 
 TEST_F(Trio, ARecoveringServerDoesNotCommitAChangeToTwoVoters) {
-    of("a").news = true;
+    of("a").flush = true;
     of("b").crash();
     of("b").disk.state.recovering = true;
     of("b").start();
@@ -147,13 +147,13 @@ TEST_F(Trio, ALeaderStepsDownIfItsMajorityRejectsAcknowledgedEntries) {
 }
 
 // The random simulation reaches this case in about one of 40,000 seeds.
-TEST(RaftFollower, KeepsEntriesThatOvertakeTheLastPieceOfASnapshot) {
+TEST(RaftFollower, KeepsEntriesThatOvertakeTheLastSnapshotChunk) {
     using namespace server::raft;
     const Members members{{"a", "", true}, {"b", "", true}};
-    Core core({.id = "b", .random = [](uint32_t) { return 0U; }},
-              {{1, {}, 0}, {}, {Core::first_entry(members)}});
+    RaftCore core({.id = "b", .random = [](uint32_t) { return 0U; }},
+                  {{1, {}, 0}, {}, {RaftCore::first_entry(members)}});
     core.step({"a", "b", 1, InstallSnapshot{{2, 1, members}, 0, "state", true}});
-    ASSERT_TRUE(core.ready().piece);
+    ASSERT_TRUE(core.ready().chunk);
     AppendEntries late;
     late.prev_index = late.prev_term = 1;
     for (const uint64_t index : {2U, 3U})
@@ -166,10 +166,10 @@ TEST(RaftFollower, KeepsEntriesThatOvertakeTheLastPieceOfASnapshot) {
     EXPECT_EQ(todo.entries.size(), 2U);
 }
 
-TEST(RaftSimulation, KeepsItsPromisesWhateverHappens) {
+TEST(RaftSimulation, InvariantsHoldUnderRandomFaults) {
     const uint64_t first = number("RAFT_SEED", 1);
     const uint64_t count = number("RAFT_SEEDS", std::getenv("RAFT_SEED") ? 1 : 2000);
-    for (const int signal : {SIGABRT, SIGSEGV, SIGXCPU}) std::signal(signal, tell_seed);
+    for (const int signal : {SIGABRT, SIGSEGV, SIGXCPU}) std::signal(signal, print_seed);
     Outcome all;
     for (uint64_t seed = first; seed < first + count; ++seed) {
         running = seed;

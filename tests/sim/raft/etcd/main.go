@@ -25,16 +25,16 @@ type server struct {
 	reads    int
 }
 
-type story struct {
+type scenario struct {
 	servers map[uint64]*server
 	cut     map[[2]uint64]bool
 	silent  map[uint64]bool // servers whose vote requests are dropped, so that another one campaigns first
-	told    strings.Builder
+	output    strings.Builder
 }
 
 func id(name string) uint64 { return uint64(name[0]) }
 
-func (s *story) start(who uint64) {
+func (s *scenario) start(who uint64) {
 	one := s.servers[who]
 	one.commands = nil
 	node, err := raft.NewRawNode(&raft.Config{
@@ -49,7 +49,7 @@ func (s *story) start(who uint64) {
 }
 
 // Delivers messages until the cluster is idle.
-func (s *story) flow() {
+func (s *scenario) flow() {
 	for moved := true; moved; {
 		moved = false
 		var messages []raftpb.Message
@@ -82,7 +82,7 @@ func (s *story) flow() {
 	}
 }
 
-func (s *story) ids() []uint64 {
+func (s *scenario) ids() []uint64 {
 	var found []uint64
 	for who := range s.servers {
 		found = append(found, who)
@@ -91,7 +91,7 @@ func (s *story) ids() []uint64 {
 	return found
 }
 
-func (s *story) cutBetween(words []string) {
+func (s *scenario) cutBetween(words []string) {
 	group, number, oneWay := map[uint64]int{}, 0, false
 	for _, word := range words {
 		if word == "|" || word == ">" {
@@ -110,7 +110,7 @@ func (s *story) cutBetween(words []string) {
 	}
 }
 
-func (s *story) happens(words []string) {
+func (s *scenario) runCommand(words []string) {
 	switch words[0] {
 	case "cluster":
 		var voters []uint64
@@ -147,21 +147,21 @@ func (s *story) happens(words []string) {
 		for _, who := range s.ids() {
 			one := s.servers[who]
 			if one.node == nil {
-				fmt.Fprintf(&s.told, "%c is down\n", rune(who))
+				fmt.Fprintf(&s.output, "%c is down\n", rune(who))
 				continue
 			}
 			role := "follows:"
 			if one.node.BasicStatus().RaftState == raft.StateLeader {
 				role = "leads  :"
 			}
-			fmt.Fprintf(&s.told, "%c %s\n", rune(who), strings.Join(append([]string{role}, one.commands...), " "))
+			fmt.Fprintf(&s.output, "%c %s\n", rune(who), strings.Join(append([]string{role}, one.commands...), " "))
 		}
 	default:
-		s.does(s.servers[id(words[0])], words)
+		s.runServerCommand(s.servers[id(words[0])], words)
 	}
 }
 
-func (s *story) does(one *server, words []string) {
+func (s *scenario) runServerCommand(one *server, words []string) {
 	switch words[1] {
 	case "crashes":
 		one.node = nil
@@ -175,7 +175,7 @@ func (s *story) does(one *server, words []string) {
 		before := one.reads
 		one.node.ReadIndex([]byte("read"))
 		s.flow()
-		fmt.Fprintln(&s.told, map[bool]string{true: "yes", false: "no"}[one.reads > before])
+		fmt.Fprintln(&s.output, map[bool]string{true: "yes", false: "no"}[one.reads > before])
 	case "waits":
 		for i := 0; i < 2*electionTicks; i++ {
 			one.node.Tick()
@@ -184,17 +184,17 @@ func (s *story) does(one *server, words []string) {
 	case "hands":
 		one.node.TransferLeader(id(words[4]))
 	default:
-		fmt.Fprintf(&s.told, "'%s' is not for both\n", strings.Join(words, " "))
+		fmt.Fprintf(&s.output, "'%s' is not supported with etcd\n", strings.Join(words, " "))
 	}
 }
 
 func play(script string) string {
-	s := &story{servers: map[uint64]*server{}, cut: map[[2]uint64]bool{}, silent: map[uint64]bool{}}
+	s := &scenario{servers: map[uint64]*server{}, cut: map[[2]uint64]bool{}, silent: map[uint64]bool{}}
 	for _, line := range strings.Split(strings.TrimSpace(script), "\n") {
-		s.happens(strings.Split(line, " "))
+		s.runCommand(strings.Split(line, " "))
 		s.flow()
 	}
-	return s.told.String()
+	return s.output.String()
 }
 
 func main() {
@@ -214,7 +214,7 @@ func main() {
 			}
 		}
 	}
-	fmt.Printf("%d stories played, %d with a difference\n", played, different)
+	fmt.Printf("%d scenarios run, %d with a difference\n", played, different)
 	if different > 0 || played == 0 {
 		os.Exit(1)
 	}
