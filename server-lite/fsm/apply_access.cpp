@@ -37,7 +37,7 @@ Status check_role_names(const State& state, const cmd::AccessChange& change) {
 }  // namespace
 
 Status check_token_change(const State& state, const cmd::AccessChange& change) {
-    // First, since anyone may try to bootstrap and must learn nothing about secrets.
+    // Checked first, since anyone may attempt a bootstrap and must learn nothing about secrets.
     if (change.bootstrap()) DROVER_CHECK(check_bootstrap(state, change.reset_index()));
     for (const auto& token : change.tokens()) {
         const auto before = state.access_tokens.get(token.accessor_id());

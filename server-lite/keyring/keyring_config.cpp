@@ -60,7 +60,7 @@ Result<TransitKey> read_transit_block(KeyringSettings& settings, VaultAccess vau
     const bool renew_token = !settings.flag("disable_renewal");
     const auto mount = settings.text("mount_path");
     const auto key_name = settings.text("key_name");
-    for (const char* label : {"name", "key_id_prefix"}) settings.text(label);  // key files store neither
+    for (const char* label : {"name", "key_id_prefix"}) settings.text(label);  // accepted but unused
     DROVER_CHECK(settings.finish());
 
     auto segments = split(mount, '/');

@@ -44,7 +44,7 @@ class KeystoreCipher {
     std::unique_ptr<TransitTokenRenewer> renewer_;
 };
 
-// A file in the keystore while it is encrypted, even if it has no key yet.
+// The name of a marker file that exists while the keystore is encrypted, even if it has no key yet.
 inline constexpr std::string_view kEncryptedMarker = "encrypted";
 
 }  // namespace drover::server

@@ -20,7 +20,8 @@ void count_alloc(const State& state, const model::Job& job, const AllocRecord& r
     if (status == model::kAllocClientPending) ++counts.starting;
     if (status == model::kAllocClientUnknown) ++counts.unknown;
     const bool batch = model::runs_to_completion(job.type());
-    if (batch && record.job->job_modify_index() != job.job_modify_index()) return;  // each version runs again
+    // a new version reruns the batch
+    if (batch && record.job->job_modify_index() != job.job_modify_index()) return;
     if (batch && status == model::kAllocClientComplete) ++counts.complete;
     if (status != model::kAllocClientFailed || !record.alloc->next_allocation().empty()) return;
     if (job.type() != model::kJobTypeSystem || !is_gone(state, record.alloc->node_id())) ++counts.failed;

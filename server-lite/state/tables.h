@@ -149,7 +149,7 @@ struct Deployments : TableOf<model::Deployment, TableId::Deployments> {
     static EventKeys event_keys(const Row& deployment) { return {deployment.id(), deployment.job_id()}; }
 };
 
-// One row.
+// This table has a single row.
 struct Config : TableOf<model::SchedulerConfiguration, TableId::Config> {
     static std::string key(const Row&) { return {}; }
 };
@@ -189,7 +189,7 @@ struct Requests : TableOf<cmd::DoneRequest, TableId::Requests> {
     static std::array<std::string, 1> groups(const Row& done) { return {done.request_id()}; }
 };
 
-// One row.
+// This table has a single row.
 struct Autopilot : TableOf<model::AutopilotConfiguration, TableId::Autopilot> {
     static std::string key(const Row&) { return {}; }
 };

@@ -170,7 +170,7 @@ void EtcdLog::fail_proposals(Error why) {
 void EtcdLog::answer(const etcdlog::Record& record, std::vector<Status> results) {
     written_ = record.unfinished() ? written_ + record.commands(0).size() : 0;
     pending_.reset();
-    if (refused_ && reclaim_at_) reclaim_at_ = runtime_.mono_now();  // before writes use up the new space
+    if (refused_ && reclaim_at_) reclaim_at_ = runtime_.mono_now();  // compact before writes refill etcd
     uncertain_ = refused_ = false;
     std::vector<Done> answered;
     for (size_t i = 0; i < results.size(); ++i, writing_.pop_front()) {
@@ -234,7 +234,7 @@ void EtcdLog::maybe_snapshot() {
             snapshot_running_ = false;
             if (!written && (reclaim_at_ || is_quota_error(written.error()))) {
                 reclaim_at_ = runtime_.mono_now() + kReclaimRetryNs;
-                if (is_quota_error(written.error())) return;  // refuse() logs it once
+                if (is_quota_error(written.error())) return;  // fail_proposals() logs it once
             }
             if (!written && written.error().code() == Code::Cancelled) return;  // leadership was lost
             if (!written)

@@ -189,7 +189,7 @@ void RaftCore::on(const ServerId& from, const VoteReply& reply) {
 }
 
 void RaftCore::on(const ServerId& from, const TimeoutNow&) {
-    if (recovering()) return;  // without a pre-vote it might lead a forgotten term again
+    if (recovering()) return;  // without a pre-vote, it might win a term that it led before the rollback
     if (role_ == Role::Follower && leader_ == from && may_campaign()) campaign(Vote::Transfer);
 }
 

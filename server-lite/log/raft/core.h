@@ -233,7 +233,7 @@ class RaftCore {
     uint64_t delivered_ = 0;  // last committed index returned in a Ready
     HardState saved_, writing_;
     bool busy_ = false;                         // between ready() and advance()
-    uint64_t recovery_ = 0;                     // the nonce; 0: not recovering
+    uint64_t recovery_ = 0;                     // the recovery nonce, or 0 if not recovering
     std::pair<uint64_t, uint64_t> read_floor_;  // term and index; a state before it is outdated
 
     Role role_ = Role::Follower;

@@ -52,7 +52,7 @@ bool RaftLog::silent(const ServerId& id) const {
            runtime_.mono_now() >= found->second.last_seen + kSilentNs;
 }
 
-// A leader changes addresses through the log instead.
+// Applies only while there is no leader. A leader records new addresses in the log instead.
 void RaftLog::suggest_addresses(const std::vector<Peer>& servers) {
     thread_.post(
         [this, servers] {

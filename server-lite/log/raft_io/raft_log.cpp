@@ -198,7 +198,7 @@ Status RaftLog::store_todo() {
     return store_->write(*todo_, core_->outdated(applied));
 }
 
-// On another thread, so that a write costs one sync and not two.
+// Syncs the watermark in the background, so that a log write costs one fsync instead of two.
 void RaftLog::sync_watermark_later() {
     if (!store_->stores() || sync_scheduled_.exchange(true)) return;
     timers_->schedule(runtime_.mono_now() + kWatermarkSyncNs, [this] {

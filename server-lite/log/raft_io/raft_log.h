@@ -131,7 +131,7 @@ class RaftLog final : public Consensus {
     std::map<uint64_t, Done> reads_;             // by ticket
     std::multimap<uint64_t, Done> ready_reads_;  // by the index that must be applied
     std::optional<std::pair<ServerId, Done>> transfer_;
-    bool recovering_ = false;                   // as last logged
+    bool recovering_ = false;                   // the recovery state that was last logged
     int64_t report_at_ = 0;                     // when to log unreachable voters
     std::atomic<bool> sync_scheduled_ = false;  // a watermark sync is pending; the snapshotter clears it
     bool snapshot_running_ = false;             // a snapshot is being written or verified

@@ -84,7 +84,7 @@ Status RaftStore::exec(const std::string& sql) {
 
 Status RaftStore::open_db() {
     const auto file = path("raft.db");
-    // Before SQLite opens it, which deletes the WAL of an empty database.
+    // Check before opening, because SQLite deletes the WAL of an empty database.
     if (file_bytes("raft.db") == 0) DROVER_CHECK(check_unused({"snapshot", kWatermarkName, "raft.db-wal"}));
     DROVER_CHECK(make_private_file(file));
     DROVER_TRY(db_, Sqlite::open(file).context("open the log"));

@@ -15,7 +15,7 @@
 namespace drover::server::raft {
 namespace {
 
-constexpr uint64_t kClosedCleanly = 0;  // in place of the boot ID
+constexpr uint64_t kClosedCleanly = 0;  // stored in place of the boot ID
 constexpr uint64_t kUnknownBoot = 1;
 constexpr uint64_t kWatermarkBytesMax = 1u << 20;
 
@@ -89,7 +89,7 @@ Status WatermarkFile::overwrite(const Watermark& mark, uint64_t boot, bool durab
     return {};
 }
 
-// Best effort: it only shortens the lag.
+// Best effort: it only limits how far the watermark lags after a power failure.
 void WatermarkFile::sync() const {
     const UniqueFd fd(::open(path_.c_str(), O_WRONLY | O_CLOEXEC));
     if (fd) (void)::fdatasync(fd.get());

@@ -19,7 +19,7 @@ struct Watermark {
     uint64_t last_index = 0;
     uint64_t last_term = 0;  // 0: unknown
     uint64_t applied = 0;
-    bool exact = false;       // no later entry was ever applied
+    bool exact = false;       // no entry after `applied` was ever applied
     bool recovering = false;  // as in HardState
 
     friend bool operator==(const Watermark&, const Watermark&) = default;
@@ -36,7 +36,7 @@ class WatermarkFile {
     // Empty if there is none. A copied or damaged file reads as `recovering`. One that was still open when
     // the host went down is not `exact`.
     Result<std::optional<Watermark>> read() const;
-    // Syncs unless the change is plain progress.
+    // Syncs only the first write, a lower last_index, or a change of `recovering`.
     Status write(const Watermark& mark);
     void sync() const;  // thread-safe
 

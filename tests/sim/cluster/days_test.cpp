@@ -279,7 +279,7 @@ std::string repeat_command(uint64_t seed, uint64_t hours) {
 void simulate(uint64_t seed, uint64_t hours) {
     log::set_level(from_environment("DROVER_SIM_LOG", 0) == 0 ? log::Level::Off : log::Level::Info);
     const auto command = repeat_command(seed, hours);
-    fmt::print(stderr, "running {}\n", command);  // a crash prints no trace
+    fmt::print(stderr, "running {}\n", command);  // a crash would not print SCOPED_TRACE
     SCOPED_TRACE("repeat with: DROVER_SIM_LOG=1 " + command);
     FaultSimulation simulation(seed);
     simulation.run(static_cast<int64_t>(hours) * kHour);

@@ -119,7 +119,7 @@ void Cluster::crash(Server& server, size_t parts) {
 void Cluster::roll_back(Server& server, Disk copy) {
     if (server.up()) crash(server);
     std::erase_if(votes_, [&](const auto& vote) { return vote.first.second == server.id(); });
-    if (!copy.state.recovering) server.max_applied = 0;  // it cannot know until a leader tells it
+    if (!copy.state.recovering) server.max_applied = 0;  // it cannot detect the rollback by itself
     server.former_disks.push_back(std::exchange(server.disk, std::move(copy)));
 }
 

@@ -19,7 +19,7 @@ bool Rollbacks::needs_operator() const {
 
 bool Rollbacks::restore(Server& server) {
     const auto found = copies_.find(server.id());
-    // Two servers may hold the only replicas of a committed entry.
+    // Roll back one server at a time, since two may hold the only replicas of a committed entry.
     if (found == copies_.end() || (recovering() && !server.disk.state.recovering)) return false;
     Disk disk = found->second;
     if (!cluster_.redundant_since(std::max(disk.state.commit, disk.snapshot.index))) return false;

@@ -44,8 +44,7 @@ class Simulation {
         late_ = below(2) == 0 ? 0 : below(10);
         snapshots_ = chance(30) ? 30 : 3;
         writes_ = chance(30) ? 10 : 60;
-        // Each seed gets its own fault mix, because a bug that needs two particular faults rarely shows when
-        // all are active.
+        // Vary the fault mix: a bug that needs two particular faults rarely shows when all are active.
         for (auto* often : {&crashes_, &partitions_, &changes_, &transfers_, &pauses_, &hangs_, &losses_})
             *often = below(4);
     }
@@ -112,7 +111,7 @@ class Simulation {
         options.id = name(hosts_.size());
         options.message_bytes_max = 64 + below(400);
         options.in_flight_max = 1 + below(6);
-        // Varies per server, so that one leader must send a snapshot where the next still has the entries.
+        // One leader may need to send a snapshot where the next still has the entries.
         options.trailing_entries = chance(70) ? below(8) : 100;
         auto& server = cluster_.add(std::move(options));
         if (std::any_of(members.begin(), members.end(), [&](auto& m) { return m.id == server.id(); })) {
@@ -216,7 +215,7 @@ class Simulation {
         if (chance(80)) start(host);
     }
 
-    // As with a disk image: only the leader can tell.
+    // Restores a disk image, a rollback that only the leader's messages reveal.
     void roll_back_undetected(Server& server) {
         if (&server == only_leader()) return;
         Disk image = server.disk;

@@ -135,7 +135,7 @@ TEST_F(Trio, ARecoveringServerDoesNotCommitAChangeToTwoVoters) {
     EXPECT_LT(of("a").core().commit(), index);
 }
 
-// As a rolled-back follower of an older version does.
+// A rolled-back follower of an older version behaves this way.
 TEST_F(Trio, ALeaderStepsDownIfItsMajorityRejectsAcknowledgedEntries) {
     const uint64_t index = write();
     auto& leader = of("a").core();
