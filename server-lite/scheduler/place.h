@@ -44,7 +44,7 @@ struct PlaceRequest {
 struct PlaceOption {
     NodePtr node;
     model::AllocatedResources resources;
-    VolumeMatch::Given volumes = {};
+    VolumeMatch::Assigned volumes = {};
     std::vector<AllocPtr> victims = {};  // it fits only when these have left
 };
 
