@@ -56,8 +56,8 @@ class Builder:
     """Builds the simulation with a mutated core, using the normal build's commands and ccache."""
 
     def __init__(self) -> None:
-        commands = subprocess.run(["ninja", "-t", "commands", "raft_sim_test"], cwd=BUILD, check=True, capture_output=True,
-                              text=True)
+        commands = subprocess.run(["ninja", "-t", "commands", "raft_sim_test"], cwd=BUILD, check=True,
+                                  capture_output=True, text=True)
         lines = commands.stdout.splitlines()
         self.compiler = next(line for line in reversed(lines) if "drover_raft_sim.dir" in line and " -c " in line)
         self.linker = lines[-1]

@@ -29,7 +29,7 @@ type scenario struct {
 	servers map[uint64]*server
 	cut     map[[2]uint64]bool
 	silent  map[uint64]bool // servers whose vote requests are dropped, so that another one campaigns first
-	output    strings.Builder
+	output  strings.Builder
 }
 
 func id(name string) uint64 { return uint64(name[0]) }
