@@ -5,14 +5,15 @@
 #include <archive_entry.h>
 #include <google/protobuf/io/coded_stream.h>
 #include <google/protobuf/io/zero_copy_stream_impl_lite.h>
-#include <openssl/evp.h>
 
 #include <optional>
 
 #include "base/clock.h"
 #include "base/escape.h"
 #include "base/files.h"
+#include "base/hex.h"
 #include "base/strings.h"
+#include "crypto/digest.h"
 #include "model/json/json.h"
 
 namespace drover::server {
@@ -24,49 +25,29 @@ using google::protobuf::io::CodedOutputStream;
 constexpr uint32_t kBackupFormat = 1;
 // Older versions refuse this format, where they would otherwise restore the state and drop its keys.
 constexpr uint32_t kBackupFormatWithKeys = 2;
-constexpr uint64_t kSmallFileBytesMax = 1u << 20;  // all but state.bin
+constexpr uint64_t kSmallFileBytesMax = 1u << 20;  // limit for every file except state.bin
 constexpr uint32_t kStateRecordBytesMax = 256u << 20;
 constexpr size_t kArchiveBlockBytes = 128u << 10;
 
-class Sha256 {
- public:
-    Sha256() { EVP_DigestInit_ex(context_.get(), EVP_sha256(), nullptr); }
-    void add(std::string_view bytes) { EVP_DigestUpdate(context_.get(), bytes.data(), bytes.size()); }
-    std::string take() {
-        std::string out(32, '\0');
-        EVP_DigestFinal_ex(context_.get(), reinterpret_cast<unsigned char*>(out.data()), nullptr);
-        return out;
-    }
-
- private:
-    const std::unique_ptr<EVP_MD_CTX, void (*)(EVP_MD_CTX*)> context_{EVP_MD_CTX_new(), EVP_MD_CTX_free};
-};
-
-std::string hex(std::string_view bytes) {
-    std::string out;
-    for (const char byte : bytes) out += fmt::format("{:02x}", static_cast<uint8_t>(byte));
-    return out;
-}
-
-Error said_by(archive* by, std::string_view doing) {
+Error archive_failure(archive* by, std::string_view doing) {
     const char* const why = archive_error_string(by);
     return make_error(archive_errno(by) == ENOSPC ? Code::ResourceExhausted : Code::Internal, "{}: {}", doing,
                       why ? why : "unknown error");
 }
 
-// The file as it comes out of libarchive, with its checksum on the way.
+// Receives libarchive's output, writes it to the file and hashes it.
 struct Output {
     int fd;
-    Sha256 sum;
+    crypto::Hasher sum = crypto::Hasher::sha256();
     uint64_t bytes = 0;
     static la_ssize_t write(archive* by, void* self, const void* data, size_t size) {
         auto& out = *static_cast<Output*>(self);
-        const std::string_view piece(static_cast<const char*>(data), size);
-        if (auto status = write_all(out.fd, piece); !status) {
+        const std::string_view chunk(static_cast<const char*>(data), size);
+        if (auto status = write_all(out.fd, chunk); !status) {
             archive_set_error(by, errno, "%s", status.error().message().c_str());
             return -1;
         }
-        out.sum.add(piece);
+        out.sum.update(chunk);
         out.bytes += size;
         return static_cast<la_ssize_t>(size);
     }
@@ -77,7 +58,8 @@ class ArchiveWriter {
     explicit ArchiveWriter(Output& out) {
         archive_write_add_filter_gzip(to_.get());
         archive_write_set_format_pax_restricted(to_.get());
-        archive_write_set_bytes_in_last_block(to_.get(), 1);  // no padding, of which a part could be missing
+        // no padding, whose truncation would go unnoticed
+        archive_write_set_bytes_in_last_block(to_.get(), 1);
         archive_write_open(to_.get(), &out, nullptr, &Output::write, nullptr);
     }
     Status begin(const char* name, uint64_t size, int64_t time) {
@@ -88,17 +70,19 @@ class ArchiveWriter {
         archive_entry_set_filetype(entry.get(), AE_IFREG);
         archive_entry_set_perm(entry.get(), 0600);
         archive_entry_set_mtime(entry.get(), time / kSecond, 0);
-        if (archive_write_header(to_.get(), entry.get()) != ARCHIVE_OK) return said_by(to_.get(), name);
+        if (archive_write_header(to_.get(), entry.get()) != ARCHIVE_OK)
+            return archive_failure(to_.get(), name);
         return {};
     }
     Status add(std::string_view bytes) {
         if (archive_write_data(to_.get(), bytes.data(), bytes.size()) !=
             static_cast<la_ssize_t>(bytes.size()))
-            return said_by(to_.get(), "write");
+            return archive_failure(to_.get(), "write");
         return {};
     }
     Status end() {
-        return archive_write_close(to_.get()) == ARCHIVE_OK ? Status() : Status(said_by(to_.get(), "write"));
+        return archive_write_close(to_.get()) == ARCHIVE_OK ? Status()
+                                                            : Status(archive_failure(to_.get(), "write"));
     }
 
  private:
@@ -115,7 +99,7 @@ std::string framed(std::string_view record) {
     return out.append(record);
 }
 
-// A small file after another, and between them the large one.
+// Reads the archive's files in order, and hashes each.
 class ArchiveReader final : public google::protobuf::io::CopyingInputStream {
  public:
     ArchiveReader(int fd, const std::string& file) : file_(file) {
@@ -126,21 +110,19 @@ class ArchiveReader final : public google::protobuf::io::CopyingInputStream {
     Error damaged(std::string_view what) const {
         return make_error(Code::InvalidArgument, "{}: {}", file_, what);
     }
-    // The next file has to have this name.
+    // Advances to the next file, which must have this name.
     Status next(std::string_view name) {
         archive_entry* entry = nullptr;
         const int got = opened_ ? archive_read_next_header(from_.get(), &entry) : ARCHIVE_FATAL;
         if (got == ARCHIVE_EOF)
-            return damaged(
-                fmt::format("it ends where {} is expected: the file is cut short, or no snapshot", name));
+            return damaged(fmt::format("{} is missing: the file is truncated or is not a snapshot", name));
         if (got < ARCHIVE_WARN)
-            return damaged(
-                fmt::format("{} is expected, in a tar archive that gzip has packed; found: {}", name, why()));
+            return damaged(fmt::format("expected a gzip-compressed tar archive with {}: {}", name, why()));
         const char* const found = archive_entry_pathname(entry);
         if (found == nullptr || found != name)
-            return damaged(fmt::format("found the file \"{}\" where {} is expected: it is no snapshot",
+            return damaged(fmt::format("found the file \"{}\" where {} is expected: this is not a snapshot",
                                        visible(found ? found : ""), name));
-        sum_.emplace();
+        sum_ = crypto::Hasher::sha256();
         size_ = static_cast<uint64_t>(std::max<int64_t>(0, archive_entry_size(entry)));
         return {};
     }
@@ -149,11 +131,11 @@ class ArchiveReader final : public google::protobuf::io::CopyingInputStream {
         archive_entry* entry = nullptr;
         const int got = archive_read_next_header(from_.get(), &entry);
         if (got == ARCHIVE_EOF) return {};
-        return damaged(got < ARCHIVE_WARN ? "it is cut short: " + why()
-                                          : "there is more than a snapshot has");
+        return damaged(got < ARCHIVE_WARN ? "the file is truncated: " + why()
+                                          : "unexpected file after SHA256SUMS");
     }
     uint64_t size() const { return size_; }
-    std::string sum() { return hex(sum_->take()); }
+    std::string sum() { return hex(sum_->finish()); }
 
     Result<std::string> read_small(std::string_view name) {
         DROVER_CHECK(next(name));
@@ -162,7 +144,7 @@ class ArchiveReader final : public google::protobuf::io::CopyingInputStream {
                 fmt::format("{} has {} bytes, at most {} are expected", name, size_, kSmallFileBytesMax));
         std::string out(size_, '\0');
         if (Read(out.data(), static_cast<int>(size_)) != static_cast<int>(size_))
-            return damaged(fmt::format("{} is cut short: {}", name, why()));
+            return damaged(fmt::format("{} is truncated: {}", name, why()));
         return out;
     }
 
@@ -175,13 +157,13 @@ class ArchiveReader final : public google::protobuf::io::CopyingInputStream {
             if (got == 0) break;
             done += static_cast<int>(got);
         }
-        sum_->add({static_cast<const char*>(to), static_cast<size_t>(done)});
+        sum_->update({static_cast<const char*>(to), static_cast<size_t>(done)});
         return done;
     }
     bool failed() const { return failed_; }
     std::string why() const {
         const char* const text = archive_error_string(from_.get());
-        return text ? text : "its end";
+        return text ? text : "unexpected end of file";
     }
 
  private:
@@ -189,7 +171,7 @@ class ArchiveReader final : public google::protobuf::io::CopyingInputStream {
     const std::unique_ptr<archive, int (*)(archive*)> from_{archive_read_new(), archive_read_free};
     bool opened_ = false, failed_ = false;
     uint64_t size_ = 0;
-    std::optional<Sha256> sum_;
+    std::optional<crypto::Hasher> sum_;
 };
 
 Result<cmd::BackupMeta> read_meta(ArchiveReader& in, std::string& sum) {
@@ -200,9 +182,8 @@ Result<cmd::BackupMeta> read_meta(ArchiveReader& in, std::string& sum) {
         return in.damaged(fmt::format("meta.json: {}", read.error().message()));
     if (meta.drover_format() == 0)
         return in.damaged(
-            "it is a snapshot of Nomad or of another program (meta.json has no DroverFormat): only those "
-            "that "
-            "`drover operator snapshot save` has made can be read");
+            "it is a snapshot of Nomad or of another program (meta.json has no DroverFormat): drover reads "
+            "only snapshots from `drover operator snapshot save`");
     if (meta.version() != 1 || meta.drover_format() > kBackupFormatWithKeys)
         return in.damaged(fmt::format("it has format {}.{}, this version reads 1.{}: use a newer drover",
                                       meta.version(), meta.drover_format(), kBackupFormatWithKeys));
@@ -234,7 +215,7 @@ Status read_records(ArchiveReader& in, const raft::RecordSink& sink) {
         if (!coded.ReadVarint32(&size) || size > kStateRecordBytesMax ||
             !coded.ReadString(&record, static_cast<int>(size)))
             return in.damaged(fmt::format("state.bin is damaged at record {}: {}", count,
-                                          in.failed() ? in.why() : "it does not go on as its length says"));
+                                          in.failed() ? in.why() : "the record's length is invalid"));
         if (auto status = sink(record); !status)
             return std::move(status).context(in.name() + fmt::format(": record {} of state.bin", count));
     }
@@ -253,16 +234,14 @@ Result<ArchiveInfo> write_archive(int fd, cmd::BackupMeta meta, const SnapshotWr
     meta.set_drover_format(keys ? kBackupFormatWithKeys : kBackupFormat);
     meta.set_id(fmt::format("{}-{}-{}", meta.term(), meta.index(), meta.created() / kMillisecond));
     meta.set_size(size);
-    Output out{fd, {}, 0};
-    Sha256 state_sum;
+    Output out{fd};
+    auto state_sum = crypto::Hasher::sha256();
     std::string sums;
     {
         ArchiveWriter to(out);
         const auto add_json = [&](const char* name, const google::protobuf::Message& message) -> Status {
             const auto text = model::json::encode(message) + "\n";
-            Sha256 sum;
-            sum.add(text);
-            sums += fmt::format("{}  {}\n", hex(sum.take()), name);
+            sums += fmt::format("{}  {}\n", hex(crypto::sha256(text)), name);
             DROVER_CHECK(to.begin(name, text.size(), meta.created()));
             return to.add(text);
         };
@@ -271,15 +250,15 @@ Result<ArchiveInfo> write_archive(int fd, cmd::BackupMeta meta, const SnapshotWr
         DROVER_CHECK(to.begin("state.bin", size, meta.created()));
         DROVER_CHECK(state([&](std::string_view record) -> Status {
             const auto bytes = framed(record);
-            state_sum.add(bytes);
+            state_sum.update(bytes);
             return to.add(bytes);
         }));
-        sums += fmt::format("{}  state.bin\n", hex(state_sum.take()));
+        sums += fmt::format("{}  state.bin\n", hex(state_sum.finish()));
         DROVER_CHECK(to.begin("SHA256SUMS", sums.size(), meta.created()));
         DROVER_CHECK(to.add(sums));
         DROVER_CHECK(to.end());
     }
-    return ArchiveInfo{out.bytes, out.sum.take()};
+    return ArchiveInfo{out.bytes, out.sum.finish()};
 }
 
 Result<cmd::BackupMeta> read_archive(int fd, const std::string& file, const raft::RecordSink& record,
@@ -296,11 +275,11 @@ Result<cmd::BackupMeta> read_archive(int fd, const std::string& file, const raft
         return in.damaged(fmt::format("state.bin has {} bytes, meta.json says {}", in.size(), meta.size()));
     DROVER_CHECK(read_records(in, record));
     sums["state.bin"] = in.sum();
-    DROVER_TRY(const auto said, in.read_small("SHA256SUMS"));
+    DROVER_TRY(const auto checksums, in.read_small("SHA256SUMS"));
     for (const auto& [name, sum] : sums)
-        if (said.find(fmt::format("{}  {}\n", sum, name)) == std::string::npos)
+        if (checksums.find(fmt::format("{}  {}\n", sum, name)) == std::string::npos)
             return in.damaged(
-                fmt::format("{} is damaged: its SHA-256 is {}, another one is in SHA256SUMS", name, sum));
+                fmt::format("{} is damaged: its SHA-256 is {}, which does not match SHA256SUMS", name, sum));
     DROVER_CHECK(in.end());
     return meta;
 }

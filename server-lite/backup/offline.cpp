@@ -18,8 +18,8 @@ namespace {
 
 using raft::LogEntry;
 
-// "scheduler_config" -> "SchedulerConfig": what a record is called.
-std::string shown_name(std::string_view field) {
+// Converts a field name to a record type name: "scheduler_config" becomes "SchedulerConfig".
+std::string record_type_name(std::string_view field) {
     std::string out;
     for (const auto& word : split(field, '_')) {
         out += word;
@@ -31,16 +31,16 @@ std::string shown_name(std::string_view field) {
 
 std::string name_of(TableId table) {
     const int number = static_cast<int>(table) + cmd::SnapshotRecord::kJobFieldNumber;
-    return shown_name(cmd::SnapshotRecord::descriptor()->FindFieldByNumber(number)->name());
+    return record_type_name(cmd::SnapshotRecord::descriptor()->FindFieldByNumber(number)->name());
 }
 
 template <class T>
-std::shared_ptr<const google::protobuf::Message> shown(const RowPtr<T>& row) {
+std::shared_ptr<const google::protobuf::Message> printable_row(const RowPtr<T>& row) {
     if constexpr (std::is_same_v<T, Allocs>) {
         return std::make_shared<model::Allocation>(spelled_alloc(*row));
     } else if constexpr (std::is_same_v<T, Nodes>) {
         auto node = std::make_shared<model::Node>(*row);
-        node->clear_secret_id();  // who has it can speak for the node
+        node->clear_secret_id();  // the secret would let a reader impersonate the node
         return node;
     } else {
         return row;
@@ -55,22 +55,22 @@ const google::protobuf::Descriptor* type_of() {
         return T::Row::descriptor();
 }
 
-// An expression is for some of the tables: those that have the fields that it names.
+// Prints only the tables that have the fields named in `filter`.
 Status write_json(const State& state, const std::string& filter, const std::string& meta,
                   const TextSink& text) {
     text("{\n");
-    std::optional<Error> misfit;
+    std::optional<Error> filter_error;
     bool any = false;
     Status complete;
     each_table([&]<class T>(T) {
         const model::Filter::View view{type_of<T>(), ""};
         auto fits = model::Filter::parse(filter, {&view, 1}, INT64_MAX);
-        if (!fits) return void(misfit = fits.error());
+        if (!fits) return void(filter_error = fits.error());
         any = true;
         text(fmt::format("  \"{}\": [", name_of(T::kId)));
         const char* before = "\n    ";
         state.of<T>().each([&](std::string_view, const RowPtr<T>& row) {
-            const auto message = shown<T>(row);
+            const auto message = printable_row<T>(row);
             if (!fits->matches([&](size_t) { return message; })) return;
             text(before + model::json::encode(*message));
             before = ",\n    ";
@@ -79,7 +79,7 @@ Status write_json(const State& state, const std::string& filter, const std::stri
         text(before[0] == ',' ? "\n  ],\n" : "],\n");
     });
     text(fmt::format("  \"Meta\": {}\n}}\n", meta));
-    return any ? complete : Status(std::move(*misfit));
+    return any ? complete : Status(std::move(*filter_error));
 }
 
 Result<std::unique_ptr<raft::RaftStore>> open_store(const std::string& data_dir, std::string& dir) {
@@ -87,7 +87,7 @@ Result<std::unique_ptr<raft::RaftStore>> open_store(const std::string& data_dir,
         dir = *below ? join_path(data_dir, below) : data_dir;
         if (path_exists(join_path(dir, "raft.db"))) return raft::RaftStore::open(dir, "");
     }
-    return make_error(Code::NotFound, "{}: there is no server's log (server/raft.db) in it", data_dir);
+    return make_error(Code::NotFound, "{}: no Raft log (server/raft.db) found", data_dir);
 }
 
 }  // namespace
@@ -144,9 +144,8 @@ Status read_log_state(const std::string& data_dir, uint64_t last_index, const Te
     const auto stored = store->take_stored();
     if (last_index != 0 && last_index < stored.snapshot.index)
         return make_error(Code::InvalidArgument,
-                          "index {}: the log has been shortened up to {}, the first that can be "
-                          "shown",
-                          last_index, stored.snapshot.index);
+                          "index {}: the log is compacted; the earliest available index is {}", last_index,
+                          stored.snapshot.index);
     StateStore states;
     Fsm fsm(states);
     if (stored.snapshot.index > 0) DROVER_CHECK(store->restore(fsm));
@@ -169,8 +168,9 @@ Result<cmd::BackupMeta> count_records(int fd, const std::string& file,
     const auto count = [&](std::string_view bytes) -> Status {
         cmd::SnapshotRecord record;
         if (!record.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) || record.kind_case() == 0)
-            return make_error(Code::InvalidArgument, "it cannot be read: use a newer drover");
-        auto& kind = kinds[shown_name(record.GetDescriptor()->FindFieldByNumber(record.kind_case())->name())];
+            return make_error(Code::InvalidArgument, "unknown record type: use a newer drover");
+        auto& kind =
+            kinds[record_type_name(record.GetDescriptor()->FindFieldByNumber(record.kind_case())->name())];
         ++kind.count;
         kind.bytes += bytes.size();
         return {};

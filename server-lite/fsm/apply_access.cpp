@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Policies, tokens and roles of access control.
+// Applies changes to ACL policies, tokens and roles.
 #include "server-lite/fsm/apply_access.h"
 
 #include "server-lite/fsm/apply_parts.h"
@@ -18,7 +18,7 @@ Status check_bootstrap(const State& state, uint64_t reset_index) {
     return {};
 }
 
-Status begin_access(StateWriter& w, uint64_t reset_index) {
+Status bootstrap_acls(StateWriter& w, uint64_t reset_index) {
     DROVER_CHECK(check_bootstrap(w.state(), reset_index));
     cmd::AccessBootstrap now;
     now.set_index(w.index());
@@ -37,7 +37,7 @@ Status check_role_names(const State& state, const cmd::AccessChange& change) {
 }  // namespace
 
 Status check_token_change(const State& state, const cmd::AccessChange& change) {
-    // First, since anyone may try to bootstrap and must learn nothing about secrets.
+    // Checked first, since anyone may attempt a bootstrap and must learn nothing about secrets.
     if (change.bootstrap()) DROVER_CHECK(check_bootstrap(state, change.reset_index()));
     for (const auto& token : change.tokens()) {
         const auto before = state.access_tokens.get(token.accessor_id());
@@ -54,7 +54,7 @@ Status check_token_change(const State& state, const cmd::AccessChange& change) {
 Status access_change(StateWriter& w, const cmd::AccessChange& change) {
     if (!change.copied() && state::feature_level(w.state()) >= kUniqueSecretsLevel)
         DROVER_CHECK(check_token_change(w.state(), change));
-    if (change.bootstrap()) DROVER_CHECK(begin_access(w, change.reset_index()));
+    if (change.bootstrap()) DROVER_CHECK(bootstrap_acls(w, change.reset_index()));
     if (!change.copied()) DROVER_CHECK(check_role_names(w.state(), change));
     for (const auto& policy : change.policies()) put_row<AccessPolicies>(w, policy);
     for (const auto& token : change.tokens()) put_row<AccessTokens>(w, token);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Volumes of storage plugins. A claim comes with its node's attachment, and the last claim of a node leaves
-// that to be undone: leader/csi_attacher does both.
+// Applies changes to CSI volumes. A node's first claim requests an attachment, and releasing its last claim
+// requests a detachment. leader/csi_attacher.h carries out both.
 #include "base/uuid.h"
 #include "model/csi.h"
 #include "model/status.h"
@@ -31,16 +31,14 @@ Status check_csi_unused(const CSIVolume& volume) {
     return {};
 }
 
-Status describe_csi_volume(const State& state, const CSIVolume* before, CSIVolume& volume) {
+Status merge_csi_volume(const State& state, const CSIVolume* before, CSIVolume& volume) {
     if (!before && state.csi_volumes.size() >= kCsiVolumesMax)
-        return make_error(Code::FailedPrecondition, "there are {} CSI volumes, which is the most",
-                          kCsiVolumesMax);
+        return make_error(Code::FailedPrecondition, "the limit of {} CSI volumes is reached", kCsiVolumesMax);
     if (!before) return {};
     if (before->plugin_id() != volume.plugin_id() || before->external_id() != volume.external_id())
-        return make_error(
-            Code::InvalidArgument,
-            "volume {:?} is {:?} of plugin {:?}: deregister it before its id stands for another", volume.id(),
-            before->external_id(), before->plugin_id());
+        return make_error(Code::InvalidArgument,
+                          "volume {:?} is {:?} of plugin {:?}: deregister it before reusing its ID",
+                          volume.id(), before->external_id(), before->plugin_id());
     for (const auto& claim : before->claims())
         if (!model::csi_allows(volume, claim.mode()))
             return make_error(Code::FailedPrecondition,
@@ -53,14 +51,15 @@ Status describe_csi_volume(const State& state, const CSIVolume* before, CSIVolum
     return {};
 }
 
-Status grant_csi_claim(const State& state, const cmd::CSIChange::Claim& asked, CSIVolume& volume) {
-    const auto& claim = asked.claim();
+Status grant_csi_claim(const State& state, const cmd::CSIChange::Claim& request, CSIVolume& volume) {
+    const auto& claim = request.claim();
     if (const auto record = state.alloc(claim.alloc_id()); !record || model::client_terminal(*record->alloc))
         return make_error(Code::FailedPrecondition, "allocation {} has ended", short_id(claim.alloc_id()));
     if (auto why = model::csi_claim_blocked_reason(volume, claim); !why.empty())
         return Error(Code::FailedPrecondition, std::move(why));
     if (!model::find_csi_claim(volume, claim.alloc_id())) *volume.add_claims() = claim;
-    if (!model::find_csi_attachment(volume, claim.node_id())) *volume.add_attachments() = asked.attachment();
+    if (!model::find_csi_attachment(volume, claim.node_id()))
+        *volume.add_attachments() = request.attachment();
     return {};
 }
 
@@ -79,8 +78,8 @@ void end_csi_claims(const cmd::CSIChange::Release& release, CSIVolume& volume) {
     });
 }
 
-// What was asked in another state than the present one says nothing about this.
-void note_csi_try(const CSIAttachment& tried, CSIVolume& volume) {
+// Records the result of an attach or detach call, unless the attachment's state has changed since.
+void record_attachment_result(const CSIAttachment& tried, CSIVolume& volume) {
     auto& all = *volume.mutable_attachments();
     const auto found = std::ranges::find(all, tried.node_id(), &CSIAttachment::node_id);
     if (found == all.end() || found->state() != tried.state()) return;
@@ -113,7 +112,7 @@ Status csi_change(StateWriter& w, const cmd::CSIChange& change) {
     CSIVolume volume = change.has_put() ? change.put() : *before;
     switch (change.kind_case()) {
         case CSIChange::kPut:
-            DROVER_CHECK(describe_csi_volume(w.state(), before.get(), volume));
+            DROVER_CHECK(merge_csi_volume(w.state(), before.get(), volume));
             break;
         case CSIChange::kDeleting:
             if (change.deleting()) DROVER_CHECK(check_csi_unused(volume));
@@ -128,11 +127,10 @@ Status csi_change(StateWriter& w, const cmd::CSIChange& change) {
             end_csi_claims(change.release(), volume);
             break;
         case CSIChange::kTried:
-            note_csi_try(change.tried(), volume);
+            record_attachment_result(change.tried(), volume);
             break;
         case CSIChange::KIND_NOT_SET:
-            return make_error(Code::Unimplemented,
-                              "a change of a volume that this version does not know: use a newer drover");
+            return make_error(Code::Unimplemented, "unknown CSI volume operation: use a newer drover");
     }
     if (volume.create_time() == 0) volume.set_create_time(w.time());
     volume.set_modify_time(w.time());

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What becomes of deployments. StateWriter counts their allocations.
+// Applies deployment status changes and promotions. StateWriter maintains their allocation counts.
 #include "base/strings.h"
 #include "model/status.h"
 #include "server-lite/fsm/apply_parts.h"
@@ -9,8 +9,8 @@
 namespace drover::server {
 namespace {
 
-// Whoever waited for a decision has all the time that a step has from then on.
-void restart_clock(const StateWriter& w, model::DeploymentState& group) {
+// Restarts the progress deadline, so that time spent waiting for an operator does not count.
+void restart_progress_deadline(const StateWriter& w, model::DeploymentState& group) {
     if (group.require_progress_by() > 0) group.set_require_progress_by(w.time() + group.progress_deadline());
 }
 
@@ -23,7 +23,7 @@ void deployment_status(StateWriter& w, const cmd::DeploymentStatusUpdate& update
     deployment.set_status(update.status());
     deployment.set_status_description(update.description());
     if (found->status() == model::kDeploymentPaused && update.status() == model::kDeploymentRunning)
-        for (auto& [name, group] : *deployment.mutable_task_groups()) restart_clock(w, group);
+        for (auto& [name, group] : *deployment.mutable_task_groups()) restart_progress_deadline(w, group);
     w.put_deployment(std::move(deployment));
     if (update.status() == model::kDeploymentSuccessful)
         w.set_job_stable(found->namespace_(), found->job_id(), found->job_version());
@@ -44,7 +44,7 @@ Status deployment_update(StateWriter& w, const cmd::DeploymentUpdate& command) {
                 alloc.mutable_deployment_status()->set_modify_index(w.index());
             });
     if (command.has_update()) deployment_status(w, command.update());
-    // Refused when the job was registered anew meanwhile; the rest holds all the same.
+    // The revert fails if the job has changed meanwhile. The rest of the command still applies.
     if (command.has_revert()) static_cast<void>(job_upsert(w, command.revert()).has_value());
     model::DesiredTransition reschedule;
     reschedule.set_reschedule(true);
@@ -63,15 +63,15 @@ Status deployment_promotion(StateWriter& w, const cmd::DeploymentPromotion& comm
         return make_error(Code::FailedPrecondition,
                           "can't promote deployment of job version {}: there is a newer one",
                           found->job_version());
-    std::set<std::string> meant(command.groups().begin(), command.groups().end());
-    for (const auto& name : meant)
+    std::set<std::string> selected(command.groups().begin(), command.groups().end());
+    for (const auto& name : selected)
         if (!found->task_groups().contains(name))
             return make_error(Code::InvalidArgument, "deployment {:?} has no task group {:?}", found->id(),
                               name);
     std::set<std::string> promoted;
     std::vector<std::string> lacking;
     for (const auto& [name, group] : found->task_groups()) {
-        if (!awaits_promotion(group) || (!meant.empty() && !meant.contains(name))) continue;
+        if (!awaits_promotion(group) || (!selected.empty() && !selected.contains(name))) continue;
         promoted.insert(name);
         const int64_t healthy = healthy_canaries(w.state(), *found, name), wanted = group.desired_canaries();
         if (healthy < wanted)
@@ -85,13 +85,13 @@ Status deployment_promotion(StateWriter& w, const cmd::DeploymentPromotion& comm
     for (const auto& name : promoted) {
         auto& group = deployment.mutable_task_groups()->at(name);
         group.set_promoted(true);
-        restart_clock(w, group);
+        restart_progress_deadline(w, group);
     }
     if (deployment.status() == model::kDeploymentRunning)
         deployment.set_status_description(running_description(deployment));
     w.put_deployment(std::move(deployment));
-    // Their services get the tags of all others. What was stopped before stays a canary: nothing takes its
-    // place.
+    // Clearing the canary flag gives their services the regular tags. Stopped canaries keep it, so that they
+    // are not replaced.
     for (const auto& record : w.state().job_allocs(found->namespace_(), found->job_id())) {
         const auto& alloc = *record->alloc;
         if (alloc.deployment_id() != found->id() || !alloc.deployment_status().canary() ||

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Host volumes that are made while the cluster runs, and the claims on them.
+// Applies changes to dynamic host volumes and their claims.
 #include "base/uuid.h"
 #include "model/volumes.h"
 #include "server-lite/fsm/apply_parts.h"
@@ -16,7 +16,7 @@ void put_volume(StateWriter& w, model::HostVolume volume) {
     put_row<Volumes>(w, std::move(volume));
 }
 
-Status want_volume(StateWriter& w, model::HostVolume volume) {
+Status upsert_volume(StateWriter& w, model::HostVolume volume) {
     if (const auto before = w.state().volumes.get(volume.id())) {
         if (before->state() == model::kVolumeDeleted)
             return make_error(Code::FailedPrecondition, "volume {} is being deleted", volume.id());
@@ -25,7 +25,7 @@ Status want_volume(StateWriter& w, model::HostVolume volume) {
     } else {
         const auto others = w.state().volumes.in(Volumes::ByNode, volume.node_id());
         if (others.size() >= kVolumesPerNodeMax)
-            return make_error(Code::FailedPrecondition, "node {} has {} volumes, which is the most",
+            return make_error(Code::FailedPrecondition, "node {} has reached the limit of {} volumes",
                               short_id(volume.node_id()), others.size());
         for (const auto& other : others)
             if (other->name() == volume.name() && other->namespace_() == volume.namespace_())
@@ -62,7 +62,7 @@ Status delete_volume(StateWriter& w, const cmd::VolumeChange& change) {
     return {};
 }
 
-void note_work(StateWriter& w, const model::HostVolume& done) {
+void record_volume_result(StateWriter& w, const model::HostVolume& done) {
     const auto found = w.state().volumes.get(done.id());
     if (!found || found->modify_index() != done.modify_index()) return;
     if (found->state() == model::kVolumeDeleted && done.error().empty()) return w.remove<Volumes>(done.id());
@@ -79,9 +79,9 @@ void note_work(StateWriter& w, const model::HostVolume& done) {
 }  // namespace
 
 Status volume_change(StateWriter& w, const cmd::VolumeChange& change) {
-    if (change.has_put()) return want_volume(w, change.put());
+    if (change.has_put()) return upsert_volume(w, change.put());
     if (!change.delete_id().empty()) return delete_volume(w, change);
-    for (const auto& done : change.done()) note_work(w, done);
+    for (const auto& done : change.done()) record_volume_result(w, done);
     return {};
 }
 
@@ -94,7 +94,8 @@ void claim_volumes(StateWriter& w, const model::Allocation& alloc) {
             continue;
         auto volume = *found;
         auto& claim = *volume.add_claims();
-        // Every server must come to the same id: half of the allocation's, half of the volume's.
+        // The ID must be the same on all servers, so it joins half of the allocation's ID and half of the
+        // volume's.
         constexpr size_t kHalf = 18;
         claim.set_id(alloc.id().substr(0, kHalf) + volume.id().substr(std::min(kHalf, volume.id().size())));
         claim.set_namespace_(alloc.namespace_());

@@ -18,16 +18,16 @@ namespace {
 
 constexpr int64_t kSimulatedEpoch = 1'767'225'600 * kSecond;  // 2026-01-01T00:00:00Z
 
-// The right to run, which one thread hands to another.
-class Baton {
+// A semaphore by which one thread hands control to another.
+class Handoff {
  public:
-    Baton() { ::sem_init(&semaphore_, 0, 0); }
-    Baton(const Baton&) = delete;
-    Baton& operator=(const Baton&) = delete;
-    ~Baton() { ::sem_destroy(&semaphore_); }
+    Handoff() { ::sem_init(&semaphore_, 0, 0); }
+    Handoff(const Handoff&) = delete;
+    Handoff& operator=(const Handoff&) = delete;
+    ~Handoff() { ::sem_destroy(&semaphore_); }
     void give() { ::sem_post(&semaphore_); }
     void take() {
-        while (::sem_wait(&semaphore_) != 0) continue;  // a signal came
+        while (::sem_wait(&semaphore_) != 0) continue;  // interrupted by a signal
     }
 
  private:
@@ -39,8 +39,8 @@ class Baton {
 struct SimulatedRuntime::Waiter {
     const WorkPool* pool = nullptr;
     std::thread thread;
-    Baton there, back;
-    std::function<bool()> ready;  // null: it runs, or has ended
+    Handoff resume_signal, back;
+    std::function<bool()> ready;  // null while it is running or after it has ended
     bool ended = false;
 };
 
@@ -113,14 +113,14 @@ class SimulatedRuntime::WaitingPool final : public WorkPool {
         waiter.pool = this;
         waiter.ready = [] { return true; };
         waiter.thread = std::thread([&waiter, work = std::move(work)]() mutable {
-            waiter.there.take();
+            waiter.resume_signal.take();
             std::exchange(work, nullptr)();
             waiter.ended = true;
             waiter.back.give();
         });
         return true;
     }
-    // Whoever stops a pool has told its work to end.
+    // The caller must already have signalled the pool's work to finish.
     void stop() override {
         stopped_ = true;
         world_.resume_waiters();
@@ -166,7 +166,7 @@ void SimulatedRuntime::after(int64_t delay, std::function<void()> event) {
     at(now_ + delay, std::move(event));
 }
 
-// Waiters go on when all else of this moment is done: they then find several things to do, as on a real
+// Resumes waiters after all events of the same instant, so that they see batches of work as on a real
 // machine.
 void SimulatedRuntime::run_for(int64_t time) {
     const int64_t end = now_ + time;
@@ -210,7 +210,7 @@ bool SimulatedRuntime::resume_waiter() {
     if (next == waiters_.end()) return false;
     next->ready = nullptr;
     auto* before = std::exchange(running_, &*next);
-    next->there.give();
+    next->resume_signal.give();
     next->back.take();
     running_ = before;
     if (next->ended) {
@@ -228,7 +228,7 @@ void SimulatedRuntime::yield_until(std::function<bool()> ready) {
     auto& self = *running_;
     self.ready = std::move(ready);
     self.back.give();
-    self.there.take();
+    self.resume_signal.take();
 }
 
 void SimulatedRuntime::wait(std::condition_variable& /*changed*/, std::unique_lock<std::mutex>& lock,
@@ -238,7 +238,7 @@ void SimulatedRuntime::wait(std::condition_variable& /*changed*/, std::unique_lo
     const int64_t end = limit == kNoLimit ? kNoLimit : now_ + limit;
     if (limit != kNoLimit) at(end, [] {});
     lock.unlock();
-    yield_until([&] { return now_ >= end || ready(); });  // needs no lock: all others stand still
+    yield_until([&] { return now_ >= end || ready(); });  // needs no lock: all other threads are suspended
     lock.lock();
 }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: what a region does next in a deployment of several. Method: a table.
+// Tests each region's next step in a multiregion deployment.
 #include "server-lite/scheduler/multiregion.h"
 
 #include <gtest/gtest.h>
@@ -9,7 +9,7 @@
 namespace drover::server {
 namespace {
 
-// The next status of each region; "-": it stays.
+// Returns the next status of each region, or "-" for no change.
 std::string next_in_regions(int64_t max_parallel, const std::string& on_failure, std::string_view now) {
     model::MultiregionStrategy strategy;
     strategy.set_max_parallel(max_parallel);
@@ -33,7 +33,7 @@ TEST(Multiregion, RegionsTakeTurnsAndEndTogether) {
     EXPECT_EQ(next_in_regions(1, "", "blocked blocked blocked"), "successful successful successful");
 }
 
-TEST(Multiregion, AFailureReachesAsFarAsTheJobSays) {
+TEST(Multiregion, AFailurePropagatesAccordingToOnFailure) {
     EXPECT_EQ(next_in_regions(1, "", "blocked failed pending"), "- - failed");
     EXPECT_EQ(next_in_regions(1, "fail_all", "blocked failed pending"), "failed - failed");
     EXPECT_EQ(next_in_regions(1, "fail_local", "blocked failed pending"), "- - running");

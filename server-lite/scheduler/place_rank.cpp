@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// All nodes in the order of their scores for one group, kept up to date while the plan grows. Part of Placer.
+// Placer: ranks all nodes for one group, and updates the ranking as the plan grows.
 #include "server-lite/scheduler/place_inside.h"
 
 namespace drover::server {
 namespace {
 
 constexpr size_t kScoresKept = 5;
-// With a reason for each value of a property a plan would grow with the square of the job's count.
+// One filter reason per property value would make the plan's size quadratic in the job's count.
 constexpr size_t kReasonsMax = 16;
 
 }  // namespace
@@ -47,8 +47,7 @@ void Placer::rank_all(GroupView& v) {
     std::map<std::vector<int>, size_t> kinds;
     std::vector<int> values(v.spreads.size());
     const bool by_kind = v.feasibility.same_for_a_kind();
-    std::vector<std::optional<std::string>>
-        reasons;  // why nodes are not feasible, by their kind in the roster
+    std::vector<std::optional<std::string>> reasons;  // infeasibility reason by NodeCache kind
     for (size_t at = 0; at < nodes_.size(); ++at) {
         const auto& node = *nodes_[at];
         const size_t judged = by_kind ? columns_[at].kind : 0;
@@ -76,9 +75,9 @@ void Placer::rank(size_t at, Scored scored) {
     count(r.scored[at], -1);
     count(scored, 1);
     if (scored.lacks.empty())
-        r.standings.put(at, 2 * r.kind[at] + (scored.anti_affinity != 0), scored.sum);
+        r.order.put(at, 2 * r.kind[at] + (scored.anti_affinity != 0), scored.sum);
     else
-        r.standings.remove(at);
+        r.order.remove(at);
     r.scored[at] = std::move(scored);
     if (!r.evictions.empty()) r.evictions[at] = {};
 }
@@ -96,7 +95,7 @@ double Placer::spread_boost(GroupView& v, const model::Node& node) const {
     return spread_boost(v, values);
 }
 
-// The few that score highest, the best first.
+// Returns the few highest-scoring nodes, best first.
 std::vector<Placer::Candidate> Placer::best(const PlaceRequest& request) {
     auto& r = *ranking_;
     const auto beats = [](const Candidate& a, const Candidate& b) {
@@ -110,12 +109,12 @@ std::vector<Placer::Candidate> Placer::best(const PlaceRequest& request) {
         if (out.size() > kScoresKept) out.pop_back();
         return true;
     };
-    for (size_t shelf = 0; shelf < r.standings.shelves(); ++shelf) {
-        if (r.standings.empty(shelf)) continue;
-        const double spread = spread_boost(*r.view, r.values[shelf / 2]);
-        r.standings.walk(shelf, [&](size_t at, double sum) {
+    for (size_t bucket = 0; bucket < r.order.buckets(); ++bucket) {
+        if (r.order.empty(bucket)) continue;
+        const double spread = spread_boost(*r.view, r.values[bucket / 2]);
+        r.order.walk(bucket, [&](size_t at, double sum) {
             const bool penalty = request.penalty_nodes.contains(nodes_[at]->id());
-            // A node with a penalty says nothing about those below it.
+            // The penalty is not part of the heap order, so keep descending below a penalized node.
             return offer({final_score(sum, r.scored[at].parts, penalty, spread), at}) || penalty;
         });
     }

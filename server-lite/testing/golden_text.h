@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How the stories of golden_test.cpp tell what was decided, and why something was not placed.
+// Formats scheduler decisions and placement failures for golden_test.cpp.
 #pragma once
 #include <map>
 #include <string>
@@ -11,13 +11,13 @@
 
 namespace drover::server {
 
-// Protobuf's maps have another order in each run.
+// Sorts a protobuf map, whose iteration order differs between runs.
 template <class Map>
 auto by_name(const Map& map) {
     return std::map(map.begin(), map.end());
 }
 
-inline std::string no_room_text(const std::string& group, const model::AllocationMetric& metric) {
+inline std::string placement_failure_text(const std::string& group, const model::AllocationMetric& metric) {
     std::string line = fmt::format("no room for {}: {} evaluated", group, metric.nodes_evaluated());
     const auto add = [&](std::string_view what, const auto& counts) {
         for (const auto& [why, count] : std::map<std::string, int64_t>(counts.begin(), counts.end()))
@@ -29,7 +29,7 @@ inline std::string no_room_text(const std::string& group, const model::Allocatio
     return line + fmt::format(", {} more", metric.coalesced_failures());
 }
 
-// A line for each thing that nodes lack.
+// Returns one line per shortage.
 inline std::string shortages_text(const model::AllocationMetric& metric) {
     std::string out;
     for (const auto& s : metric.shortages()) {
@@ -91,7 +91,7 @@ inline std::string describe(const State& state, const Decision& decision, int64_
                                             : fmt::format("later: {} in {}", e.triggered_by(),
                                                           format_duration(e.wait_until() - now)));
     for (const auto& [name, m] : by_name(decision.eval.failed_tg_allocs()))
-        lines.push_back(no_room_text(name, m));
+        lines.push_back(placement_failure_text(name, m));
     if (decision.plan.has_deployment())
         for (const auto& [name, group] : by_name(decision.plan.deployment().task_groups()))
             lines.push_back(fmt::format("deployment of version {}: {} of {}{}",

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// For tests of logs: a state machine that writes down its entries, so a lost or doubled one shows; who hears
-// of leadership; and calls that wait for their answer.
+// Fixtures for log tests: a state machine that records its entries, a leadership observer, and blocking
+// calls.
 #pragma once
 #include <gtest/gtest.h>
-#include <sqlite3.h>
 #include <stdlib.h>
 
 #include <future>
@@ -14,13 +13,14 @@
 #include "base/files.h"
 #include "server-lite/log/consensus.h"
 #include "server-lite/log/raft_io/snapshot_file.h"
+#include "sqlite/sqlite.h"
 #include "tests/support/eventually.h"
 
 namespace drover::server::raft {
 
 using test_support::eventually;
 
-// Its value at place N is what stood in entry N + 1.
+// values[N] is the command of entry N + 1, so a lost or duplicated entry is visible.
 class RecordingFsm final : public StateMachine {
  public:
     std::vector<Status> apply(std::span<const Entry> entries) override {
@@ -71,8 +71,8 @@ class RecordingFsm final : public StateMachine {
     int captures = 0, captures_failing = 0;
 };
 
-// The term in which the server leads, or 0.
-class Terms final : public Leadership {
+// Tracks the term in which the server leads, or 0.
+class TermObserver final : public Leadership {
  public:
     void begin(uint64_t begun) override {
         EXPECT_EQ(term, 0u) << "the term before has not ended";
@@ -95,7 +95,12 @@ struct LogDir {
     std::string path;
 };
 
-// What b758592 left of a Diary with these values, of which a snapshot holds the first.
+inline void run_sql(const std::string& dir, const std::string& sql) {
+    const auto done = Sqlite::open(dir + "/raft.db").value().exec(sql.c_str());
+    EXPECT_TRUE(done) << done.error().message();
+}
+
+// Writes these values as a log in the first release's format. The first `in_snapshot` go into its snapshot.
 inline void write_first_release(const std::string& dir, const std::vector<std::string>& values,
                                 size_t in_snapshot) {
     ASSERT_TRUE(write_snapshot_file(dir + "/snapshot", in_snapshot, 3, [&](const RecordSink& sink) -> Status {
@@ -109,10 +114,7 @@ inline void write_first_release(const std::string& dir, const std::vector<std::s
     for (size_t i = in_snapshot - 1; i < values.size(); ++i)
         sql += fmt::format("INSERT INTO entries VALUES({}, 3, {}, CAST('{}' AS BLOB));", i + 1,
                            crc32(values[i]), values[i]);
-    sqlite3* db = nullptr;
-    ASSERT_EQ(sqlite3_open((dir + "/raft.db").c_str(), &db), SQLITE_OK);
-    EXPECT_EQ(sqlite3_exec(db, sql.c_str(), nullptr, nullptr, nullptr), SQLITE_OK) << sqlite3_errmsg(db);
-    sqlite3_close(db);
+    run_sql(dir, sql);
 }
 
 inline Result<uint64_t> propose(Consensus& log, std::string command, uint64_t term = 0) {

@@ -13,7 +13,7 @@ namespace {
 constexpr std::string_view kPlain = "http://", kSecure = "https://";
 constexpr uint64_t kPemBytesMax = 1u << 20;
 
-// "host:port", and whether it is https.
+// Returns "host:port", and whether the scheme is https.
 Result<std::pair<std::string, bool>> parse_endpoint(const std::string& text) {
     const bool secure = text.rfind(kSecure, 0) == 0;
     const auto scheme = secure ? kSecure : kPlain;
@@ -26,7 +26,7 @@ Result<std::pair<std::string, bool>> parse_endpoint(const std::string& text) {
                       "endpoint \"{}\" of etcd: expected http://host:port or https://host:port", text);
 }
 
-gpr_timespec in(int64_t ns) {
+gpr_timespec deadline_in(int64_t ns) {
     return gpr_time_from_nanos(ns, GPR_TIMESPAN);
 }
 
@@ -39,7 +39,7 @@ struct Client::Connection {
     std::unique_ptr<rpc::Lease::Stub> lease;
 };
 
-// One call under way, on one connection.
+// Registers a call in flight, so that it can be cancelled.
 class Client::Call {
  public:
     Call(Client& client, std::shared_ptr<Connection> on, bool watches = false)
@@ -62,15 +62,14 @@ class Client::Call {
     Client& client_;
 };
 
-Result<std::unique_ptr<Client>> Client::open(ClientOptions options) {
+Result<std::unique_ptr<Client>> Client::open(ConnectionOptions options) {
     std::unique_ptr<Client> client(new Client(std::move(options)));
     const auto& o = client->options_;
     if (o.endpoints.empty())
         return Error(Code::InvalidArgument,
                      "etcd has no endpoints: expected http://host:port or https://host:port");
     if (o.cert_file.empty() != o.key_file.empty())
-        return Error(Code::InvalidArgument,
-                     "etcd: cert_file and key_file belong together: one of them is missing");
+        return Error(Code::InvalidArgument, "etcd: cert_file and key_file must be set together");
     bool secure = false;
     for (const auto& endpoint : o.endpoints) {
         DROVER_TRY(const auto parsed, parse_endpoint(endpoint));
@@ -89,7 +88,7 @@ Client::~Client() {
     stop();
 }
 
-// Certificates are read anew each time: they may have been renewed.
+// Rereads the certificates each time, since they may have been renewed.
 Result<std::shared_ptr<Client::Connection>> Client::connect(const std::string& endpoint) const {
     DROVER_TRY(const auto parsed, parse_endpoint(endpoint));
     const auto& [address, secure] = parsed;
@@ -105,7 +104,7 @@ Result<std::shared_ptr<Client::Connection>> Client::connect(const std::string& e
         credentials = grpc::SslCredentials(tls);
     }
     grpc::ChannelArguments arguments;
-    // A connection of its own: gRPC would wait longer and longer before it tries a dead one again.
+    // A private subchannel pool avoids inheriting gRPC's reconnect backoff from an earlier connection.
     arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
     arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
     arguments.SetMaxReceiveMessageSize(-1);
@@ -126,8 +125,8 @@ Result<std::shared_ptr<Client::Connection>> Client::connection() {
     return connection_;
 }
 
-// What is under way on it would wait for an endpoint that does not answer.
-void Client::leave(const std::shared_ptr<Connection>& connection) {
+// Moves to the next endpoint, and cancels the calls that still wait for the unresponsive one.
+void Client::fail_over(const std::shared_ptr<Connection>& connection) {
     const std::lock_guard lock(mutex_);
     if (connection_ != connection) return;
     connection_.reset();
@@ -153,7 +152,7 @@ Error Client::error(const Connection& connection, const grpc::Status& status) co
     for (const char* closed :
          {"Endpoint read failed", "Socket closed", "Connection reset by peer", "Broken pipe"})
         if (text.find(closed) != std::string::npos && text.find("failed to connect") != std::string::npos)
-            text += "; it may expect https, or a certificate that it knows";
+            text += "; it may require https or a trusted client certificate";
     switch (status.error_code()) {
         case grpc::StatusCode::RESOURCE_EXHAUSTED:
         case grpc::StatusCode::INVALID_ARGUMENT:
@@ -168,7 +167,7 @@ Error Client::error(const Connection& connection, const grpc::Status& status) co
     }
 }
 
-template <class Request, class Response, class Method>
+template <class Response, class Request, class Method>
 Result<Response> Client::unary(const Request& request, Method method, bool after_stop) {
     DROVER_TRY(auto connection, this->connection());
     Call call(*this, connection);
@@ -177,58 +176,57 @@ Result<Response> Client::unary(const Request& request, Method method, bool after
         return stopped_ && !after_stop;
     };
     if (stopped()) return Error(Code::Cancelled, "the server is shutting down");
-    call.context.set_deadline(in(kAnswerNs));
+    call.context.set_deadline(deadline_in(kCallTimeoutNs));
     Response response;
     const grpc::Status status = method(*connection, &call.context, request, &response);
     if (status.ok()) return response;
     if (stopped()) return Error(Code::Cancelled, "the server is shutting down");
     auto failed = error(*connection, status);
-    if (failed.code() == Code::Unavailable) leave(connection);
+    if (failed.code() == Code::Unavailable) fail_over(connection);
     return failed;
 }
 
 Result<rpc::RangeResponse> Client::call(const rpc::RangeRequest& request) {
-    return unary<rpc::RangeRequest, rpc::RangeResponse>(
-        request, [](auto& to, auto* context, auto& what, auto* answer) {
-            return to.kv->Range(context, what, answer);
-        });
+    return unary<rpc::RangeResponse>(request, [](auto& to, auto* context, auto& message, auto* response) {
+        return to.kv->Range(context, message, response);
+    });
 }
 
 Result<rpc::TxnResponse> Client::call(const rpc::TxnRequest& request) {
-    return unary<rpc::TxnRequest, rpc::TxnResponse>(
-        request,
-        [](auto& to, auto* context, auto& what, auto* answer) { return to.kv->Txn(context, what, answer); });
+    return unary<rpc::TxnResponse>(request, [](auto& to, auto* context, auto& message, auto* response) {
+        return to.kv->Txn(context, message, response);
+    });
 }
 
 Result<rpc::CompactionResponse> Client::call(const rpc::CompactionRequest& request) {
-    return unary<rpc::CompactionRequest, rpc::CompactionResponse>(
-        request, [](auto& to, auto* context, auto& what, auto* answer) {
-            return to.kv->Compact(context, what, answer);
-        });
+    return unary<rpc::CompactionResponse>(request,
+                                          [](auto& to, auto* context, auto& message, auto* response) {
+                                              return to.kv->Compact(context, message, response);
+                                          });
 }
 
 Result<rpc::LeaseGrantResponse> Client::call(const rpc::LeaseGrantRequest& request) {
-    return unary<rpc::LeaseGrantRequest, rpc::LeaseGrantResponse>(
-        request, [](auto& to, auto* context, auto& what, auto* answer) {
-            return to.lease->LeaseGrant(context, what, answer);
-        });
+    return unary<rpc::LeaseGrantResponse>(request,
+                                          [](auto& to, auto* context, auto& message, auto* response) {
+                                              return to.lease->LeaseGrant(context, message, response);
+                                          });
 }
 
 Result<rpc::LeaseRevokeResponse> Client::call(const rpc::LeaseRevokeRequest& request) {
-    return unary<rpc::LeaseRevokeRequest, rpc::LeaseRevokeResponse>(
+    return unary<rpc::LeaseRevokeResponse>(
         request,
-        [](auto& to, auto* context, auto& what, auto* answer) {
-            return to.lease->LeaseRevoke(context, what, answer);
+        [](auto& to, auto* context, auto& message, auto* response) {
+            return to.lease->LeaseRevoke(context, message, response);
         },
         true);
 }
 
-// A stream by etcd's design; one question on each is enough.
+// etcd offers keep-alive only as a stream. Each renewal uses a new one.
 Result<rpc::LeaseKeepAliveResponse> Client::call(const rpc::LeaseKeepAliveRequest& request) {
-    return unary<rpc::LeaseKeepAliveRequest, rpc::LeaseKeepAliveResponse>(
-        request, [](auto& to, auto* context, auto& what, auto* answer) {
+    return unary<rpc::LeaseKeepAliveResponse>(
+        request, [](auto& to, auto* context, auto& message, auto* response) {
             const auto stream = to.lease->LeaseKeepAlive(context);
-            const bool answered = stream->Write(what) && stream->Read(answer);
+            const bool answered = stream->Write(message) && stream->Read(response);
             if (answered) context->TryCancel();
             const auto status = stream->Finish();
             return answered ? grpc::Status::OK : status;
@@ -245,19 +243,19 @@ Error Client::watch(const rpc::WatchCreateRequest& request,
         if (stopped_) return Error(Code::Cancelled, "the server is shutting down");
     }
     call.context.AddMetadata("hasleader",
-                             "true");  // etcd ends it where a majority of its members is out of reach
+                             "true");  // etcd ends the watch if it loses its quorum
     const auto stream = (*connected)->watch->Watch(&call.context);
     rpc::WatchRequest create;
     *create.mutable_create_request() = request;
     rpc::WatchResponse response;
     std::string why;
-    bool goes_on = stream->Write(create);
-    while (goes_on && stream->Read(&response)) {
+    bool continues = stream->Write(create);
+    while (continues && stream->Read(&response)) {
         if (response.canceled())
             why = fmt::format("etcd has ended a watch: {}", response.compact_revision() > 0
                                                                 ? "its history is compacted"
                                                                 : response.cancel_reason());
-        goes_on = !response.canceled() && sink(std::move(response));
+        continues = !response.canceled() && sink(std::move(response));
         response.Clear();
     }
     call.context.TryCancel();

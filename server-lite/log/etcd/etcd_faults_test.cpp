@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// An etcd that is away, killed, full, another one than before, or does not trust us.
+// Tests EtcdLog against an etcd that is paused, killed, full, restored, or rejects our certificate.
 #include <gtest/gtest.h>
 
 #include <fstream>
@@ -19,8 +19,8 @@ EtcdLogOptions at(const EtcdProcess& etcd) {
     return options;
 }
 
-EtcdLogOptions impatient(EtcdLogOptions options = EtcdEngine::options("")) {
-    options.patience_ns = 0;
+EtcdLogOptions without_retries(EtcdLogOptions options = EtcdEngine::options("")) {
+    options.connect_timeout_ns = 0;
     return options;
 }
 
@@ -79,13 +79,13 @@ TEST(EtcdFaults, WithoutEtcdNobodyLeadsAndTheStateCanBeRead) {
     ASSERT_TRUE(eventually([&] { return writer.leads(); }));
     ASSERT_TRUE(propose(*writer.log, "a"));
     etcd.signal(SIGSTOP);
-    EXPECT_EQ(propose(*writer.log, "b").error().code(), Code::Cancelled) << "it may come to be";
+    EXPECT_EQ(propose(*writer.log, "b").error().code(), Code::Cancelled) << "the write may still commit";
     EXPECT_FALSE(writer.leads());
     EXPECT_FALSE(writer.log->standing().leader);
     EXPECT_EQ(propose(*writer.log, "c").error().code(), Code::Unavailable);
     EXPECT_EQ(read_index(*writer.log).error().code(), Code::Unavailable);
     EXPECT_EQ(writer.commands(), std::vector<std::string>{"a"});
-    Writer other("cluster", impatient(at(etcd)));
+    Writer other("cluster", without_retries(at(etcd)));
     EXPECT_TRUE(has(other.error, etcd.endpoint())) << other.error;
     etcd.signal(SIGCONT);
     ASSERT_TRUE(eventually([&] { return writer.leads(); }));
@@ -95,13 +95,13 @@ TEST(EtcdFaults, WithoutEtcdNobodyLeadsAndTheStateCanBeRead) {
     EXPECT_EQ(std::count(commands.begin(), commands.end(), "c"), 0);
 }
 
-TEST(EtcdFaults, AFullEtcdRefusesUntilThereIsRoomAgain) {
+TEST(EtcdFaults, AFullEtcdRejectsWritesUntilSpaceIsFreed) {
     EtcdProcess etcd({"--quota-backend-bytes=20000000"});
     Writer writer("cluster", at(etcd));
     writer.start();
     ASSERT_TRUE(eventually([&] { return writer.leads(); }));
     ASSERT_TRUE(propose(*writer.log, "a"));
-    auto somebody = Client::open(at(etcd).client);  // else who keeps much in it
+    auto somebody = Client::open(at(etcd).client);  // another etcd user, who fills it up
     ASSERT_TRUE(somebody);
     for (int i = 0;; ++i) {
         rpc::TxnRequest txn;
@@ -112,9 +112,9 @@ TEST(EtcdFaults, AFullEtcdRefusesUntilThereIsRoomAgain) {
     const auto result = propose(*writer.log, "b");
     ASSERT_FALSE(result);
     EXPECT_EQ(result.error().code(), Code::ResourceExhausted) << result.error().message();
-    EXPECT_TRUE(has(result.error().message(), "there is room in etcd again")) << result.error().message();
+    EXPECT_TRUE(has(result.error().message(), "until etcd has free space")) << result.error().message();
     etcd.control({"del", "--prefix", "files/"});
-    // As docs/operating/etcd.md tells.
+    // Follow the recovery steps in docs/operating/etcd.md.
     const auto status = etcd.control({"get", "x", "-w", "fields"});
     const auto revision = status.find("\"Revision\" : ");
     ASSERT_NE(revision, std::string::npos) << status;
@@ -122,11 +122,11 @@ TEST(EtcdFaults, AFullEtcdRefusesUntilThereIsRoomAgain) {
     etcd.control({"defrag"});
     etcd.control({"alarm", "disarm"});
     ASSERT_TRUE(eventually(
-        [&] { return propose(*writer.log, "c").has_value(); }));  // it may have lost the lead meanwhile
+        [&] { return propose(*writer.log, "c").has_value(); }));  // it may have lost leadership meanwhile
     EXPECT_EQ(writer.commands(), (std::vector<std::string>{"a", "c"}));
 }
 
-TEST(EtcdFaults, AnEtcdOfABackupIsWhatCounts) {
+TEST(EtcdFaults, RunningServersAdoptARestoredEtcd) {
     EtcdProcess etcd;
     Writer writer("cluster", at(etcd)), reader("cluster", at(etcd));
     writer.start();
@@ -152,7 +152,7 @@ TEST(EtcdFaults, AnEtcdOfABackupIsWhatCounts) {
     EXPECT_EQ(now.back(), "new");
 }
 
-TEST(EtcdFaults, OneThatWasAwayGoesOnFromTheSnapshot) {
+TEST(EtcdFaults, ALaggingServerCatchesUpFromTheSnapshot) {
     const LogDir prefix;
     Writer writer(prefix.path), late(prefix.path);
     writer.start();
@@ -168,16 +168,16 @@ TEST(EtcdFaults, AServerBelongsToOneCluster) {
     const LogDir one, two;
     Writer a(one.path), b(two.path);
     const auto of_a = [&](const std::string& prefix) {
-        auto options = impatient();
+        auto options = without_retries();
         options.dir = a.dir.path;
         return Writer(prefix, std::move(options)).error;
     };
-    EXPECT_TRUE(has(of_a(two.path), "is another cluster than that of this server")) << of_a(two.path);
+    EXPECT_TRUE(has(of_a(two.path), "belongs to another cluster")) << of_a(two.path);
     EXPECT_EQ(of_a(one.path), "");
     EtcdEngine::etcd().control({"del", "--prefix", one.path});
     EXPECT_TRUE(has(of_a(one.path), "restore etcd from its backup")) << of_a(one.path);
 
-    // A copy of its directory is found out, and one of the two goes on.
+    // A second server with a copy of the data directory is detected, and only one of the two continues.
     b.start();
     ASSERT_TRUE(eventually([&] { return b.leads(); }));
     auto options = EtcdEngine::options("");
@@ -194,9 +194,9 @@ TEST(EtcdFaults, AServerBelongsToOneCluster) {
     EXPECT_TRUE(propose(*other.log, "x"));
 }
 
-TEST(EtcdFaults, AServersOwnLogGoesOnInAnEmptyEtcd) {
+TEST(EtcdFaults, MigratesALocalStateToAnEmptyEtcd) {
     const LogDir prefix;
-    auto options = impatient();
+    auto options = without_retries();
     options.id = "11111111-1111-1111-1111-111111111111";
     options.index = 3;
     options.term = 7;
@@ -208,14 +208,14 @@ TEST(EtcdFaults, AServersOwnLogGoesOnInAnEmptyEtcd) {
     EXPECT_EQ(moved.terms.term, 8u);
     EXPECT_EQ(*propose(*moved.log, "c"), 5u);
     EXPECT_EQ(moved.log->standing().id, options.id);
-    // Killed before it knew that it had done this, it does not do it again; another one with a state is
-    // refused.
+    // A repeated migration, as after a crash, changes nothing. A different server with its own state is
+    // rejected.
     EXPECT_EQ(Writer(prefix.path, options, before).commands(), moved.commands());
     options.id = "22222222-2222-2222-2222-222222222222";
     EXPECT_TRUE(has(Writer(prefix.path, options, before).error, "another cluster"));
 }
 
-TEST(EtcdFaults, WhatCannotBeReadIsNotPassedOver) {
+TEST(EtcdFaults, NeverSkipsUnreadableData) {
     const LogDir prefix;
     auto& etcd = EtcdEngine::etcd();
     Writer writer(prefix.path), reader(prefix.path);
@@ -226,13 +226,13 @@ TEST(EtcdFaults, WhatCannotBeReadIsNotPassedOver) {
     ASSERT_TRUE(read_index(*reader.log));
     etcd.control({"put", prefix.path + "/log/0000000000000003", "garbage"});
     ASSERT_TRUE(eventually(
-        [&] { return has(read_index(*reader.log).error().message(), "is no record of drover's log"); }));
+        [&] { return has(read_index(*reader.log).error().message(), "is not a drover log record"); }));
     EXPECT_EQ(reader.commands(), std::vector<std::string>{"a"});
     etcd.control({"put", prefix.path + "/snapshot", "garbage"});
-    EXPECT_TRUE(has(Writer(prefix.path).error, "is no snapshot of drover's"));
+    EXPECT_TRUE(has(Writer(prefix.path).error, "is not a drover snapshot"));
 }
 
-TEST(EtcdFaults, OnlyTheRightCertificatesOpenIt) {
+TEST(EtcdFaults, RequiresTrustedCertificates) {
     const LogDir files;
     const http::testing::Authority authority, unknown("Somebody");
     const auto write = [&](const std::string& name, const std::string& text) {
@@ -255,8 +255,8 @@ TEST(EtcdFaults, OnlyTheRightCertificatesOpenIt) {
     good.start();
     ASSERT_TRUE(eventually([&] { return good.leads(); }));
 
-    const auto refused = [&](const std::function<void(ClientOptions&)>& change) {
-        auto other = impatient(options);
+    const auto refused = [&](const std::function<void(ConnectionOptions&)>& change) {
+        auto other = without_retries(options);
         change(other.client);
         return Writer("cluster", other).error;
     };
@@ -270,8 +270,9 @@ TEST(EtcdFaults, OnlyTheRightCertificatesOpenIt) {
                               refused([&](auto& o) {
                                   o = {{"http" + etcd.endpoint().substr(5)}, "", "", ""};
                               })})
-        EXPECT_TRUE(has(error, "it may expect https, or a certificate that it knows")) << error;
-    EXPECT_TRUE(has(refused([&](auto& o) { o.key_file = ""; }), "cert_file and key_file belong together"));
+        EXPECT_TRUE(has(error, "it may require https or a trusted client certificate")) << error;
+    EXPECT_TRUE(
+        has(refused([&](auto& o) { o.key_file = ""; }), "cert_file and key_file must be set together"));
     EXPECT_TRUE(has(refused([&](auto& o) { o.ca_file = "/nowhere/ca.pem"; }), "/nowhere/ca.pem"));
     EXPECT_TRUE(
         has(refused([&](auto& o) { o.endpoints = {"127.0.0.1:2379"}; }), "expected http://host:port"));

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// EtcdLog's way from etcd to the state machine: what is there when it comes, and what others add.
+// EtcdLog's read path: loads the snapshot and log at startup, then watches for new records.
 #include "base/files.h"
 #include "base/log.h"
 #include "base/strings.h"
@@ -20,45 +20,44 @@ size_t hash(const rpc::KeyValue& key) {
 
 }  // namespace
 
-std::string EtcdLog::name_file(const std::string& dir) {
+std::string EtcdLog::identity_file(const std::string& dir) {
     return join_path(dir, "etcd");
 }
 
 bool EtcdLog::used(const std::string& dir) {
-    return !dir.empty() && path_exists(name_file(dir));
+    return !dir.empty() && path_exists(identity_file(dir));
 }
 
-// The file has two words: the id of the server, and that of its cluster.
-Result<EtcdLog::Known> EtcdLog::recall() const {
-    if (!used(options_.dir)) return Known{options_.id.empty() ? runtime_.new_uuid() : options_.id, ""};
-    DROVER_TRY(const auto text, read_file(name_file(options_.dir), 4096));
+// The identity file holds the server ID and the cluster ID, separated by a space.
+Result<EtcdLog::Identity> EtcdLog::read_identity() const {
+    if (!used(options_.dir)) return Identity{options_.id.empty() ? runtime_.new_uuid() : options_.id, ""};
+    DROVER_TRY(const auto text, read_file(identity_file(options_.dir), 4096));
     const size_t space = text.find(' '), end = text.find('\n');
     if (space == std::string::npos || end == std::string::npos || space > end)
-        return make_error(Code::DataLoss,
-                          "{}: expected the id of this server and that of its cluster, found \"{}\"",
-                          name_file(options_.dir), text);
-    return Known{text.substr(0, space), text.substr(space + 1, end - space - 1)};
+        return make_error(Code::DataLoss, "{}: expected a server ID and a cluster ID, found \"{}\"",
+                          identity_file(options_.dir), text);
+    return Identity{text.substr(0, space), text.substr(space + 1, end - space - 1)};
 }
 
-Status EtcdLog::remember() const {
+Status EtcdLog::store_identity() const {
     if (options_.dir.empty() || used(options_.dir)) return {};
     DROVER_CHECK(make_dirs(options_.dir, 0700));
-    return write_file_durable(name_file(options_.dir), fmt::format("{} {}\n", self_.id, cluster_));
+    return write_file_durable(identity_file(options_.dir), fmt::format("{} {}\n", self_.id, cluster_));
 }
 
 Status EtcdLog::load() {
     rpc::RangeRequest snapshot;
     snapshot.set_key(keys_.snapshot());
     DROVER_TRY(const auto found_there, client_->call(snapshot));
-    if (found_there.kvs_size() == 0 && cluster_.empty()) DROVER_CHECK(found());
+    if (found_there.kvs_size() == 0 && cluster_.empty()) DROVER_CHECK(create_cluster());
     DROVER_CHECK(catch_up());
     DROVER_CHECK(check_applied_index());
-    return remember();
+    return store_identity();
 }
 
-// The first snapshot makes the cluster: the state of this server, which may have had a log of its own. Two
-// that do this at once found one cluster.
-Status EtcdLog::found() {
+// Creates the cluster by writing this server's state, possibly migrated from Raft, as the first snapshot. If
+// two servers race, one wins and the other joins it.
+Status EtcdLog::create_cluster() {
     if (!options_.may_bootstrap)
         return make_error(Code::Unavailable,
                           "etcd has no cluster to join below {}: check the prefix and region, or set "
@@ -76,13 +75,13 @@ Status EtcdLog::found() {
     rpc::TxnRequest txn;
     *txn.add_compare() = alone;
     put(txn, keys_.snapshot(), first.SerializeAsString());
-    DROVER_TRY(const auto founded, client_->call(txn));
-    if (founded.succeeded())
-        log::info(kEtcdComponent, "the cluster is founded", {{"prefix", options_.prefix}});
+    DROVER_TRY(const auto created, client_->call(txn));
+    if (created.succeeded())
+        log::info(kEtcdComponent, "bootstrapped the cluster", {{"prefix", options_.prefix}});
     return {};
 }
 
-// All that matters, of one moment; the watch goes on from there.
+// Reads the snapshot, log, leader and servers at one revision, from which the watch continues.
 Status EtcdLog::catch_up() {
     rpc::TxnRequest look;
     get(*look.add_success(), keys_.snapshot());
@@ -92,33 +91,31 @@ Status EtcdLog::catch_up() {
     DROVER_TRY(const auto seen, client_->call(look));
     const auto found = [&](int what) -> const auto& { return seen.responses(what).response_range().kvs(); };
     if (found(0).empty())
-        return make_error(
-            Code::FailedPrecondition,
-            "etcd has nothing below {}, where the cluster {} of this server was: restore etcd from its "
-            "backup, or delete {} to found another one",
-            keys_.prefix, cluster_, name_file(options_.dir));
+        return make_error(Code::FailedPrecondition,
+                          "etcd has no data under {} for this server's cluster {}: restore etcd from its "
+                          "backup, or delete {} to create a new cluster",
+                          keys_.prefix, cluster_, identity_file(options_.dir));
     etcdlog::Snapshot snapshot;
     if (!snapshot.ParseFromString(found(0)[0].value()))
-        return make_error(Code::DataLoss, "{} in etcd is no snapshot of drover's", keys_.snapshot());
+        return make_error(Code::DataLoss, "{} in etcd is not a drover snapshot", keys_.snapshot());
     if (snapshot.format() > kSnapshotFormat)
         return make_error(Code::Unimplemented,
                           "{} in etcd has format {}, this version reads up to {}: use a newer drover",
                           keys_.snapshot(), snapshot.format(), kSnapshotFormat);
     const auto& expected = cluster_.empty() ? options_.id : cluster_;
     if (!expected.empty() && snapshot.cluster() != expected)
-        return make_error(
-            Code::FailedPrecondition,
-            "below {} in etcd is another cluster than that of this server ({}, expected {}): give it "
-            "another prefix, or an empty data_dir",
-            keys_.prefix, snapshot.cluster(), expected);
+        return make_error(Code::FailedPrecondition,
+                          "etcd prefix {} belongs to another cluster ({}, expected {}): give it "
+                          "another prefix, or an empty data_dir",
+                          keys_.prefix, snapshot.cluster(), expected);
     cluster_ = snapshot.cluster();
 
     const auto& last = found(3);
-    const bool goes_on = record_ == 0 ? snapshot_revision_ != 0 && snapshot.record() == 0
-                                      : !last.empty() && last[0].mod_revision() == record_revision_ &&
-                                            hash(last[0]) == record_hash_;
+    const bool continues = record_ == 0 ? snapshot_revision_ != 0 && snapshot.record() == 0
+                                        : !last.empty() && last[0].mod_revision() == record_revision_ &&
+                                              hash(last[0]) == record_hash_;
     const int64_t revision = seen.header().revision();
-    if (!goes_on) {
+    if (!continues) {
         // Only a newer snapshot removes a record.
         if (record_ != 0 && snapshot.record() <= record_)
             log::error(
@@ -133,7 +130,7 @@ Status EtcdLog::catch_up() {
     DROVER_CHECK(read_log(revision));
 
     leader_.reset();
-    leader_revision_ = looked_ = revision;
+    leader_revision_ = read_revision_ = revision;
     if (!found(1).empty()) leader_ = held(found(1)[0]);
     if (fence_ != 0 && (!leader_ || leader_->revision != fence_)) end_term(leadership_lost());
     servers_.clear();
@@ -158,7 +155,7 @@ Status EtcdLog::restore(const etcdlog::Snapshot& snapshot, int64_t revision) {
     return {};
 }
 
-// To its end, or as it was at a revision.
+// Applies the remaining records as of `revision`, or of the latest revision if it is 0.
 Status EtcdLog::read_log(int64_t revision) {
     rpc::RangeRequest page;
     page.set_range_end(keys_.records_end());
@@ -167,26 +164,26 @@ Status EtcdLog::read_log(int64_t revision) {
     for (bool more = true; more;) {
         page.set_key(keys_.record(record_ + 1));
         DROVER_TRY(const auto found, client_->call(page));
-        for (const auto& key : found.kvs()) DROVER_CHECK(take(key));
+        for (const auto& key : found.kvs()) DROVER_CHECK(apply_record(key));
         more = found.more();
     }
     return {};
 }
 
-Status EtcdLog::take(const rpc::KeyValue& key) {
+Status EtcdLog::apply_record(const rpc::KeyValue& key) {
     if (key.key() != keys_.record(record_ + 1)) {
-        end_watch();  // others have gone on without it: a snapshot has what lies between
+        end_watch();  // the record was compacted, so catch up from the snapshot
         return make_error(Code::Unavailable, "record {} of the log in etcd is gone", record_ + 1);
     }
     etcdlog::Record record;
     if (!record.ParseFromString(key.value()))
-        return make_error(Code::DataLoss, "{} in etcd is no record of drover's log", key.key());
+        return make_error(Code::DataLoss, "{} in etcd is not a drover log record", key.key());
     const bool own = pending_ && pending_->record == key.value();
     if (fence_ != 0 && !own) end_term(leadership_lost());
     if (record.index() != index_ + 1 || record.commands_size() == 0)
         return make_error(Code::DataLoss, "{} in etcd begins with entry {}, expected {}",
                           keys_.record(record_ + 1), record.index(), index_ + 1);
-    std::string first = std::exchange(partial_, {});  // what the first command begins with
+    std::string first = std::exchange(partial_, {});  // start of the first command, from earlier records
     if (!record.continued()) first.clear();
     std::vector<raft::Entry> entries;
     for (int i = 0; i < record.commands_size(); ++i) {
@@ -227,12 +224,12 @@ Status EtcdLog::take(const rpc::KeyValue& key) {
 
 void EtcdLog::watch() {
     watch_ = ++watches_;
-    watcher_->post([this, number = watches_, from = looked_ + 1] {
+    watcher_->post([this, number = watches_, from = read_revision_ + 1] {
         const auto later = [&](std::function<Status()> event) {
-            return thread_.post_slowly(
+            return thread_.post_blocking(
                 [this, number, event = std::move(event)] {
-                    if (number != watch_ || thread_.gave_up()) return;
-                    if (auto status = event(); !status) failed(status.error());
+                    if (number != watch_ || thread_.failure()) return;
+                    if (auto status = event(); !status) handle_error(status.error());
                 },
                 kEventsWaiting);
         };
@@ -244,7 +241,7 @@ void EtcdLog::watch() {
             // end_watch() cannot cancel a call that has not started. Its first response ends it here.
             if (number != watch_) return false;
             return later([this, response = std::move(response)]() -> Status {
-                for (const auto& event : response.events()) DROVER_CHECK(see(event));
+                for (const auto& event : response.events()) DROVER_CHECK(handle_event(event));
                 return {};
             });
         });
@@ -260,7 +257,7 @@ void EtcdLog::end_watch() {
     client_->end_watch();
 }
 
-Status EtcdLog::see(const rpc::Event& event) {
+Status EtcdLog::handle_event(const rpc::Event& event) {
     const auto& key = event.kv();
     const bool there = event.type() == rpc::Event::PUT;
     if (key.key() == keys_.leader()) {
@@ -276,10 +273,11 @@ Status EtcdLog::see(const rpc::Event& event) {
         if (there) servers_[id] = held(key);
         publish();
         if (id != self_.id) return {};
-        if (!there && key.mod_revision() > registered_revision_) lease_->drop();  // it went with it
-        if (there && servers_[id].run != run_) return copied(servers_[id]);
+        // our key vanished, so the lease expired
+        if (!there && key.mod_revision() > registered_revision_) lease_->drop();
+        if (there && servers_[id].run != run_) return duplicate_id_error(servers_[id]);
     } else if (there && key.key() > keys_.record(record_)) {
-        return take(key);
+        return apply_record(key);
     }
     return {};
 }

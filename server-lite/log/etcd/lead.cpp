@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// EtcdLog as a leader: how it becomes one, what it writes, and how it ends.
+// EtcdLog's write path: elections, appends, leadership transfer and snapshots.
 #include <algorithm>
 
 #include "base/log.h"
@@ -12,7 +12,7 @@ namespace {
 
 constexpr uint64_t kLogBytesPerPiece = 4 * kValueBytesMax;
 constexpr uint64_t kLogBytesMax = 64u << 20;
-constexpr int64_t kAgainNs = 200 * kMillisecond;
+constexpr int64_t kWriteRetryNs = 200 * kMillisecond;
 constexpr int64_t kReclaimRetryNs = kSecond;
 
 // The log size at which a snapshot is due. It grows with the state, so a small state fits a small quota.
@@ -30,7 +30,7 @@ Status EtcdLog::campaign() {
     if (!leader_) {
         rpc::TxnRequest txn;
         *txn.add_compare() = unchanged(keys_.leader(), 0);
-        Held self{self_, run_, lease_->id()};
+        Registration self{self_, run_, lease_->id()};
         put(txn, keys_.leader(), value_of(self), self.lease);
         get(*txn.add_failure(), keys_.leader());
         DROVER_TRY(const auto voted, client_->call(txn));
@@ -43,7 +43,7 @@ Status EtcdLog::campaign() {
         publish();
     }
     if (!leader_ || leader_->lease != lease_->id()) return {};
-    // Nobody else can write any more: what is there now is all.
+    // No other server can append now, so this reads the complete log.
     DROVER_CHECK(read_log(0));
     fence_ = leader_->revision;
     publish();
@@ -51,14 +51,14 @@ Status EtcdLog::campaign() {
 }
 
 void EtcdLog::begin_term() {
-    accepts_ = leading_ = term_;
+    accepting_term_ = leading_ = term_;
     publish();
     leadership_->begin(leading_);
 }
 
-// Whatever is asked of a leader ends with its term.
+// Fails all pending proposals, and reports the end of leadership.
 void EtcdLog::end_term(const Error& why) {
-    if (!thread_.gave_up()) accepts_ = 0;  // else the thread has an answer for all
+    if (!thread_.failure()) accepting_term_ = 0;  // after a failure, LogThread rejects them with its error
     auto left = std::exchange(writing_, {});
     writing_bytes_ = 0;
     pending_.reset();
@@ -77,30 +77,31 @@ void EtcdLog::add(Proposal proposal) {
     writing_.push_back(std::move(proposal));
 }
 
-// As much as fits. A command that is too large for one record begins one, and goes on in the next.
+// Packs as many proposals as fit into one record. An oversized command starts a record and continues in the
+// next.
 void EtcdLog::next_record() {
     if (writing_.empty()) return;
     etcdlog::Record record;
     record.set_term(leading_ != 0 ? leading_ : term_ + 1);
     record.set_index(index_ + 1);
     record.set_continued(written_ > 0);
-    size_t room = kValueBytesMax;
+    size_t space = kValueBytesMax;
     for (const auto& proposal : writing_) {
         const bool first = record.commands_size() == 0;
         const auto rest = std::string_view(proposal.command).substr(first ? written_ : 0);
         constexpr size_t kOverhead = 8;
-        if (!first && rest.size() + kOverhead > room) break;
-        const auto part = rest.substr(0, room);
+        if (!first && rest.size() + kOverhead > space) break;
+        const auto part = rest.substr(0, space);
         record.add_commands(part.data(), part.size());
         record.set_unfinished(part.size() < rest.size());
-        room -= std::min(room, part.size() + kOverhead);
-        if (room == 0) break;
+        space -= std::min(space, part.size() + kOverhead);
+        if (space == 0) break;
     }
     pending_ = Pending{record.SerializeAsString(), static_cast<size_t>(record.commands_size())};
 }
 
 Status EtcdLog::write() {
-    if (leading_ == 0 && writing_.empty())  // the first entry of a term: with it all before is settled
+    if (leading_ == 0 && writing_.empty())  // a term starts with an empty entry
         add({"", [this](const Result<uint64_t>& written) {
                  if (written) begin_term();
              }});
@@ -111,7 +112,7 @@ Status EtcdLog::write() {
     record.set_value(pending_->record);
     rpc::TxnRequest txn;
     *txn.add_compare() = unchanged(keys_.leader(), fence_);
-    *txn.add_compare() = unchanged(keys_.record(record_), record_revision_);  // else etcd is that of a backup
+    *txn.add_compare() = unchanged(keys_.record(record_), record_revision_);  // detects a restored etcd
     *txn.add_compare() = unchanged(record.key(), 0);
     put(txn, record.key(), record.value());
     get(*txn.add_failure(), record.key());
@@ -119,32 +120,33 @@ Status EtcdLog::write() {
     if (!written) {
         const auto code = written.error().code();
         if (code != Code::Unavailable && code != Code::Cancelled) {
-            refuse(written.error());
+            fail_proposals(written.error());
             return {};
         }
-        uncertain_ = true;  // the same one again, until it is known
+        uncertain_ = true;  // retry the same record until the outcome is known
         return written.error();
     }
     if (written->succeeded()) {
         record.set_mod_revision(written->header().revision());
-        return take(record);
+        return apply_record(record);
     }
-    // It was written by an attempt whose answer was lost, or another server leads.
+    // Either an earlier attempt succeeded and its response was lost, or another server leads.
     const auto& there = written->responses(0).response_range();
-    if (there.kvs_size() > 0) return take(there.kvs(0));
-    end_watch();  // and all is looked at anew
+    if (there.kvs_size() > 0) return apply_record(there.kvs(0));
+    end_watch();  // forces a full catch_up()
     end_term(leadership_lost());
     return {};
 }
 
-// Etcd has no room, or does not want this. What an earlier attempt may still bring about stays first in line.
-void EtcdLog::refuse(Error why) {
+// Fails the queued proposals after etcd rejects a write. A record that an earlier attempt may still store
+// stays at the front of the queue.
+void EtcdLog::fail_proposals(Error why) {
     if (is_quota_error(why) && !reclaim_at_) reclaim_at_ = runtime_.mono_now();
     if (is_quota_error(why))
-        why = make_error(Code::ResourceExhausted,
-                         "{}: no writes until there is room in etcd again and its alarm is disarmed",
-                         why.message());
-    else if (why.code() == Code::InvalidArgument)  // too large a request
+        why =
+            make_error(Code::ResourceExhausted,
+                       "{}: writes fail until etcd has free space and its alarm is disarmed", why.message());
+    else if (why.code() == Code::InvalidArgument)  // the request is too large
         why = Error(Code::ResourceExhausted, why.message());
     if (!std::exchange(refused_, true))
         log::warn(kEtcdComponent, "etcd refuses to write", {{"error", why.message()}});
@@ -155,7 +157,7 @@ void EtcdLog::refuse(Error why) {
                              i < stay ? Error(Code::Cancelled, why.message()) : why);
     for (; writing_.size() > stay; writing_.pop_back()) writing_bytes_ -= weight(writing_.back());
     if (uncertain_) {
-        rests_until_ = runtime_.mono_now() + kAgainNs;
+        retry_at_ = runtime_.mono_now() + kWriteRetryNs;
     } else {
         pending_.reset();
         written_ = 0;
@@ -164,11 +166,11 @@ void EtcdLog::refuse(Error why) {
         if (done) done(std::move(error));
 }
 
-// The pending record is in the log.
+// Completes the proposals of the pending record, now that it is stored.
 void EtcdLog::answer(const etcdlog::Record& record, std::vector<Status> results) {
     written_ = record.unfinished() ? written_ + record.commands(0).size() : 0;
     pending_.reset();
-    if (refused_ && reclaim_at_) reclaim_at_ = runtime_.mono_now();  // before writes use up the new space
+    if (refused_ && reclaim_at_) reclaim_at_ = runtime_.mono_now();  // compact before writes refill etcd
     uncertain_ = refused_ = false;
     std::vector<Done> answered;
     for (size_t i = 0; i < results.size(); ++i, writing_.pop_front()) {
@@ -180,8 +182,9 @@ void EtcdLog::answer(const etcdlog::Record& record, std::vector<Status> results)
             answered[i](results[i] ? Result<uint64_t>(record.index() + i) : std::move(results[i]).error());
 }
 
-// In one step: at no moment nobody leads, and if the other one is dead its lease ends soon.
-void EtcdLog::hand_over(const std::string& id, Done done) {
+// Assigns the leader key to the target's lease in one transaction. If the target is dead, that lease soon
+// expires.
+void EtcdLog::start_transfer(const std::string& id, Done done) {
     if (leading_ == 0) return done(Error(Code::Unavailable, "this server does not lead"));
     if (id == self_.id) return done(index_);
     const auto to = std::find_if(servers_.begin(), servers_.end(), [&](const auto& server) {
@@ -215,7 +218,7 @@ void EtcdLog::maybe_snapshot() {
                      (reclaim_at_ && runtime_.mono_now() >= *reclaim_at_);
     if (leading_ == 0 || snapshot_running_ || !partial_.empty() || !due) return;
     snapshot_running_ = true;
-    snapshot_tried_ = index_;  // one that failed is not tried again at once
+    snapshot_tried_ = index_;  // so that a failed snapshot is not retried immediately
     log_bytes_ = 0;
     auto next = std::make_shared<etcdlog::Snapshot>(snapshot_);
     next->set_index(index_);
@@ -224,20 +227,20 @@ void EtcdLog::maybe_snapshot() {
     next->set_folder(runtime_.new_uuid());
     next->set_pieces(0);
     next->set_records(0);
-    const auto forget = reclaim_at_ ? std::nullopt : std::optional(snapshot_revision_);
-    snapshotter_->post([this, next, fence = fence_, forget, writer = machine_.capture()] {
-        auto written = write_snapshot(*next, fence, forget, writer);
-        thread_.post([this, next, forget, written = std::move(written)] {
+    const auto keep_from = reclaim_at_ ? std::nullopt : std::optional(snapshot_revision_);
+    snapshotter_->post([this, next, fence = fence_, keep_from, writer = machine_.capture()] {
+        auto written = write_snapshot(*next, fence, keep_from, writer);
+        thread_.post([this, next, keep_from, written = std::move(written)] {
             snapshot_running_ = false;
             if (!written && (reclaim_at_ || is_quota_error(written.error()))) {
                 reclaim_at_ = runtime_.mono_now() + kReclaimRetryNs;
-                if (is_quota_error(written.error())) return;  // refuse() logs it once
+                if (is_quota_error(written.error())) return;  // fail_proposals() logs it once
             }
-            if (!written && written.error().code() == Code::Cancelled) return;  // the next leader's
+            if (!written && written.error().code() == Code::Cancelled) return;  // leadership was lost
             if (!written)
                 return log::warn(kEtcdComponent, "failed to write a snapshot",
                                  {{"error", written.error().message()}});
-            if (!forget) reclaim_at_.reset();
+            if (!keep_from) reclaim_at_.reset();
             snapshot_ = *next;
             snapshot_revision_ = *written;
             publish();
@@ -245,10 +248,11 @@ void EtcdLog::maybe_snapshot() {
     });
 }
 
-// It takes the place of the last one and of the entries that it has, in one transaction. History is kept from
-// revision `forget` on, so that a server reading the last snapshot can finish. Without it, none is kept.
+// Replaces the previous snapshot and the records that the new one covers, in one transaction. Then compacts
+// etcd's history up to `keep_from`, so that a server still reading the previous snapshot can finish. Without
+// `keep_from`, all history is compacted.
 Result<int64_t> EtcdLog::write_snapshot(etcdlog::Snapshot& snapshot, int64_t fence,
-                                        std::optional<int64_t> forget,
+                                        std::optional<int64_t> keep_from,
                                         const std::function<Status(const raft::RecordSink&)>& writer) {
     const auto leads = unchanged(keys_.leader(), fence);
     if (auto written = write_pieces(*client_, keys_, leads, snapshot, writer); !written) {
@@ -261,17 +265,17 @@ Result<int64_t> EtcdLog::write_snapshot(etcdlog::Snapshot& snapshot, int64_t fen
     *txn.add_compare() = leads;
     put(txn, keys_.snapshot(), snapshot.SerializeAsString());
     remove(txn, keys_.record(0),
-           keys_.record(snapshot.record()));  // the last one stays: by it a server knows the log
+           keys_.record(snapshot.record()));  // Keeps the last record, by which servers recognize their log.
     remove(txn, keys_.pieces(), keys_.folder(snapshot.folder()));
     remove(txn, keys_.folder_end(snapshot.folder()), keys_.pieces_end());
     DROVER_TRY(const auto done, client_->call(txn));
     if (!done.succeeded()) return leadership_lost();
     rpc::CompactionRequest compaction;
-    compaction.set_revision(forget.value_or(done.header().revision()));
-    const auto forgotten = client_->call(compaction);
-    if (!forgotten && forgotten.error().code() != Code::OutOfRange)  // it was already
-        log::warn(kEtcdComponent, "etcd's history is not compacted",
-                  {{"error", forgotten.error().message()}});
+    compaction.set_revision(keep_from.value_or(done.header().revision()));
+    const auto compacted = client_->call(compaction);
+    if (!compacted && compacted.error().code() != Code::OutOfRange)  // already compacted
+        log::warn(kEtcdComponent, "failed to compact etcd's history",
+                  {{"error", compacted.error().message()}});
     return done.header().revision();
 }
 

@@ -1,19 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a server may rely on, whichever engine keeps its log (raft/consensus.h). Each test runs with every
-// engine that it applies to.
+// Tests the Consensus contract (log/consensus.h) against every engine. To add an engine, write a struct with
+// these members, and add it to each engine list that applies:
 //
-// To add an engine: write a struct like those below, and add it to each list of engines that applies.
-//   open(dir, threshold, machine)  opens the log in `dir`, of a cluster of one that this server is a member
-//   of or
-//                                  becomes one with start(); a snapshot every `threshold` entries. Leadership
-//                                  may begin some time after start().
-//   kStored                        whether it keeps anything in `dir`
-//   lose(log), regain(log)         the server ceases to lead while it goes on, and leads again; both return
-//   when
-//                                  the leader was told. Only for FailoverEngines.
-// What takes several servers (members, transfer, a snapshot for one that fell behind) is for tests of the
-// engines that can have several; leader/term_test.cpp shows that a server goes on after each.
+//   open(dir, threshold, machine)  opens a single-server log in `dir` that takes a snapshot every
+//                                  `threshold` entries; leadership may begin some time after start()
+//   kStored                        whether the log survives a restart
+//   lose(log), regain(log)         end and restore leadership, and return after the callback has run;
+//                                  only for FailoverEngines
+//
+// Each engine's own tests cover what takes several servers: membership, transfer and snapshot installation.
+#include <fcntl.h>
 #include <gtest/gtest.h>
+#include <poll.h>
 #include <sys/mount.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -22,6 +20,7 @@
 #include <thread>
 
 #include "base/clock.h"
+#include "base/launch.h"
 #include "server-lite/log/raft_io/raft_log.h"
 #include "server-lite/testing/etcd_fixture.h"
 #include "server-lite/testing/faulty_log.h"
@@ -42,8 +41,8 @@ struct Raft {
     }
 };
 
-// The same one without a disk; it loses its leadership.
-struct Shaky {
+// In-memory Raft that can lose its leadership.
+struct FaultyRaft {
     static constexpr bool kStored = false;
     static Result<std::unique_ptr<Consensus>> open(const std::string&, uint64_t, StateMachine& machine) {
         DROVER_TRY(auto log, RaftLog::open({}, system_runtime(), nullptr, machine));
@@ -53,7 +52,7 @@ struct Shaky {
     static void regain(Consensus& log) { static_cast<FaultyLog&>(log).regain(); }
 };
 
-using Engines = ::testing::Types<Raft, Shaky, etcd::EtcdEngine>;
+using Engines = ::testing::Types<Raft, FaultyRaft, etcd::EtcdEngine>;
 
 template <class Engine>
 class Conformance : public ::testing::Test {
@@ -71,7 +70,7 @@ class Conformance : public ::testing::Test {
         log->stop();
         log.reset();
     }
-    // Commands, without the engine's own entries.
+    // Returns the applied commands, without the engine's own entries.
     std::vector<std::string> commands() const {
         auto out = machine->read();
         std::erase(out, "");
@@ -80,19 +79,86 @@ class Conformance : public ::testing::Test {
 
     LogDir dir;
     std::unique_ptr<RecordingFsm> machine;
-    Terms terms;
-    std::unique_ptr<Consensus> log;  // ends first
+    TermObserver terms;
+    std::unique_ptr<Consensus> log;  // destroyed first
 };
 TYPED_TEST_SUITE(Conformance, Engines);
+
+constexpr char kWriterDirVariable[] = "DROVER_TEST_WRITER_DIR";
+constexpr int kWriterAckFd = 3;
+constexpr uint64_t kWriterSnapshotThreshold = 40;  // low, so that kills also hit snapshots and compaction
+
+[[noreturn]] void fail_writer(std::string_view reason) {
+    fmt::print(stderr, "log writer: {}\n", reason);
+    ::_exit(1);
+}
+
+// Proposes "1", "2", ... until killed, and reports each acknowledged number on kWriterAckFd.
+template <class Engine>
+[[noreturn]] void write_until_killed(const std::string& dir) {
+    RecordingFsm machine;
+    TermObserver terms;
+    auto log = Engine::open(dir, kWriterSnapshotThreshold, machine);
+    if (!log) fail_writer(log.error().message());
+    (*log)->start("", terms);
+    if (!eventually([&] { return terms.term != 0; })) fail_writer("not elected");
+    auto known = machine.read();
+    std::erase(known, "");
+    std::atomic<int> in_flight{0};
+    for (uint64_t next = known.size() + 1;; ++next) {
+        while (in_flight.load() > 20) std::this_thread::yield();
+        ++in_flight;
+        (*log)->propose(std::to_string(next), 0, [&, next](const Result<uint64_t>& index) {
+            if (!index) fail_writer(index.error().message());
+            if (::write(kWriterAckFd, &next, sizeof next) != sizeof next) fail_writer("cannot write an ack");
+            --in_flight;
+        });
+    }
+}
+
+// Runs write_until_killed() in a new instance of this program. After a plain fork(), the child could deadlock
+// on a lock that one of gRPC's threads held.
+template <class Engine>
+Result<Launched> launch_writer(const std::string& dir, int ack_fd) {
+    std::vector<std::string> environment = {fmt::format("{}={}", kWriterDirVariable, dir)};
+    if constexpr (std::is_same_v<Engine, etcd::EtcdEngine>)
+        environment.push_back(fmt::format("{}={}", Engine::kEndpointVariable, Engine::etcd().endpoint()));
+    for (char** variable = environ; *variable; ++variable)
+        if (!std::string_view(*variable).starts_with("GTEST_")) environment.emplace_back(*variable);
+    const auto* suite = ::testing::UnitTest::GetInstance()->current_test_suite();
+    Launch child;
+    child.argv = {"/proc/self/exe", fmt::format("--gtest_filter={}.*", suite->name())};
+    child.environment = &environment;
+    child.descriptors = {-1, -1, STDERR_FILENO, ack_fd};
+    child.death_signal = SIGKILL;
+    return launch(child);
+}
+
+// Raises `highest` to the next acknowledged number. Returns false if the writer has ended or hangs.
+bool read_writer_ack(int fd, uint64_t& highest) {
+    constexpr std::chrono::duration<int, std::milli> kDeadline = test_support::kEventuallyDeadline;
+    pollfd readable{fd, POLLIN, 0};
+    uint64_t number = 0;
+    if (::poll(&readable, 1, kDeadline.count()) != 1 || ::read(fd, &number, sizeof number) != sizeof number)
+        return false;
+    highest = std::max(highest, number);
+    return true;
+}
 
 // The log survives a restart.
 using DurableEngines = ::testing::Types<Raft, etcd::EtcdEngine>;
 template <class Engine>
-class DurableConformance : public Conformance<Engine> {};
+class DurableConformance : public Conformance<Engine> {
+ public:
+    // The entry point of the child that launch_writer() starts.
+    static void SetUpTestSuite() {
+        if (const char* path = std::getenv(kWriterDirVariable)) write_until_killed<Engine>(path);
+    }
+};
 TYPED_TEST_SUITE(DurableConformance, DurableEngines);
 
 // A single server can lose its leadership.
-using FailoverEngines = ::testing::Types<Shaky, etcd::EtcdEngine>;
+using FailoverEngines = ::testing::Types<FaultyRaft, etcd::EtcdEngine>;
 template <class Engine>
 class FailoverConformance : public Conformance<Engine> {};
 TYPED_TEST_SUITE(FailoverConformance, FailoverEngines);
@@ -103,7 +169,7 @@ template <class Engine>
 class LocalDiskConformance : public Conformance<Engine> {};
 TYPED_TEST_SUITE(LocalDiskConformance, LocalDiskEngines);
 
-TYPED_TEST(Conformance, AppliesEachProposalOnceAndTellsWhere) {
+TYPED_TEST(Conformance, AppliesEachProposalOnceAndReturnsItsIndex) {
     constexpr int kThreads = 4, kEach = 500;
     std::atomic<int> answers{0};
     std::vector<std::thread> threads;
@@ -121,7 +187,7 @@ TYPED_TEST(Conformance, AppliesEachProposalOnceAndTellsWhere) {
         });
     for (auto& thread : threads) thread.join();
     ASSERT_TRUE(propose(*this->log, "last"));
-    EXPECT_EQ(answers, kThreads * kEach) << "those that were proposed before have been answered";
+    EXPECT_EQ(answers, kThreads * kEach) << "earlier proposals complete first";
     auto commands = this->commands();
     std::sort(commands.begin(), commands.end());
     EXPECT_EQ(std::unique(commands.begin(), commands.end()), commands.end());
@@ -131,7 +197,7 @@ TYPED_TEST(Conformance, AppliesEachProposalOnceAndTellsWhere) {
     EXPECT_EQ(standing.last_index, standing.applied_index);
 }
 
-TYPED_TEST(Conformance, AnswersWhatApplyAnswered) {
+TYPED_TEST(Conformance, ReturnsTheStateMachinesResult) {
     ASSERT_TRUE(propose(*this->log, "a"));
     auto refused = propose(*this->log, "refuse");
     ASSERT_FALSE(refused);
@@ -139,7 +205,7 @@ TYPED_TEST(Conformance, AnswersWhatApplyAnswered) {
     EXPECT_TRUE(propose(*this->log, "b"));
 }
 
-TYPED_TEST(Conformance, AnswersEverythingOnceWhenItStops) {
+TYPED_TEST(Conformance, CompletesEveryProposalOnceWhenItStops) {
     constexpr int kCount = 3000;
     std::vector<std::atomic<int>> answers(kCount);
     std::atomic<int> written{0}, refused{0};
@@ -159,15 +225,15 @@ TYPED_TEST(Conformance, AnswersEverythingOnceWhenItStops) {
     ten_written.get_future().wait();
     this->log->stop();
     proposes.join();
-    EXPECT_EQ(this->terms.term, 0u) << "who stops does not lead";
+    EXPECT_EQ(this->terms.term, 0u) << "a stopped server must not lead";
     for (const auto& count : answers) ASSERT_EQ(count, 1);
     EXPECT_EQ(written + refused, kCount);
     EXPECT_GE(this->commands().size(), static_cast<size_t>(written));
-    this->log->stop();  // once more does nothing
+    this->log->stop();  // stop() is idempotent
     EXPECT_EQ(propose(*this->log, "late").error().code(), Code::Cancelled);
 }
 
-TYPED_TEST(Conformance, KnowsWhoLeads) {
+TYPED_TEST(Conformance, ReportsTheLeader) {
     const auto standing = this->log->standing();
     EXPECT_EQ(standing.role, Role::Leader);
     EXPECT_EQ(standing.term, this->terms.term);
@@ -185,19 +251,19 @@ TYPED_TEST(DurableConformance, ComesBackWithTheSameIdentityInALaterTerm) {
     const auto id = this->log->standing().id;
     for (int i = 0; i < 3; ++i) {
         this->close();
-        ASSERT_NO_FATAL_FAILURE(this->open());  // Terms sees that they grow
+        ASSERT_NO_FATAL_FAILURE(this->open());  // TermObserver checks that terms increase
         EXPECT_EQ(this->log->standing().id, id);
     }
 }
 
-TYPED_TEST(FailoverConformance, GetsNothingIntoTheLogForALeaderOfThePast) {
+TYPED_TEST(FailoverConformance, RejectsProposalsFromAnEarlierTerm) {
     for (int round = 0; round < 100; ++round) {
         const uint64_t term = this->terms.term;
         std::atomic<int> open{0};
         std::atomic<bool> over{false};
         std::thread proposes([&] {
             while (!over) {
-                if (open == 1000) {  // a slow log refuses more than it can keep
+                if (open == 1000) {  // stay below the log's queue limit
                     std::this_thread::yield();
                     continue;
                 }
@@ -217,7 +283,7 @@ TYPED_TEST(FailoverConformance, GetsNothingIntoTheLogForALeaderOfThePast) {
         ASSERT_TRUE(first);
         over = true;
         proposes.join();
-        ASSERT_TRUE(eventually([&] { return open == 0; }));  // each is answered
+        ASSERT_TRUE(eventually([&] { return open == 0; }));  // every proposal gets a response
         const auto values = this->machine->read();
         EXPECT_EQ(std::count(values.begin() + static_cast<int64_t>(*first), values.end(), "old"), 0);
         EXPECT_EQ(std::count(values.begin(), values.end(), "nobody"), 0);
@@ -237,7 +303,7 @@ TYPED_TEST(Conformance, StopsAtAnEntryThatThisServerCannotRead) {
     last.get_future().wait();
     EXPECT_EQ(this->commands(), std::vector<std::string>{"a"});
     EXPECT_EQ(this->log->standing().applied_index, this->machine->read().size());
-    ASSERT_TRUE(eventually([&] { return this->terms.term == 0; }));  // others lead better
+    ASSERT_TRUE(eventually([&] { return this->terms.term == 0; }));  // the failed server steps down
     EXPECT_FALSE(propose(*this->log, "b"));
     if (!TypeParam::kStored) return;
     this->close();
@@ -247,63 +313,32 @@ TYPED_TEST(Conformance, StopsAtAnEntryThatThisServerCannotRead) {
     EXPECT_NE(again.error().message().find("nobody can read this"), std::string::npos);
 }
 
-// Writes "1", "2", ... until killed; each acknowledged number goes into the pipe.
-template <class Engine>
-[[noreturn]] void write_until_killed(const std::string& dir, int pipe, uint64_t threshold) {
-    RecordingFsm machine;
-    Terms terms;
-    auto log = Engine::open(dir, threshold, machine);
-    if (!log) ::_exit(3);
-    (*log)->start("", terms);
-    while (terms.term == 0) std::this_thread::yield();
-    auto known = machine.read();
-    std::erase(known, "");
-    std::atomic<int> in_flight{0};
-    for (uint64_t next = known.size() + 1;; ++next) {
-        while (in_flight.load() > 20) std::this_thread::yield();
-        ++in_flight;
-        (*log)->propose(std::to_string(next), 0, [&, next](const Result<uint64_t>& index) {
-            if (!index) ::_exit(4);
-            if (::write(pipe, &next, sizeof next) != sizeof next) ::_exit(5);
-            --in_flight;
-        });
-    }
-}
-
 TYPED_TEST(DurableConformance, LosesNothingThatWasAcknowledgedWhenKilledAnywhere) {
     this->close();
     const int seed = ::testing::UnitTest::GetInstance()->random_seed();
     SCOPED_TRACE(fmt::format("--gtest_random_seed={}", seed));
     std::mt19937 random(static_cast<unsigned>(seed));
     uint64_t acknowledged = 0;
-    // More rounds where opening the log takes most of one.
+    // Run extra rounds on a machine so slow that few writes complete.
     for (int round = 0; round < 15 || (acknowledged <= 100 && round < 200); ++round) {
         int pipe[2];
-        ASSERT_EQ(::pipe(pipe), 0);
-        const pid_t pid = ::fork();
-        ASSERT_GE(pid, 0);
-        if (pid == 0) {
-            ::close(pipe[0]);
-            write_until_killed<TypeParam>(this->dir.path, pipe[1],
-                                          40);  // snapshots and truncation all the time
-        }
+        ASSERT_EQ(::pipe2(pipe, O_CLOEXEC), 0);
+        const UniqueFd acks(pipe[0]);
+        const auto writer = launch_writer<TypeParam>(this->dir.path, pipe[1]);
         ::close(pipe[1]);
-        const int64_t end = mono_now() + static_cast<int64_t>(random() % 60) * kMillisecond;
-        uint64_t number = 0, last = 0;
-        // At least one acknowledgement, then some more until its time has come.
-        while (::read(pipe[0], &number, sizeof number) == sizeof number) {
-            last = std::max(last, number);
-            if (mono_now() > end) break;
-        }
-        ::kill(pid, SIGKILL);
+        ASSERT_TRUE(writer) << writer.error().message();
+        const auto read_ack = [&] { return read_writer_ack(acks.get(), acknowledged); };
+        bool writing = read_ack();
+        const int64_t kill_at = mono_now() + static_cast<int64_t>(random() % 60) * kMillisecond;
+        while (writing && mono_now() < kill_at) writing = read_ack();
+        ::kill(writer->pid, SIGKILL);
         int status = 0;
-        ::waitpid(pid, &status, 0);
-        while (::read(pipe[0], &number, sizeof number) == sizeof number) last = std::max(last, number);
-        ::close(pipe[0]);
-        ASSERT_TRUE(WIFSIGNALED(status)) << "the child ended by itself: " << WEXITSTATUS(status);
-        acknowledged = std::max(acknowledged, last);
+        ::waitpid(writer->pid, &status, 0);
+        ASSERT_TRUE(writing) << "the writer stalled or exited; wait status " << status;
+        ASSERT_TRUE(WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL) << "wait status " << status;
+        while (read_ack()) continue;
 
-        ASSERT_NO_FATAL_FAILURE(this->open(40));
+        ASSERT_NO_FATAL_FAILURE(this->open(kWriterSnapshotThreshold));
         const auto commands = this->commands();
         ASSERT_GE(commands.size(), acknowledged);
         for (size_t i = 0; i < commands.size(); ++i) ASSERT_EQ(commands[i], std::to_string(i + 1));
@@ -313,12 +348,12 @@ TYPED_TEST(DurableConformance, LosesNothingThatWasAcknowledgedWhenKilledAnywhere
     EXPECT_GT(acknowledged, 100u);
 }
 
-TYPED_TEST(LocalDiskConformance, GoesOnWhenThereIsRoomAgain) {
+TYPED_TEST(LocalDiskConformance, RecoversFromAFullDisk) {
     if (::geteuid() != 0) GTEST_SKIP() << "mounting a small tmpfs needs root";
     this->close();
     const auto& path = this->dir.path;
     if (::mount("tmpfs", path.c_str(), "tmpfs", 0, "size=400k") != 0) GTEST_SKIP() << "no mounts here";
-    this->terms.last = 0;  // it is another log
+    this->terms.last = 0;  // a new log starts its terms again
     this->open();
     EXPECT_TRUE(write_file(path + "/ballast", std::string(150'000, 'b')));
     Result<uint64_t> result = uint64_t{0};
@@ -326,7 +361,7 @@ TYPED_TEST(LocalDiskConformance, GoesOnWhenThereIsRoomAgain) {
     EXPECT_FALSE(result);
     if (!result) {
         EXPECT_EQ(result.error().code(), Code::Internal)
-            << "no fault of who asked: " << result.error().message();
+            << "not the caller's fault: " << result.error().message();
         EXPECT_NE(result.error().message().find(path), std::string::npos) << result.error().message();
     }
     const auto stored = this->machine->read().size();
@@ -341,7 +376,7 @@ TYPED_TEST(LocalDiskConformance, GoesOnWhenThereIsRoomAgain) {
     ::umount2(path.c_str(), MNT_DETACH);
 }
 
-TYPED_TEST(LocalDiskConformance, NamesADiskThatIsReadOnlyAndOpensWhenItIsNotAnyMore) {
+TYPED_TEST(LocalDiskConformance, ReportsAReadOnlyDiskAndOpensOnceItIsWritable) {
     if (::geteuid() != 0) GTEST_SKIP() << "mounting needs root";
     ASSERT_TRUE(propose(*this->log, "a"));
     this->close();

@@ -2,45 +2,28 @@
 #include "server-lite/log/raft_io/raft_store.h"
 
 #include <fcntl.h>
-#include <sqlite3.h>
 #include <unistd.h>
 
 #include "base/files.h"
 #include "base/strings.h"
 #include "server-lite/log/raft_io/snapshot_file.h"
 #include "server-lite/log/raft_io/wire.h"
-#include "sqlite/disk_reserve.h"
 
 namespace drover::server::raft {
 namespace {
 
-// Format 1 is the first release's: entries of a server alone, with a checksum over the command.
+// Format 1 is from the first release: a single server's entries, with a checksum over the command only.
 constexpr int64_t kRaftFormat = 2;
 constexpr size_t kChunkBytes = 1u << 20;
-constexpr uint64_t kCommitEvery = 256;  // entries between two notes of what is committed
+constexpr uint64_t kCommitEvery = 256;  // entries between two writes of the commit index
 
-struct Query {
-    Query(sqlite3* db, const std::string& sql) { sqlite3_prepare_v2(db, sql.c_str(), -1, &stmt, nullptr); }
-    ~Query() { sqlite3_finalize(stmt); }
-    Query(const Query&) = delete;
-    Query& operator=(const Query&) = delete;
-    std::string text(int column) const {
-        const auto* bytes = static_cast<const char*>(sqlite3_column_blob(stmt, column));
-        return bytes ? std::string(bytes, static_cast<size_t>(sqlite3_column_bytes(stmt, column)))
-                     : std::string();
-    }
-    bool next() { return sqlite3_step(stmt) == SQLITE_ROW; }
-    uint64_t number(int column) const { return static_cast<uint64_t>(sqlite3_column_int64(stmt, column)); }
-    sqlite3_stmt* stmt = nullptr;
-};
-
-// In the table, 0 is an entry of format 1.
-int64_t stored_kind(LogEntry::Kind kind) {
-    return static_cast<int64_t>(kind) + 1;
+// A stored kind of 0 marks an entry from format 1.
+uint64_t stored_kind(LogEntry::Kind kind) {
+    return static_cast<uint64_t>(kind) + 1;
 }
 
-// Of its place too: an entry that is read from another one's place is found out.
-uint32_t checksum(uint64_t index, uint64_t term, int64_t kind, std::string_view bytes) {
+// Also covers the index and term, to detect a misdirected write.
+uint32_t checksum(uint64_t index, uint64_t term, uint64_t kind, std::string_view bytes) {
     return kind == 0 ? crc32(bytes) : crc32(bytes, crc32(fmt::format("{} {} {} ", index, term, kind)));
 }
 
@@ -65,10 +48,6 @@ Error with_repair_advice(Error error) {
                       error.message());
 }
 
-void RaftStore::CloseDb::operator()(sqlite3* db) const {
-    sqlite3_close_v2(db);
-}
-
 Result<std::unique_ptr<RaftStore>> RaftStore::open(std::string dir, const std::string& new_id) {
     std::unique_ptr<RaftStore> store(new RaftStore(std::move(dir)));
     store->id_ = new_id;
@@ -78,71 +57,48 @@ Result<std::unique_ptr<RaftStore>> RaftStore::open(std::string dir, const std::s
     if (opened) opened = store->load();
     if (opened) return store;
     // A checkpoint would discard everything behind a damaged WAL frame.
-    if (store->db_) sqlite3_db_config(store->db_.get(), SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, nullptr);
+    if (store->db_) store->db_->skip_checkpoint_on_close();
     return with_repair_advice(std::move(opened).error());
-}
-
-RaftStore::~RaftStore() {
-    sqlite3_finalize(insert_);
-    sqlite3_finalize(put_commit_);
-    if (db_) close_with_disk_reserve(db_.release(), path("raft.db"));
 }
 
 std::string RaftStore::path(std::string_view name) const {
     return join_path(dir_, name);
 }
 
-Error RaftStore::db_error(std::string_view what) const {
+// Adds the file name and the failed action to a SQLite error.
+template <class T>
+Result<T> RaftStore::annotate(std::string_view action, Result<T> result) const {
+    if (result) return result;
     const auto file = path("raft.db");
-    const char* text = sqlite3_errmsg(db_.get());
-    switch (sqlite3_errcode(db_.get()) & 0xff) {
-        case SQLITE_CORRUPT:
-        case SQLITE_NOTADB:
-            return make_error(Code::DataLoss, "log {} is damaged: {}: {} (the file is kept)", file, what,
-                              text);
-        case SQLITE_BUSY:
-        case SQLITE_LOCKED:
-            return make_error(Code::Unavailable, "log {} is in use by another process", file);
-        case SQLITE_FULL:
-        case SQLITE_NOMEM:
-            return make_error(Code::ResourceExhausted, "log {}: {}: {}", file, what, text);
-        case SQLITE_CANTOPEN:
-        case SQLITE_PERM:
-        case SQLITE_READONLY:
-            return make_error(Code::PermissionDenied, "log {}: {}: {}", file, what, text);
-        default:
-            return make_error(Code::Internal, "log {}: {}: {}", file, what, text);
-    }
+    const Code code = result.error().code();
+    const auto& text = result.error().message();
+    if (code == Code::Unavailable) return make_error(code, "log {} is in use by another process", file);
+    if (code == Code::DataLoss)
+        return make_error(code, "log {} is damaged: {}: {} (the file is kept)", file, action, text);
+    return make_error(code, "log {}: {}: {}", file, action, text);
 }
 
 Status RaftStore::exec(const std::string& sql) {
-    if (sqlite3_exec(db_.get(), sql.c_str(), nullptr, nullptr, nullptr) != SQLITE_OK) return db_error(sql);
-    return {};
+    return annotate(sql, db_->exec(sql.c_str()));
 }
 
 Status RaftStore::open_db() {
     const auto file = path("raft.db");
-    // Before SQLite opens it, which deletes the WAL of an empty database.
+    // Check before opening, because SQLite deletes the WAL of an empty database.
     if (file_bytes("raft.db") == 0) DROVER_CHECK(check_unused({"snapshot", kWatermarkName, "raft.db-wal"}));
     DROVER_CHECK(make_private_file(file));
-    sqlite3* raw = nullptr;
-    const int rc = sqlite3_open_v2(file.c_str(), &raw,
-                                   SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX, nullptr);
-    db_.reset(raw);
-    if (rc != SQLITE_OK) return db_error("open");
-    // EXCLUSIVE: one server per directory, and no shared-memory file. secure_delete: Debian's SQLite would
-    // overwrite all entries that a snapshot replaces, and the log would stand still meanwhile.
-    for (const char* sql :
-         {"PRAGMA locking_mode=EXCLUSIVE", "PRAGMA journal_mode=WAL", "PRAGMA synchronous=FULL",
-          "PRAGMA cache_size=-512", "PRAGMA wal_autocheckpoint=1000", "PRAGMA secure_delete=FAST"})
+    DROVER_TRY(db_, Sqlite::open(file).context("open the log"));
+    // EXCLUSIVE allows one server per directory, and needs no shared-memory file. By default, Debian's SQLite
+    // zeroes deleted rows (secure_delete), which would stall the log during compaction.
+    for (const char* sql : {"PRAGMA busy_timeout=0", "PRAGMA locking_mode=EXCLUSIVE",
+                            "PRAGMA journal_mode=WAL", "PRAGMA synchronous=FULL", "PRAGMA cache_size=-512",
+                            "PRAGMA wal_autocheckpoint=1000", "PRAGMA secure_delete=FAST"})
         DROVER_CHECK(exec(sql));
-    {
-        Query tables(db_.get(), "SELECT count(*) FROM sqlite_master WHERE name='meta'");
-        if (!tables.next()) return db_error("read");
-        if (tables.number(0) > 0) {
-            DROVER_TRY(const auto format, meta("format"));
-            format_ = std::strtoll(format.c_str(), nullptr, 10);
-        }
+    DROVER_TRY(const auto table,
+               annotate("read", db_->text("SELECT name FROM sqlite_master WHERE name='meta'")));
+    if (!table.empty()) {
+        DROVER_TRY(const auto format, meta("format"));
+        format_ = std::strtoll(format.c_str(), nullptr, 10);
     }
     if (format_ > kRaftFormat)
         return make_error(Code::FailedPrecondition,
@@ -150,23 +106,22 @@ Status RaftStore::open_db() {
                           format_, kRaftFormat);
     if (format_ == 0) {
         DROVER_CHECK(check_unused({"snapshot", kWatermarkName}));
-        DROVER_CHECK(take_over());
+        DROVER_CHECK(upgrade_format());
     }
-    hold_disk_reserve(db_.get(), file);
+    db_->hold_reserve(file);
     return format_ == kRaftFormat ? prepare() : Status();
 }
 
 Status RaftStore::prepare() {
-    if (sqlite3_prepare_v3(db_.get(), "INSERT INTO entries(idx, term, crc, command, kind) VALUES(?,?,?,?,?)",
-                           -1, SQLITE_PREPARE_PERSISTENT, &insert_, nullptr) != SQLITE_OK ||
-        sqlite3_prepare_v3(db_.get(), "INSERT OR REPLACE INTO meta VALUES('commit', ?)", -1,
-                           SQLITE_PREPARE_PERSISTENT, &put_commit_, nullptr) != SQLITE_OK)
-        return db_error("prepare");
+    const char* insert = "INSERT INTO entries(idx, term, crc, command, kind) VALUES(?,?,?,?,?)";
+    const char* put_commit = "INSERT OR REPLACE INTO meta VALUES('commit', ?)";
+    DROVER_TRY(insert_, annotate("prepare", db_->prepare(insert)));
+    DROVER_TRY(put_commit_, annotate("prepare", db_->prepare(put_commit)));
     return {};
 }
 
-// A new log too begins as one of format 1, without entries.
-Status RaftStore::take_over() {
+// Upgrades format 1. A new database is created as an empty format 1 first.
+Status RaftStore::upgrade_format() {
     DROVER_CHECK(exec(fmt::format(
         "BEGIN; CREATE TABLE IF NOT EXISTS meta(key TEXT PRIMARY KEY, value INTEGER) WITHOUT ROWID; "
         "CREATE TABLE IF NOT EXISTS entries(idx INTEGER PRIMARY KEY, term INTEGER NOT NULL, "
@@ -179,27 +134,26 @@ Status RaftStore::take_over() {
     return {};
 }
 
-Result<std::string> RaftStore::meta(const char* key) const {
-    const Query read(db_.get(), fmt::format("SELECT CAST(value AS TEXT) FROM meta WHERE key='{}'", key));
-    const int step = sqlite3_step(read.stmt);
-    if (step != SQLITE_ROW && step != SQLITE_DONE) return db_error("read meta");
-    return step == SQLITE_ROW ? read.text(0) : std::string();
+Result<std::string> RaftStore::meta(const char* key) {
+    const auto sql = fmt::format("SELECT CAST(value AS TEXT) FROM meta WHERE key='{}'", key);
+    return annotate("read meta", db_->text(sql.c_str()));
 }
 
 Status RaftStore::put_meta(const char* key, std::string_view value) {
-    const Query put(db_.get(), "INSERT OR REPLACE INTO meta VALUES(?,?)");
-    sqlite3_bind_text(put.stmt, 1, key, -1, SQLITE_STATIC);
-    sqlite3_bind_text(put.stmt, 2, value.data(), static_cast<int>(value.size()), SQLITE_STATIC);
-    return sqlite3_step(put.stmt) == SQLITE_DONE ? Status() : db_error("write meta");
+    DROVER_TRY(auto put, annotate("write meta", db_->prepare("INSERT OR REPLACE INTO meta VALUES(?,?)")));
+    put.bind_text(1, key);
+    put.bind_text(2, value);
+    return annotate("write meta", put.run());
 }
 
-// The members at a snapshot's end: in a table of their own, since the first release's snapshots have none.
+// Stores a snapshot's configuration in a table, because the snapshot file format has no place for it.
 Status RaftStore::put_members(const SnapshotMeta& snapshot) {
-    const Query put(db_.get(), "INSERT OR REPLACE INTO members VALUES(?,?)");
+    DROVER_TRY(auto put,
+               annotate("write members", db_->prepare("INSERT OR REPLACE INTO members VALUES(?,?)")));
     const auto members = encode_members(snapshot.members);
-    sqlite3_bind_int64(put.stmt, 1, static_cast<int64_t>(snapshot.index));
-    sqlite3_bind_blob(put.stmt, 2, members.data(), static_cast<int>(members.size()), SQLITE_STATIC);
-    return sqlite3_step(put.stmt) == SQLITE_DONE ? Status() : db_error("write members");
+    put.bind_integer(1, snapshot.index);
+    put.bind(2, members);
+    return annotate("write members", put.run());
 }
 
 Status RaftStore::load() {
@@ -211,14 +165,14 @@ Status RaftStore::load() {
     stored_.state.term = std::strtoull(term.c_str(), nullptr, 10);
     stored_.state.commit = std::strtoull(commit.c_str(), nullptr, 10);
 
-    // Its entries have made room already for a snapshot that was whole when the server was killed.
+    // Finish an interrupted installation: the snapshot is complete, and the old entries are already deleted.
     DROVER_TRY(const auto installing, meta("installing"));
     if (!installing.empty()) {
         if (path_exists(path("snapshot.incoming")))
             DROVER_CHECK(replace_file(dir_, path("snapshot.incoming"), path("snapshot")));
         DROVER_CHECK(exec("DELETE FROM meta WHERE key='installing'"));
     }
-    // What was being written when the server ended is of no use to the next one, and may be large.
+    // Remove partial snapshot files, which may be large.
     for (const char* name : {"snapshot.incoming", "snapshot.own", "snapshot.own.tmp", "snapshot.tmp"})
         ::unlink(path(name).c_str());
     if (path_exists(path("snapshot"))) {
@@ -232,10 +186,10 @@ Status RaftStore::load() {
 }
 
 Status RaftStore::load_members() {
-    Query read(db_.get(), fmt::format("SELECT members FROM members WHERE idx <= {} ORDER BY idx DESC LIMIT 1",
-                                      stored_.snapshot.index));
-    if (!read.next()) return {};
-    auto members = decode_members(read.text(0));
+    const auto sql = fmt::format("SELECT members FROM members WHERE idx <= {} ORDER BY idx DESC LIMIT 1",
+                                 stored_.snapshot.index);
+    DROVER_TRY(const auto bytes, annotate("read members", db_->text(sql.c_str())));
+    auto members = decode_members(bytes);
     if (!members) return make_error(Code::DataLoss, "log {}: its members cannot be read", path("raft.db"));
     stored_.snapshot.members = std::move(*members);
     return {};
@@ -244,21 +198,22 @@ Status RaftStore::load_members() {
 Status RaftStore::load_entries() {
     const auto file = path("raft.db");
     const auto& snapshot = stored_.snapshot;
-    const Query read(db_.get(), fmt::format("SELECT idx, term, crc, command, {} FROM entries ORDER BY idx",
-                                            format_ == kRaftFormat ? "kind" : "0"));
-    if (!read.stmt) return db_error("read entries");
+    const auto sql = fmt::format("SELECT idx, term, crc, command, {} FROM entries ORDER BY idx",
+                                 format_ == kRaftFormat ? "kind" : "0");
+    DROVER_TRY(auto read, annotate("read entries", db_->prepare(sql.c_str())));
     auto& entries = stored_.entries;
-    for (int step = sqlite3_step(read.stmt); step != SQLITE_DONE; step = sqlite3_step(read.stmt)) {
-        if (step != SQLITE_ROW) return db_error("read entries");
-        LogEntry entry{read.number(0), read.number(1), LogEntry::Kind::Command, nullptr, {}};
-        const auto kind = static_cast<int64_t>(read.number(4));
-        auto bytes = read.text(3);
+    for (;;) {
+        DROVER_TRY(const bool has_row, annotate("read entries", read.row()));
+        if (!has_row) break;
+        LogEntry entry{read.integer(0), read.integer(1), LogEntry::Kind::Command, nullptr, {}};
+        const auto kind = read.integer(4);
+        auto bytes = read.column(3);
         const uint64_t before =
             entries.empty() ? std::min(entry.index - 1, snapshot.index) : entries.back().index;
         if (entry.index != before + 1)
             return make_error(Code::DataLoss, "log {} has a gap: entry {} follows {} (the file is kept)",
                               file, entry.index, before);
-        if (checksum(entry.index, entry.term, kind, bytes) != static_cast<uint32_t>(read.number(2)))
+        if (checksum(entry.index, entry.term, kind, bytes) != static_cast<uint32_t>(read.integer(2)))
             return make_error(Code::DataLoss,
                               "log {} is damaged: entry {} does not match its checksum (the file is kept)",
                               file, entry.index);
@@ -274,7 +229,7 @@ Status RaftStore::load_entries() {
         entries.push_back(std::move(entry));
     }
     if (entries.empty() && snapshot.index == 0 && stored_.state.commit > 0)
-        return make_error(Code::DataLoss, "log {} goes on from a snapshot that is missing in {}", file, dir_);
+        return make_error(Code::DataLoss, "log {} starts after a snapshot that is missing in {}", file, dir_);
     if (!entries.empty()) last_index_ = entries.back().index;
     written_ = stored_.state;
     if (entries.empty() || entries.front().index > snapshot.index) return {};
@@ -288,36 +243,31 @@ Status RaftStore::write(const Ready& todo, bool outdated) {
     if (!db_) return {};
     DROVER_CHECK(lower_watermark(todo));
     if (todo.install || todo.state || !todo.entries.empty()) {
-        auto status = write_log(todo);
-        sqlite3_reset(insert_);
-        sqlite3_reset(put_commit_);
-        if (status) {
-            if (todo.install) last_index_ = 0;
-            if (!todo.entries.empty()) last_index_ = todo.entries.back().index;
-            if (todo.state && (todo.install || is_news(*todo.state))) written_ = *todo.state;
-        } else {
-            if (!sqlite3_get_autocommit(db_.get()))
-                sqlite3_exec(db_.get(), "ROLLBACK", nullptr, nullptr, nullptr);
+        if (auto status = write_log(todo); !status) {
+            (void)db_->exec("ROLLBACK");  // fails if no transaction is open
             return status;
         }
+        if (todo.install) last_index_ = 0;
+        if (!todo.entries.empty()) last_index_ = todo.entries.back().index;
+        if (todo.state && (todo.install || needs_write(*todo.state))) written_ = *todo.state;
     }
     if (todo.install) {
         DROVER_CHECK(replace_file(dir_, path("snapshot.incoming"), path("snapshot")));
         DROVER_CHECK(exec("DELETE FROM meta WHERE key='installing'"));
     }
     if (format_ == kRaftFormat) DROVER_CHECK(raise_watermark(todo, outdated));
-    return todo.piece ? write_piece(*todo.piece) : Status();
+    return todo.chunk ? write_chunk(*todo.chunk) : Status();
 }
 
 Status RaftStore::write_log(const Ready& todo) {
     if (format_ < kRaftFormat) {
-        DROVER_CHECK(take_over());
+        DROVER_CHECK(upgrade_format());
         DROVER_CHECK(prepare());
     }
-    const bool state = todo.state && (todo.install || is_news(*todo.state));
+    const bool state = todo.state && (todo.install || needs_write(*todo.state));
     const bool replaces = !todo.entries.empty() && todo.entries.front().index <= last_index_;
     if (!todo.install && !state && !replaces && todo.entries.size() == 1)
-        return write_entry(todo.entries[0]);  // a transaction by itself
+        return write_entry(todo.entries[0]);  // a single statement needs no explicit transaction
     DROVER_CHECK(exec("BEGIN"));
     if (todo.install) {
         DROVER_CHECK(put_meta("installing", std::to_string(todo.install->index)));
@@ -332,7 +282,7 @@ Status RaftStore::write_log(const Ready& todo) {
 }
 
 // The watermark has the current commit index, so it need not be written with each entry.
-bool RaftStore::is_news(const HardState& state) const {
+bool RaftStore::needs_write(const HardState& state) const {
     return state.term != written_.term || state.vote != written_.vote ||
            state.commit >= written_.commit + kCommitEvery;
 }
@@ -342,9 +292,8 @@ Status RaftStore::write_state(const HardState& state) {
         DROVER_CHECK(put_meta("term", std::to_string(state.term)));
         DROVER_CHECK(put_meta("vote", state.vote));
     }
-    sqlite3_reset(put_commit_);
-    sqlite3_bind_int64(put_commit_, 1, static_cast<int64_t>(state.commit));
-    return sqlite3_step(put_commit_) == SQLITE_DONE ? Status() : db_error("write meta");
+    put_commit_.bind_integer(1, state.commit);
+    return annotate("write meta", put_commit_.run());
 }
 
 Status RaftStore::write_entry(const LogEntry& entry) {
@@ -352,24 +301,22 @@ Status RaftStore::write_entry(const LogEntry& entry) {
         entry.kind == LogEntry::Kind::Members ? encode_members(entry.members) : std::string();
     const std::string_view bytes = entry.command ? std::string_view(*entry.command) : members;
     const auto kind = stored_kind(entry.kind);
-    sqlite3_reset(insert_);
-    sqlite3_bind_int64(insert_, 1, static_cast<int64_t>(entry.index));
-    sqlite3_bind_int64(insert_, 2, static_cast<int64_t>(entry.term));
-    sqlite3_bind_int64(insert_, 3, checksum(entry.index, entry.term, kind, bytes));
-    sqlite3_bind_blob(insert_, 4, bytes.empty() ? "" : bytes.data(), static_cast<int>(bytes.size()),
-                      SQLITE_STATIC);
-    sqlite3_bind_int64(insert_, 5, kind);
-    return sqlite3_step(insert_) == SQLITE_DONE ? Status() : db_error("append");
+    insert_.bind_integer(1, entry.index);
+    insert_.bind_integer(2, entry.term);
+    insert_.bind_integer(3, checksum(entry.index, entry.term, kind, bytes));
+    insert_.bind(4, bytes);
+    insert_.bind_integer(5, kind);
+    return annotate("append", insert_.run());
 }
 
-Status RaftStore::write_piece(const InstallSnapshot& piece) {
+Status RaftStore::write_chunk(const InstallSnapshot& chunk) {
     const auto file = path("snapshot.incoming");
-    const int flags = O_WRONLY | O_CREAT | O_CLOEXEC | (piece.offset == 0 ? O_TRUNC : 0);
+    const int flags = O_WRONLY | O_CREAT | O_CLOEXEC | (chunk.offset == 0 ? O_TRUNC : 0);
     const UniqueFd fd(::open(file.c_str(), flags, 0600));
-    if (!fd || ::lseek(fd.get(), static_cast<off_t>(piece.offset), SEEK_SET) < 0)
+    if (!fd || ::lseek(fd.get(), static_cast<off_t>(chunk.offset), SEEK_SET) < 0)
         return Error::from_errno(fmt::format("open {}", file));
-    DROVER_CHECK(drover::write_all(fd.get(), piece.data).context(fmt::format("write {}", file)));
-    if (piece.last && ::fsync(fd.get()) != 0) return Error::from_errno(fmt::format("sync {}", file));
+    DROVER_CHECK(drover::write_all(fd.get(), chunk.data).context(fmt::format("write {}", file)));
+    if (chunk.last && ::fsync(fd.get()) != 0) return Error::from_errno(fmt::format("sync {}", file));
     return {};
 }
 
@@ -395,8 +342,8 @@ Status RaftStore::write_snapshot(const SnapshotMeta& snapshot,
     return write_snapshot_file(path("snapshot.own"), snapshot.index, snapshot.term, writer);
 }
 
-// The members first: they mean nothing until the snapshot is there. One entry stays in any case: without any
-// a snapshot that has gone missing would look like a new server.
+// Stores the members first, since they have no effect without the snapshot. Always keeps one entry, or a
+// server with a missing snapshot would look new.
 Status RaftStore::adopt_snapshot(const SnapshotMeta& snapshot, uint64_t first_index) {
     DROVER_CHECK(put_members(snapshot));
     DROVER_CHECK(replace_file(dir_, path("snapshot.own"), path("snapshot")));
@@ -408,15 +355,15 @@ uint64_t RaftStore::snapshot_bytes() const {
     return db_ ? file_bytes("snapshot") : 0;
 }
 
-Status RaftStore::fill(InstallSnapshot& piece) const {
+Status RaftStore::fill(InstallSnapshot& chunk) const {
     const auto file = path("snapshot");
     const UniqueFd fd(::open(file.c_str(), O_RDONLY | O_CLOEXEC));
     if (!fd) return Error::from_errno(fmt::format("open {}", file));
-    piece.data.resize(kChunkBytes);
-    const auto count = ::pread(fd.get(), piece.data.data(), kChunkBytes, static_cast<off_t>(piece.offset));
+    chunk.data.resize(kChunkBytes);
+    const auto count = ::pread(fd.get(), chunk.data.data(), kChunkBytes, static_cast<off_t>(chunk.offset));
     if (count < 0) return Error::from_errno(fmt::format("read {}", file));
-    piece.data.resize(static_cast<size_t>(count));
-    piece.last = static_cast<size_t>(count) < kChunkBytes;
+    chunk.data.resize(static_cast<size_t>(count));
+    chunk.last = static_cast<size_t>(count) < kChunkBytes;
     return {};
 }
 

@@ -15,18 +15,18 @@ struct Three : Simulation {
     }
 };
 
-Packet news_of(const Member& member) {
+Packet update_packet(const Member& member) {
     Packet packet;
     packet.set_sender("somebody");
     *packet.add_news() = member;
     return packet;
 }
 
-TEST(GossipPool, WhoLeavesHasLeftAndNotFailed) {
+TEST(GossipPool, AGracefulLeaveIsNotAFailure) {
     Three world;
     world.servers[2].pool->leave(world.now);
-    EXPECT_FALSE(world.servers[2].pool->told());
-    EXPECT_GE(world.run_until([&] { return world.servers[2].pool->told(); }, 20 * kSecond), 0);
+    EXPECT_FALSE(world.servers[2].pool->leave_announced());
+    EXPECT_GE(world.run_until([&] { return world.servers[2].pool->leave_announced(); }, 20 * kSecond), 0);
     world.kill(2);
     world.run(kMinute);
     for (const size_t viewer : {0, 1}) {
@@ -34,13 +34,13 @@ TEST(GossipPool, WhoLeavesHasLeftAndNotFailed) {
         EXPECT_EQ(world.count(viewer, Change::Left), 1u);
         EXPECT_EQ(world.count(viewer, Change::Failed), 0u);
     }
-    // Back again.
+    // The server rejoins.
     world.start(2);
     world.join(2, 1);
     EXPECT_GE(world.run_until([&] { return world.agree(); }, 10 * kSecond), 0);
 }
 
-TEST(GossipPool, AnOperatorMakesAFailedServerOneThatHasLeft) {
+TEST(GossipPool, ForceLeaveMarksAFailedServerAsLeft) {
     Three world;
     auto& pool = *world.servers[0].pool;
     const std::string name = world.servers[2].self.name();
@@ -53,31 +53,32 @@ TEST(GossipPool, AnOperatorMakesAFailedServerOneThatHasLeft) {
     ASSERT_TRUE(pool.force_leave(world.now, name, true));
     EXPECT_GE(world.run_until([&] { return world.view(1, 2) == -1; }, 40 * kSecond), 0);
     EXPECT_EQ(world.count(1, Change::Gone), 1u);
-    world.run(5 * kMinute);  // and whole views do not bring it back
+    world.run(5 * kMinute);  // full state exchanges must not bring it back
     EXPECT_EQ(world.view(0, 2), -1);
 }
 
-TEST(GossipPool, ASecondServerOfANameIsRefused) {
+TEST(GossipPool, RejectsADuplicateName) {
     Three world;
     Member twin = world.servers[1].self;
     twin.set_host("10.9.9.9");
     Pool other("lan.global", kLan, twin, 5, world.now);
-    const Packet answer = world.servers[0].pool->answer(world.now, other.whole(world.now));
+    const Packet answer = world.servers[0].pool->answer(world.now, other.full_state(world.now));
     const auto refused = other.step(world.now, {}, answer);
     ASSERT_FALSE(refused);
-    EXPECT_NE(refused.error().message().find("living server at 10.0.0.2:4648"), std::string::npos);
+    EXPECT_NE(refused.error().message().find("live server at 10.0.0.2:4648"), std::string::npos);
     EXPECT_EQ(other.members().size(), 1u);
     world.run(kMinute);
     EXPECT_TRUE(world.agree());
-    // It is the same server at a new address once the old one was found dead.
+    // Once the old address has failed, the name is accepted at the new one.
     world.kill(1);
     ASSERT_GE(world.run_until([&] { return world.view(0, 1) == FAILED; }, kMinute), 0);
-    EXPECT_TRUE(other.step(world.now, {}, world.servers[0].pool->answer(world.now, other.whole(world.now))));
+    EXPECT_TRUE(
+        other.step(world.now, {}, world.servers[0].pool->answer(world.now, other.full_state(world.now))));
     Member moved = other.self();
     EXPECT_GT(moved.incarnation(), 1u);
 }
 
-TEST(GossipPool, ForgottenServersDoNotComeBack) {
+TEST(GossipPool, ReapedServersDoNotComeBack) {
     Three world;
     Member old = world.servers[1].self;
     old.set_name("old.global");
@@ -85,17 +86,17 @@ TEST(GossipPool, ForgottenServersDoNotComeBack) {
     old.set_state(FAILED);
     auto& pool = *world.servers[0].pool;
     old.set_age_s(73 * 3600);
-    EXPECT_TRUE(pool.step(world.now, {}, news_of(old)));
+    EXPECT_TRUE(pool.step(world.now, {}, update_packet(old)));
     EXPECT_EQ(pool.members().size(), 3u);
     old.set_age_s(71 * 3600);
-    EXPECT_TRUE(pool.step(world.now, {}, news_of(old)));
+    EXPECT_TRUE(pool.step(world.now, {}, update_packet(old)));
     EXPECT_EQ(pool.members().size(), 4u);
     world.run(kHour + 2 * kMinute);
     EXPECT_EQ(pool.members().size(), 3u);
     EXPECT_TRUE(world.agree());
 }
 
-TEST(GossipPool, WhatNobodySendsWhoMeansWellIsPassedBy) {
+TEST(GossipPool, IgnoresInvalidMembers) {
     Three world;
     auto& pool = *world.servers[0].pool;
     Member good = world.servers[1].self;
@@ -115,12 +116,12 @@ TEST(GossipPool, WhatNobodySendsWhoMeansWellIsPassedBy) {
              changed([](Member& m) { m.set_state(static_cast<State>(9)); }),
              changed([](Member& m) { (*m.mutable_tags())["long"] = std::string(kTagBytesMax, 'x'); }),
          }) {
-        EXPECT_TRUE(pool.step(world.now, {}, news_of(bad)));
+        EXPECT_TRUE(pool.step(world.now, {}, update_packet(bad)));
         EXPECT_EQ(pool.members().size(), 3u) << bad.ShortDebugString();
     }
-    EXPECT_TRUE(pool.step(world.now, {}, news_of(good)));
+    EXPECT_TRUE(pool.step(world.now, {}, update_packet(good)));
     EXPECT_EQ(pool.members().size(), 4u);
-    // However many there are, memory has an end.
+    // The member list is bounded.
     Packet many;
     for (size_t n = 0; n < kMembersMax + 10; ++n) {
         good.set_name(fmt::format("n{}", n));
@@ -136,7 +137,7 @@ TEST(GossipPool, ChangedTagsReachAll) {
                                             world.servers[1].self.tags().end());
     tags["expect"] = "3";
     world.servers[1].pool->set_tags(tags);
-    world.join(1, 0);  // the simulation looks at it again
+    world.join(1, 0);  // makes the simulation poll this pool
     world.run(2 * kSecond);
     for (const size_t viewer : {0, 2}) EXPECT_EQ(world.count(viewer, Change::Updated), 1u);
 }

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// For tests: many pools on a network that exists only here, in simulated time. The same seed gives the
-// same history.
+// Runs many pools on a simulated network and clock, for tests. A run is determined by its seed.
 #pragma once
 #include <functional>
 #include <map>
@@ -17,10 +16,10 @@ class Simulation {
  public:
     struct Server {
         Member self;
-        std::unique_ptr<Pool> pool;  // none: it is dead
-        int side = 0;                // only those of one side reach one another
-        int64_t lag_ns = 0;          // it handles everything so late
-        bool paused = false;         // as by SIGSTOP: its datagrams wait
+        std::unique_ptr<Pool> pool;  // null while the server is down
+        int side = 0;                // only servers on the same side of a partition can communicate
+        int64_t lag_ns = 0;          // delay before it handles each message
+        bool paused = false;         // as with SIGSTOP: datagrams queue up
         std::vector<std::function<void()>> waiting;
         int64_t tick_at = -1;
         std::vector<Event> events;
@@ -49,7 +48,9 @@ class Simulation {
         drain(n);
     }
     void kill(size_t n) { servers[n].pool.reset(); }
-    void join(size_t n, size_t to) { stream(n, address_of(servers[to].self), servers[n].pool->whole(now)); }
+    void join(size_t n, size_t to) {
+        stream(n, address_of(servers[to].self), servers[n].pool->full_state(now));
+    }
     void resume(size_t n) {
         servers[n].paused = false;
         for (auto& handle : std::exchange(servers[n].waiting, {})) handle();
@@ -59,7 +60,7 @@ class Simulation {
     void run(int64_t ns) {
         run_until([] { return false; }, ns);
     }
-    // How long it took; -1: it did not come to that.
+    // Returns the simulated time until `reached` held, or -1 on timeout.
     int64_t run_until(const std::function<bool()>& reached, int64_t at_most_ns) {
         const int64_t begin = now;
         int64_t look_at = now;
@@ -77,13 +78,13 @@ class Simulation {
         return reached() ? at_most_ns : -1;
     }
 
-    // What `viewer` thinks of `other`; -1: nothing.
+    // Returns the state of `other` as `viewer` sees it, or -1 if unknown.
     int view(size_t viewer, size_t other) const {
         for (const Member& member : servers[viewer].pool->members())
             if (member.name() == servers[other].self.name()) return member.state();
         return -1;
     }
-    // Who lives sees all that live as alive, and nobody else.
+    // Whether every running server sees exactly the running servers as alive.
     bool agree() const {
         for (const Server& viewer : servers) {
             if (!viewer.pool) continue;
@@ -108,13 +109,13 @@ class Simulation {
     std::vector<Server> servers;
     std::mt19937_64 random;
     int64_t now = 1'000 * kSecond;
-    double loss = 0;  // of datagrams
+    double loss = 0;  // fraction of datagrams dropped
     int64_t delay_ns_max = 2 * kMillisecond;
     uint64_t datagrams = 0, bytes = 0;
 
  private:
     void at(int64_t when, std::function<void()> what) { queue_[{when, ++order_}] = std::move(what); }
-    int64_t travels() {
+    int64_t arrival_time() {
         return now + 1 + static_cast<int64_t>(random() % static_cast<uint64_t>(delay_ns_max));
     }
     bool reaches(size_t from, size_t to) const {
@@ -137,14 +138,14 @@ class Simulation {
             const auto to = at_.find(out.to);
             if (to == at_.end() || static_cast<double>(random() % 10'000) < loss * 10'000) continue;
             auto packet = std::make_shared<const Packet>(std::move(out.packet));
-            at(travels(), [this, n, to = to->second, packet] {
+            at(arrival_time(), [this, n, to = to->second, packet] {
                 if (reaches(n, to)) handle(to, [this, n, to, packet] { step(to, n, *packet); });
             });
         }
         plan_tick(n);
     }
 
-    // After its lag, or when it is no longer paused; unless it has died in between.
+    // Runs `what` after the server's lag or pause, unless the server dies first.
     void handle(size_t n, std::function<void()> what) {
         Server& server = servers[n];
         const Pool* life = server.pool.get();
@@ -171,11 +172,11 @@ class Simulation {
         const auto found = at_.find(address);
         if (found == at_.end()) return;
         auto packet = std::make_shared<const Packet>(std::move(request));
-        at(travels(), [this, from, to = found->second, packet] {
+        at(arrival_time(), [this, from, to = found->second, packet] {
             if (!reaches(from, to) || servers[to].paused) return;
             handle(to, [this, from, to, packet] {
                 auto answer = std::make_shared<const Packet>(servers[to].pool->answer(now, *packet));
-                at(travels(), [this, from, to, answer] {
+                at(arrival_time(), [this, from, to, answer] {
                     if (reaches(to, from))
                         handle(from, [this, from, to, answer] { step(from, to, *answer); });
                 });

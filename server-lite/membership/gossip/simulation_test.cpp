@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Pools of up to hundreds of servers in simulated time, over networks that lose, delay and part. A
-// failure names its seed: DROVER_GOSSIP_SEEDS=N runs that one alone, and =1-10000 many.
+// Simulates up to hundreds of servers with packet loss, delays and partitions. A failure prints its seed.
+// DROVER_GOSSIP_SEEDS=N runs one seed, and DROVER_GOSSIP_SEEDS=1-10000 a range.
 #include "server-lite/membership/gossip/simulation.h"
 
 #include <gtest/gtest.h>
@@ -27,7 +27,7 @@ std::vector<uint64_t> seeds(uint64_t count) {
     return all;
 }
 
-TEST(GossipSimulation, HundredsFindOneAnother) {
+TEST(GossipSimulation, ALargePoolConverges) {
     Simulation world(1);
     world.loss = 0.02;
     join_all(world, 150);
@@ -36,12 +36,12 @@ TEST(GossipSimulation, HundredsFindOneAnother) {
     world.run(kMinute);
     world.datagrams = 0;
     world.run(10 * kSecond);
-    // At rest: a ping and its answer for each server and second.
+    // An idle pool sends one ping and one ack per server and second.
     EXPECT_LE(world.datagrams, 2u * 150 * 10 * 5 / 4);
 }
 
-// Long enough for a ping by somebody, the suspicion, and the news of it.
-TEST(GossipSimulation, ADeadServerIsFoundInTime) {
+// The limits allow for a probe, the suspicion timeout and dissemination.
+TEST(GossipSimulation, DetectsAFailureInTime) {
     for (const uint64_t seed : seeds(10)) {
         Simulation world(seed);
         world.loss = 0.05;
@@ -57,16 +57,16 @@ TEST(GossipSimulation, ADeadServerIsFoundInTime) {
     }
 }
 
-TEST(GossipSimulation, ALivingServerIsNotGivenUpForBadNetworkOrASlowNeighbour) {
+TEST(GossipSimulation, PacketLossAndASlowPeerCauseNoFalseFailures) {
     for (const uint64_t seed : seeds(3)) {
         Simulation world(seed);
         join_all(world, 15);
         ASSERT_GE(world.run_until([&] { return world.agree(); }, kMinute), 0) << "seed " << seed;
         world.loss = 0.15;
         world.delay_ns_max = 150 * kMillisecond;
-        world.servers[3].lag_ns = 2 * kSecond;  // its pings seem to go unanswered, and it answers late
+        world.servers[3].lag_ns = 2 * kSecond;  // it handles both acks and pings late
         world.run(3 * kMinute);
-        // Whoever is well is never found dead by those who are well.
+        // Healthy servers never declare each other failed.
         for (size_t viewer = 0; viewer < world.servers.size(); ++viewer)
             for (const Event& event : world.servers[viewer].events)
                 if (event.change == Change::Failed && viewer != 3)
@@ -77,7 +77,7 @@ TEST(GossipSimulation, ALivingServerIsNotGivenUpForBadNetworkOrASlowNeighbour) {
     }
 }
 
-TEST(GossipSimulation, HalvesThatGaveOneAnotherUpBecomeOneAgain) {
+TEST(GossipSimulation, MergesAfterAPartition) {
     for (const uint64_t seed : seeds(10)) {
         Simulation world(seed);
         const size_t count = 2 + world.random() % 20;
@@ -94,13 +94,13 @@ TEST(GossipSimulation, HalvesThatGaveOneAnotherUpBecomeOneAgain) {
         EXPECT_GE(world.run_until([&] { return world.agree(); }, 2 * kMinute), 0) << "seed " << seed;
         world.run(2 * kMinute);
         EXPECT_TRUE(world.agree()) << "seed " << seed;
-        // The view of the other half harms none of one's own.
+        // Merging the other side's view causes no new failures.
         for (size_t n = 0; n < count; ++n)
             EXPECT_EQ(world.count(n, Change::Failed), failures[n]) << "seed " << seed;
     }
 }
 
-TEST(GossipSimulation, AServerThatWasStoppedBlamesNobody) {
+TEST(GossipSimulation, APausedServerDeclaresNoPeerFailed) {
     for (const uint64_t seed : seeds(10)) {
         Simulation world(seed);
         join_all(world, 5);
@@ -114,14 +114,14 @@ TEST(GossipSimulation, AServerThatWasStoppedBlamesNobody) {
     }
 }
 
-// Anything may happen for a while; then all that live find one another again.
-TEST(GossipSimulation, AfterAnyTroubleAllAgree) {
+// After a series of random faults, all live servers converge.
+TEST(GossipSimulation, ConvergesAfterRandomFaults) {
     for (const uint64_t seed : seeds(50)) {
         Simulation world(seed);
         const size_t count = 2 + world.random() % 9;
         join_all(world, count);
         world.run(10 * kSecond);
-        for (int trouble = 0; trouble < 12; ++trouble) {
+        for (int fault = 0; fault < 12; ++fault) {
             const size_t one = world.random() % count;
             auto& server = world.servers[one];
             switch (world.random() % 8) {
@@ -166,7 +166,7 @@ TEST(GossipSimulation, AfterAnyTroubleAllAgree) {
     }
 }
 
-TEST(GossipSimulation, TheSameSeedIsTheSameHistory) {
+TEST(GossipSimulation, RepeatsExactlyFromItsSeed) {
     auto history = [] {
         Simulation world(7);
         world.loss = 0.3;

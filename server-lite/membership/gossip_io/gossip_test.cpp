@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Servers that gossip over real sockets of the loopback.
+// Tests gossip over real loopback sockets.
 #include "server-lite/membership/gossip_io/gossip.h"
 
 #include <gtest/gtest.h>
@@ -48,7 +48,7 @@ std::string address(const Gossip& gossip) {
     return fmt::format("127.0.0.1:{}", gossip.port());
 }
 
-// "a.global=ALIVE b.global=LEFT"
+// Formats the members, such as "a.global=ALIVE b.global=LEFT".
 std::string seen(const Gossip& gossip) {
     std::string text;
     for (const Member& member : gossip.members())
@@ -92,12 +92,12 @@ TEST(Gossip, RegionsMeetInTheWanPoolOnly) {
         EXPECT_TRUE(eventually([&] { return seen(**one) == all; })) << seen(**one);
 }
 
-TEST(Gossip, ASecondServerOfANameIsToldSo) {
+TEST(Gossip, ADuplicateNameFailsToJoin) {
     auto a = start(options("a")), b = start(options("b")), twin = start(options("b"));
     EXPECT_EQ(b->join({address(*a)}).value_or(-1), 1);
     const auto refused = twin->join({address(*a)});
     ASSERT_FALSE(refused);
-    EXPECT_NE(refused.error().message().find("the name b.global is that of a living server"),
+    EXPECT_NE(refused.error().message().find("the name b.global is in use by a live server"),
               std::string::npos)
         << refused.error().message();
     EXPECT_EQ(seen(*a), "a.global=ALIVE b.global=ALIVE");
@@ -124,7 +124,7 @@ TEST(Gossip, ARegionHasOneCluster) {
     EXPECT_EQ(seen(*b), "b.global=ALIVE");
 }
 
-TEST(Gossip, OnlyThoseWithTheKeyComeIn) {
+TEST(Gossip, JoiningRequiresTheKey) {
     auto keyed = [](const std::string& name, const std::string& key) {
         Options o = options(name);
         o.encrypt = key;
@@ -135,7 +135,8 @@ TEST(Gossip, OnlyThoseWithTheKeyComeIn) {
     EXPECT_EQ(b->join({address(*a)}).value_or(-1), 1);
     EXPECT_NE(other->join({address(*a)}).error().message().find("a key that this server does not have"),
               std::string::npos);
-    EXPECT_NE(none->join({address(*a)}).error().message().find("it is not encrypted"), std::string::npos);
+    EXPECT_NE(none->join({address(*a)}).error().message().find("the message is not encrypted"),
+              std::string::npos);
     EXPECT_NE(a->join({address(*none)}).error().message().find("this server has no gossip key"),
               std::string::npos);
     EXPECT_EQ(seen(*a), "a.global=ALIVE b.global=ALIVE");
@@ -163,14 +164,14 @@ TEST(Gossip, TheKeyIsChangedWhileServersRun) {
     ASSERT_TRUE(removed) << removed.error().message();
     EXPECT_EQ(removed->keys, next);
     EXPECT_EQ(removed->servers, 2);
-    // A new start has the new key, whatever the configuration says.
+    // After a restart, the rotated key overrides the configured one.
     a.reset();
     a = start(first);
     EXPECT_EQ(b->join({address(*a)}).value_or(-1), 1);
     static_cast<void>(remove_tree(first.dir).has_value());
 }
 
-TEST(Gossip, AServerThatIsStartedAnewLooksForThoseItKnew) {
+TEST(Gossip, RejoinsStoredPeersAfterARestart) {
     Options o = options("a");
     o.dir = dir();
     auto a = start(o), b = start(options("b"));
@@ -180,12 +181,12 @@ TEST(Gossip, AServerThatIsStartedAnewLooksForThoseItKnew) {
     a.reset();
     a = start(o);
     EXPECT_TRUE(eventually([&] { return seen(*a) == "a.global=ALIVE b.global=ALIVE"; })) << seen(*a);
-    a->leave();  // for good: it looks for nobody
+    a->leave();  // a server that has left does not rejoin
     EXPECT_FALSE(path_exists(o.dir + "/gossip.members"));
     static_cast<void>(remove_tree(o.dir).has_value());
 }
 
-TEST(Gossip, RetryJoinGoesOnUntilSomebodyIsThere) {
+TEST(Gossip, RetryJoinContinuesUntilAPeerIsUp) {
     auto reserved = start(options("x"));
     const uint16_t port = reserved->port();
     reserved.reset();
@@ -207,7 +208,7 @@ TEST(Gossip, RetryJoinGoesOnUntilSomebodyIsThere) {
     EXPECT_FALSE(Gossip::start(o));
 }
 
-TEST(Gossip, GarbageHarmsNobody) {
+TEST(Gossip, SurvivesMalformedInput) {
     auto a = start(options("a")), b = start(options("b"));
     std::atomic<int> lines = 0;
     const int tap = log::add_tap(log::Level::Warn, [&](std::string_view) { ++lines; });
@@ -231,7 +232,7 @@ TEST(Gossip, GarbageHarmsNobody) {
     boost::system::error_code end;
     std::string answer;
     asio::read(web, asio::dynamic_buffer(answer), end);
-    EXPECT_NE(answer.find("too long, or no message of drover's servers"), std::string::npos);
+    EXPECT_NE(answer.find("too long, or not a drover gossip message"), std::string::npos);
     EXPECT_EQ(b->join({address(*a)}).value_or(-1), 1);
     EXPECT_TRUE(eventually([&] { return seen(*a) == "a.global=ALIVE b.global=ALIVE"; }));
     log::remove_tap(tap);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What must hold of a cluster at every moment, whatever fails. The checks count for themselves, from the
-// allocations, and use none of the sums that the scheduler keeps.
+// Cluster invariants that must hold under any fault. They recompute usage from the allocations instead of
+// trusting the scheduler's totals.
 #pragma once
 #include <map>
 #include <string>
@@ -13,14 +13,14 @@ namespace drover::server::sim {
 
 class Checks {
  public:
-    void look(const std::vector<raft::Standing>& servers);
-    void look(const State& state, int64_t now);
+    void check(const std::vector<raft::Standing>& servers);
+    void check(const State& state, int64_t now);
     const std::vector<std::string>& findings() const { return findings_; }
 
  private:
-    void look_at_node(const State& state, const model::Node& node);
-    // For what may be so for a while: a finding when it is at each look for too long.
-    void lasts(const std::string& what, int64_t now);
+    void check_node(const State& state, const model::Node& node);
+    // Records a condition that is allowed temporarily. It becomes a finding if it persists too long.
+    void note_transient(const std::string& what, int64_t now);
 
     std::map<uint64_t, std::string> leaders_;  // by term
     std::map<std::string, int64_t> since_, since_before_;

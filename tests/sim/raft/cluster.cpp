@@ -55,7 +55,7 @@ Server& Cluster::add(server::raft::Options options) {
     return *(servers_[id] = std::make_unique<Server>(std::move(options), *this));
 }
 
-// More than half of the voters.
+// Whether `predicate` holds for more than half of the voters.
 template <class Predicate>
 static bool majority(const server::raft::Members& members, const Predicate& predicate) {
     size_t voters = 0, found = 0;
@@ -67,10 +67,10 @@ static bool majority(const server::raft::Members& members, const Predicate& pred
     return found > voters / 2;
 }
 
-void Cluster::check_promise(const server::raft::Message& message) {
+void Cluster::check_message(const server::raft::Message& message) {
     const auto& disk = at(message.from).disk;
     if (message.term > disk.state.term)
-        violation("{} speaks in term {}, which its disk does not know", message.from, message.term);
+        violation("{} sent a message in term {} before storing that term", message.from, message.term);
     const bool current = message.term == disk.state.term;
     const auto* vote = std::get_if<server::raft::VoteReply>(&message.body);
     if (vote && vote->granted && !vote->pre) {
@@ -85,14 +85,14 @@ void Cluster::check_promise(const server::raft::Message& message) {
         violation("{} says that it has entry {}, but its disk does not", message.from, reply->index);
     if (std::holds_alternative<server::raft::TimeoutNow>(message.body)) {
         const uint64_t last = at(message.from).core().log().last_index();
-        const auto& heir = at(message.to).disk;
-        if (heir.state.term == message.term && !had(at(message.to), last, 0))
+        const auto& target = at(message.to).disk;
+        if (target.state.term == message.term && !had(at(message.to), last, 0))
             violation("{} hands over to {}, which lacks entry {}", message.from, message.to, last);
     }
 }
 
 void Cluster::sent(server::raft::Message message) {
-    check_promise(message);
+    check_message(message);
     if (connected(message.from, message.to)) deliver_(std::move(message));
 }
 
@@ -113,14 +113,13 @@ void Cluster::crash(Server& server, size_t parts) {
     server.crash(parts);
     const uint64_t index = server.disk.state.commit;
     if (index >= commits_.size() || !has(server.disk, index, commits_[index].term))
-        violation("{} crashes, and its disk takes entry {} for committed, which it does not have",
-                  server.id(), index);
+        violation("{} crashed with stored commit index {}, but without that entry", server.id(), index);
 }
 
 void Cluster::roll_back(Server& server, Disk copy) {
     if (server.up()) crash(server);
     std::erase_if(votes_, [&](const auto& vote) { return vote.first.second == server.id(); });
-    if (!copy.state.recovering) server.shown = 0;  // it cannot know until a leader tells it
+    if (!copy.state.recovering) server.max_applied = 0;  // it cannot detect the rollback by itself
     server.former_disks.push_back(std::exchange(server.disk, std::move(copy)));
 }
 
@@ -128,8 +127,9 @@ void Cluster::check(Server& server) {
     if (!server.up()) return;
     const auto& core = server.core();
     const auto& log = core.log();
-    if (core.commit() < server.shown && !core.outdated(core.commit()))
-        violation("{} would serve index {} after it has served {}", server.id(), core.commit(), server.shown);
+    if (core.commit() < server.max_applied && !core.outdated(core.commit()))
+        violation("{} would serve index {} after it has served {}", server.id(), core.commit(),
+                  server.max_applied);
     const uint64_t named = log.members_index();
     const std::array seen{core.term(),
                           core.commit(),
@@ -141,20 +141,19 @@ void Cluster::check(Server& server) {
     const auto before = std::exchange(server.checked, seen);
     if (before == seen) return;
     if (core.commit() < before[1])
-        violation("{} knew that entry {} is committed, and then only {}", server.id(), before[1],
-                  core.commit());
+        violation("{} lowered its commit index from {} to {}", server.id(), before[1], core.commit());
     if (named > log.last_index() || (named > core.snapshot_index() && log.at(named).members != log.members()))
-        violation("{} believes in members that entry {} does not name", server.id(), named);
+        violation("{} uses a configuration that differs from entry {}", server.id(), named);
     const bool leads = core.role() == Role::Leader;
     if (leads && named <= core.commit() &&
         std::none_of(log.members().begin(), log.members().end(),
                      [&](const auto& member) { return member.voter && member.id == server.id(); }))
         violation("{} leads a cluster without being a voter of it", server.id());
-    // Ongaro's erratum to 4.1: two majorities without a common server.
+    // This could create disjoint majorities (Ongaro's erratum to 4.1).
     if (leads && core.commit() < core.term_start() && named > core.term_start())
         violation("{} changes the members before it has committed an entry of its term", server.id());
     const auto known = leaders_.find(core.term());
-    // One that was removed commits that and steps down in the same moment.
+    // A leader that commits its own removal steps down in the same step.
     if (leads || (known != leaders_.end() && known->second == server.id())) {
         const auto [leader, fresh] = leaders_.emplace(core.term(), server.id());
         if (leader->second != server.id())
@@ -164,10 +163,10 @@ void Cluster::check(Server& server) {
     }
     const uint64_t index = core.commit();
     if (index >= commits_.size())
-        violation("{} takes entry {} for committed, which no leader committed", server.id(), index);
+        violation("{} treats entry {} as committed, but no leader committed it", server.id(), index);
     if (index >= log.first_index() && log.term_at(index) != commits_[index].term)
-        violation("{} takes entry {} of term {} for committed, but that of term {} was", server.id(), index,
-                  log.at(index).term, commits_[index].term);
+        violation("{} treats entry {} of term {} as committed, but the committed entry has term {}",
+                  server.id(), index, log.at(index).term, commits_[index].term);
 }
 
 void Cluster::check_elected(const Server& server) {
@@ -181,17 +180,17 @@ void Cluster::check_elected(const Server& server) {
         if (id == server.id()) return server.disk.state.term == core.term() && server.disk.state.vote == id;
         return votes_cast_.contains({core.term(), {id, server.id()}});
     };
-    // The first entry that it appends names no members: they are those that voted.
+    // A new leader's first entry is a no-op, so its configuration is still the one that elected it.
     if (!majority(log.members(), votes))
         violation("{} leads term {} without the votes of a majority", server.id(), core.term());
 }
 
-// By a leader, and for the first time.
+// Checks entries that a leader commits for the first time.
 void Cluster::check_committed(const Server& server) {
     const auto& core = server.core();
     const auto& log = core.log();
     const uint64_t term = log.term_at(core.commit()).value_or(0);
-    // Only an entry of its own term keeps those without it from being elected (figure 8 of the paper).
+    // A leader may count replicas only for entries of its own term (figure 8 of the Raft paper).
     if (term != core.term())
         violation("{} commits entry {} of term {} in term {}", server.id(), core.commit(), term, core.term());
     if (!majority(log.members(), [&](const auto& id) { return had(at(id), core.commit(), term); }))
@@ -210,7 +209,7 @@ void Cluster::stored(const server::raft::LogEntry& entry, uint64_t prev_term) {
     auto what = entry.command ? *entry.command : std::string();
     for (const auto& member : entry.members) what += member.id + (member.voter ? " " : "- ");
     const auto [known, fresh] = entries_.try_emplace({entry.index, entry.term}, prev_term, what);
-    // After a compaction the entry before may not be at hand.
+    // The previous entry's term may be unknown after a compaction.
     if (known->second.first == 0) known->second.first = prev_term;
     if (known->second.second != what || (prev_term != 0 && known->second.first != prev_term))
         violation("entry {} of term {} is '{}' after term {} here, '{}' after term {} there", entry.index,
@@ -228,14 +227,14 @@ void Cluster::removed(const server::raft::ServerId& id, const server::raft::LogE
 
 void Cluster::applied(const server::raft::ServerId& id, const Machine& machine) {
     if (machine.index > committed_) violation("{} applied {}, which no leader committed", id, machine.index);
-    at(id).shown = std::max(at(id).shown, machine.index);
+    at(id).max_applied = std::max(at(id).max_applied, machine.index);
     if (sums_.size() <= machine.index) sums_.resize(machine.index + 1);
     auto& sum = sums_[machine.index];
     if (sum == 0) sum = machine.sum;
     if (sum != machine.sum) violation("{} has another state than others at index {}", id, machine.index);
 }
 
-void Cluster::answered(const server::raft::ServerId& id, const server::raft::ReadAnswer& answer) {
+void Cluster::answered(const server::raft::ServerId& id, const server::raft::ReadResult& answer) {
     const auto read = reads_.extract(answer.ticket);
     if (!read) violation("{} answered read {} twice", id, answer.ticket);
     if (!answer.index) {

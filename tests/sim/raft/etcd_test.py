@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""etcd's Raft plays the stories that are for both, and gives the same answers as ours (etcd/main.go)."""
+"""Checks that etcd's Raft gives the same results as ours in the shared scenarios (etcd/main.go)."""
 import glob
 import os
 import subprocess
@@ -13,9 +13,9 @@ from require import require_prepared  # noqa: E402
 
 
 def main() -> int:
-    player = require_prepared("go/etcd-raft")
-    stories = sorted(glob.glob(os.path.join(ROOT, "tests", "golden", "raft", "*.txt")))
-    return subprocess.run([player, *stories]).returncode
+    runner = require_prepared("go/etcd-raft")
+    scenarios = sorted(glob.glob(os.path.join(ROOT, "tests", "golden", "raft", "*.txt")))
+    return subprocess.run([runner, *scenarios]).returncode
 
 
 if __name__ == "__main__":

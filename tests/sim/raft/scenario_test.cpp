@@ -1,37 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0
-// Faults that other implementations had, as stories in tests/golden/raft/*.txt that anyone can read. One
-// line, one thing that happens; then messages flow until nothing moves any more. What must always hold is
-// checked at each step.
+// Runs the scenarios in tests/golden/raft/*.txt, which reproduce bugs of other Raft implementations. Each
+// line is one event, after which messages are delivered until the cluster is idle. Invariants are checked at
+// every step.
 //
 // clang-format off
-//     cluster a b c-           servers with one first log; "-" marks a learner
-//     spare d                  one that knows nothing
-//     elect b                  nobody hears a leader any more, and b is the first to notice
-//     impatient b              b hears no leader, the others do
-//     a waits                  time passes for a only
-//     a writes x y             commands are proposed at a
-//     a reads                  and is told "yes" or "no"
-//     a sets a b c-            the members as they shall be
-//     a hands over to b
-//     a snapshots
-//     a crashes [after 2 parts of a write]
-//     a starts
-//     a stalls                 its disk takes forever
-//     a goes on                one write ends
-//     a syncs                  the disk is itself again
-//     cut a b | c              no messages between the groups
-//     cut a > b                none that way
-//     heal
-//     only up to x             nothing that follows command x arrives
-//     hold [snapshots|entries] messages stay on their way; "hold nothing": only those that already do
-//     deliver [twice|backwards]
-//     lose
-//     show                     each server's log: "." begins a term, {} are members, "|" stands behind what
-//                              is committed
-//     committed                each server's committed commands, and who leads
+// Syntax:
+//   cluster a b c-             bootstraps these servers; "-" marks a learner
+//   spare d                    adds a server with empty storage
+//   elect b                    all servers time out on the leader, and b campaigns first
+//   impatient b                only b times out
+//   a waits                    time passes for a only
+//   a writes x y               proposes commands at a
+//   a reads                    prints whether a linearizable read succeeds
+//   a sets a b c-              proposes a configuration
+//   a hands over to b          transfers leadership
+//   a snapshots, a starts, a crashes [after 2 parts of a write]
+//   a stalls                   its disk blocks; "a goes on" completes one write, "a syncs" unblocks it
+//   cut a b | c                partitions the groups; "cut a > b" blocks one direction; "heal" ends both
+//   only up to x               drops the entries after command x from messages
+//   hold [snapshots|entries]   delays messages; "hold nothing" delays no further ones
+//   deliver [twice|backwards]  delivers the delayed messages; "lose" drops them
+//   show                       prints each log: "." starts a term, {} are members, "|" is the commit index
+//   committed                  prints each server's role and committed commands
 // clang-format on
-//
-// Cases named "both" are also played by etcd's Raft, with the same answers (etcd/main.go).
+// Cases named "both" also run on etcd's Raft, which must give the same output (etcd/main.go).
 #include <gtest/gtest.h>
 
 #include "base/strings.h"
@@ -49,25 +41,25 @@ using server::raft::Role;
 using server::raft::ServerId;
 using Words = std::vector<std::string>;
 
-class Story {
+class Scenario {
  public:
-    Story() : cluster_([this](Message m) { wire_.push_back(std::move(m)); }) {}
+    Scenario() : cluster_([this](Message m) { wire_.push_back(std::move(m)); }) {}
 
     std::string play(const std::string& script) {
         for (const auto& line : split(script, '\n')) {
             if (line.empty()) continue;
             const auto words = split(line, ' ');
-            if (!happens(words)) told_ += fmt::format("'{}' is no line of a story\n", line);
+            if (!run_command(words)) output_ += fmt::format("'{}' is not a scenario command\n", line);
             flow();
         }
-        return told_;
+        return output_;
     }
 
  private:
-    bool happens(const Words& words) {
+    bool run_command(const Words& words) {
         const auto& first = words[0];
         const Words rest(words.begin() + 1, words.end());
-        if (first == "cluster" || first == "spare") return found(rest, first == "cluster"), true;
+        if (first == "cluster" || first == "spare") return bootstrap(rest, first == "cluster"), true;
         if (first == "elect" || first == "impatient") return elect(rest.at(0), first == "elect"), true;
         if (first == "cut") return cut(rest), true;
         if (first == "heal") return cluster_.cut.clear(), last_.clear(), true;
@@ -77,10 +69,10 @@ class Story {
         if (first == "lose") return held_.clear(), late_.clear(), true;
         if (first == "show" || first == "committed") return show(first == "show"), true;
         if (!cluster_.servers().contains(first) || rest.empty()) return false;
-        return does(cluster_.at(first), rest[0], Words(rest.begin() + 1, rest.end()));
+        return run_server_command(cluster_.at(first), rest[0], Words(rest.begin() + 1, rest.end()));
     }
 
-    bool does(Server& server, const std::string& what, const Words& rest) {
+    bool run_server_command(Server& server, const std::string& what, const Words& rest) {
         if (what == "crashes") {
             cluster_.crash(server, rest.empty() ? 0 : std::stoul(rest.at(1)));
             return true;
@@ -90,7 +82,7 @@ class Story {
         if (what == "syncs") return stalled_.erase(server.id()), true;
         if (what == "snapshots") return server.take_snapshot(), true;
         if (what == "goes") {
-            // To the end of the write that is under way, and what follows from it, but not into the next one.
+            // Finish the current write and its follow-up steps, but stop before the next write.
             do server.work();
             while (!server.writing() && server.work());
             return true;
@@ -102,24 +94,24 @@ class Story {
                 flow();
             }
         } else if (what == "writes") {
-            for (const auto& command : rest) tell(core.propose(command));
+            for (const auto& command : rest) print_error(core.propose(command));
         } else if (what == "reads") {
             const auto answered = cluster_.reads_answered();
             cluster_.read(server);
             flow();
-            told_ += cluster_.reads_answered() > answered ? "yes\n" : "no\n";
+            output_ += cluster_.reads_answered() > answered ? "yes\n" : "no\n";
         } else if (what == "sets") {
-            tell(core.change_members(members(rest)));
+            print_error(core.change_members(members(rest)));
         } else if (what == "hands") {
-            if (auto status = core.transfer(rest.at(2)); !status) told_ += status.error().message() + "\n";
+            if (auto status = core.transfer(rest.at(2)); !status) output_ += status.error().message() + "\n";
         } else {
             return false;
         }
         return true;
     }
 
-    void tell(const Result<uint64_t>& result) {
-        if (!result) told_ += result.error().message() + "\n";
+    void print_error(const Result<uint64_t>& result) {
+        if (!result) output_ += result.error().message() + "\n";
     }
 
     static std::vector<server::raft::Peer> members(const Words& names) {
@@ -128,16 +120,16 @@ class Story {
         return found;
     }
 
-    void found(const Words& names, bool with_log) {
+    void bootstrap(const Words& names, bool with_log) {
         for (const auto& member : members(names)) {
             server::raft::Options options;
             options.id = member.id;
-            options.random = [](uint32_t) { return 100'000; };  // nobody stands for election by itself
+            options.random = [](uint32_t) { return 100'000; };  // no spontaneous elections
             options.message_bytes_max = 150;                    // two entries
             options.trailing_entries = 0;
             auto& server = cluster_.add(std::move(options));
             if (with_log) {
-                server.disk.entries = {server::raft::Core::first_entry(members(names))};
+                server.disk.entries = {server::raft::RaftCore::first_entry(members(names))};
                 server.disk.state.term = 1;
             }
             server.start();
@@ -200,7 +192,7 @@ class Story {
         cluster_.receive(std::move(message));
     }
 
-    // The index of the command after which nothing arrives.
+    // Returns the index of the last command that may be delivered.
     uint64_t limit() {
         for (auto& [id, server] : cluster_.servers())
             for (const auto& entry : server->disk.entries)
@@ -218,39 +210,36 @@ class Story {
 
     void show(bool everything) {
         for (auto& [id, server] : cluster_.servers()) {
-            told_ += id;
+            output_ += id;
             if (!server->up()) {
-                told_ += " is down\n";
+                output_ += " is down\n";
                 continue;
             }
             const auto& core = server->core();
             const auto& log = core.log();
-            told_ += core.role() == Role::Leader ? " leads  " : " follows";
-            if (everything) told_ += fmt::format(" term {}", core.term());
-            told_ += ":";
+            output_ += core.role() == Role::Leader ? " leads  " : " follows";
+            if (everything) output_ += fmt::format(" term {}", core.term());
+            output_ += ":";
             if (everything && log.first_index() > 1)
-                told_ += fmt::format(" snapshot {}", names(log.members_at(0)));
-            if (everything && core.commit() < log.first_index()) told_ += " |";
+                output_ += fmt::format(" snapshot {}", names(log.members_at(0)));
+            if (everything && core.commit() < log.first_index()) output_ += " |";
             for (uint64_t index = log.first_index(); index <= log.last_index(); ++index) {
                 const auto& entry = log.at(index);
                 if (entry.command)
-                    told_ += everything || index <= core.commit() ? " " + *entry.command : "";
+                    output_ += everything || index <= core.commit() ? " " + *entry.command : "";
                 else if (everything)
-                    told_ += entry.kind == LogEntry::Kind::Noop ? " ." : " " + names(entry.members);
-                if (everything && index == core.commit()) told_ += " |";
+                    output_ += entry.kind == LogEntry::Kind::Noop ? " ." : " " + names(entry.members);
+                if (everything && index == core.commit()) output_ += " |";
             }
-            told_ += "\n";
+            output_ += "\n";
         }
     }
 
     static std::string names(const std::vector<server::raft::Peer>& members) {
-        std::string text;
-        for (const auto& member : members)
-            text += (text.empty() ? "" : " ") + member.id + (member.voter ? "" : "-");
-        return "{" + text + "}";
+        return "{" + sim::names(members) + "}";
     }
 
-    std::string told_;
+    std::string output_;
     std::deque<Message> wire_;
     std::vector<Message> late_;
     std::string held_, last_;
@@ -258,10 +247,10 @@ class Story {
     Cluster cluster_;
 };
 
-TEST(RaftStories, EndAsTheyMust) {
-    testing::run_golden_files("tests/golden/raft", [](const testing::GoldenCase& story) {
+TEST(RaftScenarios, MatchTheGoldenFiles) {
+    testing::run_golden_files("tests/golden/raft", [](const testing::GoldenCase& scenario) {
         try {
-            return Story().play(story.input);
+            return Scenario().play(scenario.input);
         } catch (const std::exception& broken) {
             return fmt::format("broken: {}\n", broken.what());
         }

@@ -12,10 +12,10 @@ using server::raft::Message;
 using server::raft::Role;
 using server::raft::ServerId;
 
-constexpr uint64_t kTroubleTicks = 600;
+constexpr uint64_t kFaultTicks = 600;
 constexpr uint64_t kHealingTicks = 1500;
-constexpr uint64_t kAloneTicks = 80;    // three election timeouts of the slowest clock, and some
-constexpr uint64_t kLatestTicks = 100;  // that a message is under way
+constexpr uint64_t kAloneTicks = 80;      // a little over three election timeouts on the slowest clock
+constexpr uint64_t kDelayTicksMax = 100;  // maximum message delay
 
 class Simulation {
  public:
@@ -25,37 +25,37 @@ class Simulation {
           rolls_back_(seed % 2 == 0),
           cluster_([this](Message m) { post(std::move(m)); }) {
         const uint32_t count = 1 + below(7);
-        const uint32_t founders = 1 + below(count);
+        const uint32_t initial_voters = 1 + below(count);
         Members members;
-        for (uint32_t i = 0; i < founders; ++i) members.push_back({name(i), "", true});
-        // Where timeouts are much alike, several stand for election at once.
+        for (uint32_t i = 0; i < initial_voters; ++i) members.push_back({name(i), "", true});
+        // Similar timeouts make several servers campaign at once.
         const uint32_t spread = chance(50) ? 1 + below(4) : UINT32_MAX;
         options_.random = [this, spread](uint32_t limit) {
             return below(healing_ ? limit : std::min(limit, spread));
         };
         options_.election_ticks = 5 + below(8);
-        // Limits that are met now and then.
+        // Sometimes use limits low enough to be reached.
         if (chance(30)) options_.uncommitted_bytes_max = 500 + below(2000);
         if (chance(30)) options_.in_flight_bytes_max = 100 + below(1000);
         if (chance(30)) options_.trailing_bytes_max = below(500);
-        for (uint32_t i = 0; i < count; ++i) add(i < founders ? members : Members());
+        for (uint32_t i = 0; i < count; ++i) add(i < initial_voters ? members : Members());
         loss_ = below(3) == 0 ? 0 : below(25);
         delay_ = 1 + below(6);
         late_ = below(2) == 0 ? 0 : below(10);
         snapshots_ = chance(30) ? 30 : 3;
         writes_ = chance(30) ? 10 : 60;
-        // Each seed has troubles of its own: what only two of them make together is rare when all happen.
+        // Vary the fault mix: a bug that needs two particular faults rarely shows when all are active.
         for (auto* often : {&crashes_, &partitions_, &changes_, &transfers_, &pauses_, &hangs_, &losses_})
             *often = below(4);
     }
 
     Outcome run() {
-        for (; now_ < kTroubleTicks; ++now_) {
-            trouble();
+        for (; now_ < kFaultTicks; ++now_) {
+            inject_faults();
             pass();
-            if (trace_ && cluster_.describe() != told_) say("{}", told_ = cluster_.describe());
+            if (trace_ && cluster_.describe() != output_) trace("{}", output_ = cluster_.describe());
         }
-        say("the trouble ends");
+        trace("fault injection ends");
         heal();
         if (rollbacks_.needs_operator()) return outcome_;
         read_without_writing();
@@ -63,7 +63,7 @@ class Simulation {
         write_everywhere();
         hand_over();
         write_everywhere();
-        stay_calm();
+        expect_stable_leader();
         if (rolls_back_) roll_back_undetected(*any().server);
         if (cluster_.reads_open() > 0)
             throw Violation(fmt::format("{} reads were never answered", cluster_.reads_open()));
@@ -74,15 +74,15 @@ class Simulation {
     }
 
  private:
-    // A server and what happens to it.
+    // A server and its injected faults.
     struct Host {
         Server* server;
-        uint32_t speed;                 // ticks of its clock in 100 of ours
-        bool stopped = false;           // SIGSTOP, or a virtual machine that moves
-        std::vector<Message> unheard;   // what came meanwhile
-        uint64_t heard = 0;             // when it last got a message, or could not
-        uint64_t disk_hangs_until = 0;  // a write does not end before
-        bool lost = false;              // with its disk: it never comes back
+        uint32_t speed;                 // clock rate in percent
+        bool stopped = false;           // paused, as by SIGSTOP or a VM migration
+        std::vector<Message> inbox;     // messages that arrived while it was paused
+        uint64_t last_contact = 0;      // when it last received a message, or was not expected to
+        uint64_t disk_hangs_until = 0;  // no write completes before this tick
+        bool lost = false;              // permanently gone, with its disk
 
         const ServerId& id() const { return server->id(); }
         bool runs() const { return server->up() && !stopped; }
@@ -101,36 +101,36 @@ class Simulation {
     Host& host(const ServerId& id) { return hosts_[static_cast<size_t>(id[0] - 'a')]; }
 
     template <class... Args>
-    void say(fmt::format_string<Args...> format, Args&&... args) {
+    void trace(fmt::format_string<Args...> format, Args&&... args) {
         if (trace_) fmt::print("{:5} {}\n", now_, fmt::format(format, std::forward<Args>(args)...));
     }
 
-    // With the members of the first log, or nothing on its disk.
+    // Adds a server that is bootstrapped with `members`, or has an empty disk.
     void add(const Members& members) {
         auto options = options_;
         options.id = name(hosts_.size());
         options.message_bytes_max = 64 + below(400);
         options.in_flight_max = 1 + below(6);
-        // Where one leader needs a snapshot, the next one may still have the log.
+        // One leader may need to send a snapshot where the next still has the entries.
         options.trailing_entries = chance(70) ? below(8) : 100;
         auto& server = cluster_.add(std::move(options));
         if (std::any_of(members.begin(), members.end(), [&](auto& m) { return m.id == server.id(); })) {
-            server.disk.entries = {server::raft::Core::first_entry(members)};
+            server.disk.entries = {server::raft::RaftCore::first_entry(members)};
             server.disk.state.term = 1;
         }
         server.start();
         hosts_.push_back({&server, 50 + below(100), false, {}, now_});
     }
 
-    // The network: loses, delays, doubles and so reorders.
+    // Models the network, which drops, delays, duplicates and reorders messages.
     void post(Message message) {
         if (chance(loss_)) return;
-        // What arrives of a snapshot may not be what its writer meant.
-        auto* piece = std::get_if<server::raft::InstallSnapshot>(&message.body);
-        if (piece && !piece->data.empty() && chance(loss_ / 5)) piece->data[0] ^= 1;
+        // Snapshot data may be corrupted.
+        auto* chunk = std::get_if<server::raft::InstallSnapshot>(&message.body);
+        if (chunk && !chunk->data.empty() && chance(loss_ / 5)) chunk->data[0] ^= 1;
         if (chance(loss_ / 2)) arriving(below(10 * delay_)).push_back(message);
-        // Some arrive when another term has long begun.
-        arriving(below(chance(late_) ? kLatestTicks : delay_)).push_back(std::move(message));
+        // Some messages arrive long after their term has ended.
+        arriving(below(chance(late_) ? kDelayTicksMax : delay_)).push_back(std::move(message));
     }
     std::vector<Message>& arriving(uint64_t ticks) {
         return wire_[(now_ + std::max<uint64_t>(ticks, 1)) % wire_.size()];
@@ -138,11 +138,11 @@ class Simulation {
 
     void pass() {
         auto& arrived = wire_[now_ % wire_.size()];
-        for (auto& message : arrived) hear(std::move(message));
+        for (auto& message : arrived) deliver(std::move(message));
         arrived.clear();
         for (auto& host : hosts_) {
             if (!host.runs()) {
-                host.heard = now_;
+                host.last_contact = now_;
                 continue;
             }
             auto& server = *host.server;
@@ -150,46 +150,47 @@ class Simulation {
                 server.core().tick();
             cluster_.check(server);
             if (server.replaces() && chance(10 * hangs_)) hang(host);
-            server.news = chance(50);
+            server.flush = chance(50);
             // The slower the disk, the fewer steps of the loop fit into a tick.
             const bool hangs = host.disk_hangs_until > now_ && server.writing();
             uint32_t steps = healing_ ? 30 : hangs ? 0 : below(12);
             for (; steps > 0 && server.work(); --steps) {
                 cluster_.check(server);
-                if (!healing_ && crashes_ > 0 && below(1000) < server.danger() * crashes_) {
+                if (!healing_ && crashes_ > 0 && below(1000) < server.crash_weight() * crashes_) {
                     crash(host);
                     break;
                 }
             }
             if (!server.up()) continue;
-            if (leads_unheard(host))
-                throw Violation(fmt::format("{} leads on, though it has heard nobody for long", host.id()));
+            if (leads_while_isolated(host))
+                throw Violation(
+                    fmt::format("{} still leads long after losing contact with all peers", host.id()));
             if (chance(snapshots_)) server.take_snapshot();
         }
     }
 
-    void hear(Message message) {
+    void deliver(Message message) {
         auto& to = host(message.to);
-        if (to.stopped) return to.unheard.push_back(std::move(message));
-        to.heard = now_;
+        if (to.stopped) return to.inbox.push_back(std::move(message));
+        to.last_contact = now_;
         cluster_.receive(std::move(message));
     }
 
-    // What is under way to it arrives before the write ends, and some of it once more.
+    // Stalls the disk. Messages in flight to the host are delivered during the stall, and again later.
     void hang(Host& host) {
         host.disk_hangs_until = now_ + below(50);
         for (const auto& messages : wire_)
             for (const auto& message : messages)
-                if (message.to == host.id()) hear(message);
+                if (message.to == host.id()) deliver(message);
     }
 
-    bool leads_unheard(Host& host) const {
+    bool leads_while_isolated(Host& host) const {
         const auto& core = host.server->core();
-        if (core.role() != Role::Leader || voters(core.log().members()) < 2) host.heard = now_;
-        return now_ >= host.heard + kAloneTicks;
+        if (core.role() != Role::Leader || voters(core.log().members()) < 2) host.last_contact = now_;
+        return now_ >= host.last_contact + kAloneTicks;
     }
 
-    void trouble() {
+    void inject_faults() {
         if (chance(writes_)) propose();
         if (chance(20)) read();
         if (chance(2 * crashes_)) crash(any());
@@ -209,12 +210,12 @@ class Simulation {
 
     void roll_back(Host& host) {
         if (host.lost || !lost_.empty() || !rollbacks_.restore(*host.server)) return;
-        say("{} is rolled back", host.id());
+        trace("{} is rolled back", host.id());
         ++outcome_.rollbacks;
         if (chance(80)) start(host);
     }
 
-    // As with a disk image: only the leader can tell.
+    // Restores a disk image, a rollback that only the leader's messages reveal.
     void roll_back_undetected(Server& server) {
         if (&server == only_leader()) return;
         Disk image = server.disk;
@@ -239,49 +240,49 @@ class Simulation {
             if (host.leads()) cluster_.read(*host.server);
     }
 
-    // It was asked while it slept, and may get to the questions before it hears what has happened.
+    // Resumes paused servers. A stale leader may handle a read before it learns of the new term.
     void wake() {
         for (auto& host : hosts_) {
             if (!std::exchange(host.stopped, false)) continue;
             if (host.leads()) cluster_.read(*host.server);
             if (host.runs() && chance(50))
                 while (host.server->work()) cluster_.check(*host.server);
-            for (auto& message : std::exchange(host.unheard, {})) hear(std::move(message));
+            for (auto& message : std::exchange(host.inbox, {})) deliver(std::move(message));
         }
     }
 
     void crash(Host& host) {
         if (!host.server->up()) return;
-        say("{} crashes{}", host.id(), host.server->writing() ? " while it writes" : "");
+        trace("{} crashes{}", host.id(), host.server->writing() ? " while it writes" : "");
         cluster_.crash(*host.server, chance(30) ? 1 : below(6));
-        host.unheard.clear();
+        host.inbox.clear();
         ++outcome_.crashes;
-        // Who looks after it is quick: messages from before may still be under way.
+        // Restart quickly, while earlier messages may still be in flight.
         if (chance(50)) start(host);
     }
 
     void start(Host& host) {
         if (host.server->up() || host.lost) return;
-        say("{} starts", host.id());
+        trace("{} starts", host.id());
         host.server->start();
     }
 
-    // A disk that is found damaged is as good as lost: its server is given up, and a new one takes its place.
-    // One at a time, and only while the others are a majority: who loses more must restore a backup.
+    // Replaces a server by a new one, as after disk damage. Only one at a time, and only while the others
+    // form a majority, since losing more requires a backup.
     void lose(Host& host) {
         if (host.lost || !lost_.empty() || voters(cluster_.members()) < 3 || changes_under_way()) return;
         if (rollbacks_.recovering()) return;
-        say("{} is lost", host.id());
+        trace("{} is lost", host.id());
         lost_ = host.id();
         host.lost = true;
         if (host.server->up()) cluster_.crash(*host.server);
         ++outcome_.losses;
-        const uint64_t shown = host.server->shown;
+        const uint64_t max_applied = host.server->max_applied;
         add({});
-        hosts_.back().server->shown = shown;  // clients reach the replacement at the same address
+        hosts_.back().server->max_applied = max_applied;  // clients reach the replacement at the same address
     }
 
-    // On a disk, in a memory or in a message that may still arrive.
+    // Whether an uncommitted configuration exists on any disk, in memory or in flight.
     bool changes_under_way() const {
         auto changes = [&](const LogEntry& entry) {
             return entry.kind == LogEntry::Kind::Members && entry.index > cluster_.committed();
@@ -298,11 +299,11 @@ class Simulation {
                    const auto& server = *host.server;
                    return (server.up() && server.core().log().members_index() > cluster_.committed()) ||
                           std::any_of(server.disk.entries.begin(), server.disk.entries.end(), changes) ||
-                          bring(host.unheard);
+                          bring(host.inbox);
                });
     }
 
-    // Halves, one alone, one way only, a bridge, and anything else.
+    // Picks a split, an isolated server, a one-way cut, a split with a bridge, or random links.
     void partition() {
         const auto kind = below(5);
         const auto& chosen = any().id();
@@ -316,7 +317,7 @@ class Simulation {
                     (kind == 3 && apart && !with_chosen) || (kind == 4 && chance(30)))
                     cluster_.cut.insert({from, to});
             }
-        say("partition of kind {} around {}", kind, chosen);
+        trace("partition of kind {} around {}", kind, chosen);
     }
 
     void change(Members& members, const ServerId& id) {
@@ -343,7 +344,7 @@ class Simulation {
                 }
             if (members != core.log().members() && core.change_members(members)) {
                 ++outcome_.changes;
-                say("{} changes the members: {}", host.id(), names(members));
+                trace("{} changes the members: {}", host.id(), names(members));
             }
         }
         forget_lost();
@@ -361,7 +362,7 @@ class Simulation {
                 ++outcome_.transfers;
     }
 
-    // The trouble is over, and the cluster must do all that it is for.
+    // Ends all faults. From here on, the cluster must make progress.
     void heal() {
         healing_ = true;
         loss_ = late_ = 0;
@@ -375,7 +376,7 @@ class Simulation {
         }
     }
 
-    // `done` is told who leads.
+    // Runs until there is exactly one leader and done(leader) holds.
     template <class Done>
     void until(const char* what, const Done& done) {
         for (const uint64_t end = now_ + kHealingTicks; now_ < end; ++now_) {
@@ -384,7 +385,7 @@ class Simulation {
             pass();
         }
         throw Violation(
-            fmt::format("{}: no progress after the trouble ended: {}", what, cluster_.describe()));
+            fmt::format("{}: no progress after fault injection ended: {}", what, cluster_.describe()));
     }
 
     Server* only_leader() {
@@ -397,7 +398,7 @@ class Simulation {
         return found;
     }
 
-    // What it saw must be applied, though nobody writes.
+    // The read index must get applied even without further writes.
     void read_without_writing() {
         const size_t before = cluster_.reads_answered();
         uint64_t asked = 0;
@@ -432,7 +433,8 @@ class Simulation {
         });
     }
 
-    // At once, in the next term; only a stranger who is ahead of it may cost another election.
+    // A transfer must succeed in the next term, unless a non-member with a higher term forces another
+    // election.
     void hand_over() {
         const Server* leader = only_leader();
         const uint64_t term = leader->core().term();
@@ -452,8 +454,8 @@ class Simulation {
             throw Violation(fmt::format("{} was not elected at once: {}", to, cluster_.describe()));
     }
 
-    // Who was away for a while, does not hear the leader or is no member does not disturb the others.
-    void stay_calm() {
+    // A server that was partitioned, cannot reach the leader or was removed must not disrupt the others.
+    void expect_stable_leader() {
         Server* leader = only_leader();
         const uint64_t term = leader->core().term();
         const auto& away = any().id();
@@ -473,12 +475,12 @@ class Simulation {
 
     uint64_t random_;
     bool trace_, rolls_back_;
-    std::string told_;
+    std::string output_;
     uint64_t now_ = 0;
-    server::raft::Options options_;                            // what all have in common
-    std::vector<Host> hosts_;                                  // by name
-    std::array<std::vector<Message>, kLatestTicks + 1> wire_;  // by the tick at which they arrive
-    ServerId lost_;                                            // and still a member
+    server::raft::Options options_;                              // shared by all servers
+    std::vector<Host> hosts_;                                    // in name order
+    std::array<std::vector<Message>, kDelayTicksMax + 1> wire_;  // messages by arrival tick
+    ServerId lost_;                                              // a lost server that is still a member
     uint32_t loss_ = 0, delay_ = 1, late_ = 0, snapshots_ = 0, writes_ = 0;
     uint32_t crashes_ = 0, partitions_ = 0, changes_ = 0, transfers_ = 0, pauses_ = 0, hangs_ = 0,
              losses_ = 0;

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-// Thousands of clusters live through trouble, each by the chance of its seed. A failure names the seed:
+// Runs thousands of seeded fault simulations. A failure prints its seed.
 //
-//     RAFT_SEED=17 build/dev/tests/sim/raft/raft_sim_test                  that one, told step by step
-//     RAFT_SEED=1 RAFT_SEEDS=1000000 build/dev/tests/sim/raft/raft_sim_test    many
+//   RAFT_SEED=17 build/dev/tests/sim/raft/raft_sim_test                    traces one seed
+//   RAFT_SEED=1 RAFT_SEEDS=1000000 build/dev/tests/sim/raft/raft_sim_test  runs many
 #include <unistd.h>
 
 #include <csignal>
@@ -20,9 +20,9 @@ uint64_t number(const char* name, uint64_t otherwise) {
     return text ? std::strtoull(text, nullptr, 10) : otherwise;
 }
 
-// Also when an assertion of the core ends the process, a bad pointer, or a limit on its CPU time.
+// Prints the current seed if an assertion, a segfault or the CPU limit ends the process.
 uint64_t running = 0;
-void tell_seed(int signal) {
+void print_seed(int signal) {
     std::signal(signal, SIG_DFL);
     char text[64];
     const int size =
@@ -31,20 +31,20 @@ void tell_seed(int signal) {
     (void)std::raise(signal);
 }
 
-// Three servers whose messages arrive at once.
+// Three servers on a network without delays.
 class Trio : public ::testing::Test {
  protected:
     void SetUp() override {
         for (const char* id : {"a", "b", "c"}) {
             auto& server = cluster_.add({.id = id, .random = [](uint32_t) { return 0U; }});
             server.disk.entries = {
-                server::raft::Core::first_entry({{"a", "", true}, {"b", "", true}, {"c", "", true}})};
+                server::raft::RaftCore::first_entry({{"a", "", true}, {"b", "", true}, {"c", "", true}})};
             server.disk.state.term = 1;
             server.start();
         }
         for (int i = 0; i < 10; ++i) of("a").core().tick();
         settle();
-        of("a").news = false;
+        of("a").flush = false;
     }
     Server& of(const char* id) { return *cluster_.servers().at(id); }
     void settle() {
@@ -54,7 +54,7 @@ class Trio : public ::testing::Test {
                 while (server->up() && server->work()) cluster_.check(*server);
         } while (!wire_.empty());
     }
-    void run(int ticks) {  // of server a
+    void run(int ticks) {  // ticks only server a
         for (; ticks > 0; --ticks) {
             of("a").core().tick();
             settle();
@@ -70,7 +70,7 @@ class Trio : public ::testing::Test {
     Cluster cluster_{[this](server::raft::Message message) { wire_.push_back(std::move(message)); }};
 };
 
-TEST_F(Trio, WhomNoMajorityNeedsGetsEntriesTogether) {
+TEST_F(Trio, BatchesEntriesForAFollowerOutsideTheMajority) {
     const uint64_t before = of("c").core().log().last_index();
     for (uint64_t i = 1; i < 8; ++i) EXPECT_EQ(write(), before + i);
     EXPECT_EQ(of("a").core().commit(), before + 7);
@@ -79,15 +79,15 @@ TEST_F(Trio, WhomNoMajorityNeedsGetsEntriesTogether) {
     EXPECT_EQ(of("c").core().log().last_index(), before + 8);
 }
 
-TEST_F(Trio, WhenTheQuickestFailsOneWriteWaitsForTheNews) {
+TEST_F(Trio, OneWriteWaitsForAFlushWhenTheFastestFollowerFails) {
     of("b").crash();
     const uint64_t waits = write();
     EXPECT_LT(of("a").core().commit(), waits);
-    ASSERT_TRUE(of("a").core().has_news());
-    of("a").news = true;
+    ASSERT_TRUE(of("a").core().needs_flush());
+    of("a").flush = true;
     settle();
     EXPECT_EQ(of("a").core().commit(), waits);
-    of("a").news = false;
+    of("a").flush = false;
     const uint64_t next = write();
     EXPECT_EQ(of("a").core().commit(), next);
 }
@@ -95,7 +95,7 @@ TEST_F(Trio, WhenTheQuickestFailsOneWriteWaitsForTheNews) {
 TEST_F(Trio, ARecoveringServerDoesNotCompleteAMajority) {
     Disk copy = of("b").disk;
     copy.state.recovering = true;
-    of("a").news = true;
+    of("a").flush = true;
     of("c").crash();
     const uint64_t acknowledged = write();
     cluster_.roll_back(of("b"), copy);
@@ -126,7 +126,7 @@ TEST_F(Trio, ServersThatAreAllRecoveringElectUnanimously) {
 }
 
 TEST_F(Trio, ARecoveringServerDoesNotCommitAChangeToTwoVoters) {
-    of("a").news = true;
+    of("a").flush = true;
     of("b").crash();
     of("b").disk.state.recovering = true;
     of("b").start();
@@ -135,7 +135,7 @@ TEST_F(Trio, ARecoveringServerDoesNotCommitAChangeToTwoVoters) {
     EXPECT_LT(of("a").core().commit(), index);
 }
 
-// As a rolled-back follower of an older version does.
+// A rolled-back follower of an older version behaves this way.
 TEST_F(Trio, ALeaderStepsDownIfItsMajorityRejectsAcknowledgedEntries) {
     const uint64_t index = write();
     auto& leader = of("a").core();
@@ -146,14 +146,14 @@ TEST_F(Trio, ALeaderStepsDownIfItsMajorityRejectsAcknowledgedEntries) {
     EXPECT_NE(leader.role(), server::raft::Role::Leader);
 }
 
-// One seed of 40,000 comes to this.
-TEST(RaftFollower, KeepsEntriesThatOvertakeTheLastPieceOfASnapshot) {
+// The random simulation reaches this case in about one of 40,000 seeds.
+TEST(RaftFollower, KeepsEntriesThatOvertakeTheLastSnapshotChunk) {
     using namespace server::raft;
     const Members members{{"a", "", true}, {"b", "", true}};
-    Core core({.id = "b", .random = [](uint32_t) { return 0U; }},
-              {{1, {}, 0}, {}, {Core::first_entry(members)}});
+    RaftCore core({.id = "b", .random = [](uint32_t) { return 0U; }},
+                  {{1, {}, 0}, {}, {RaftCore::first_entry(members)}});
     core.step({"a", "b", 1, InstallSnapshot{{2, 1, members}, 0, "state", true}});
-    ASSERT_TRUE(core.ready().piece);
+    ASSERT_TRUE(core.ready().chunk);
     AppendEntries late;
     late.prev_index = late.prev_term = 1;
     for (const uint64_t index : {2U, 3U})
@@ -166,10 +166,10 @@ TEST(RaftFollower, KeepsEntriesThatOvertakeTheLastPieceOfASnapshot) {
     EXPECT_EQ(todo.entries.size(), 2U);
 }
 
-TEST(RaftSimulation, KeepsItsPromisesWhateverHappens) {
+TEST(RaftSimulation, InvariantsHoldUnderRandomFaults) {
     const uint64_t first = number("RAFT_SEED", 1);
     const uint64_t count = number("RAFT_SEEDS", std::getenv("RAFT_SEED") ? 1 : 2000);
-    for (const int signal : {SIGABRT, SIGSEGV, SIGXCPU}) std::signal(signal, tell_seed);
+    for (const int signal : {SIGABRT, SIGSEGV, SIGXCPU}) std::signal(signal, print_seed);
     Outcome all;
     for (uint64_t seed = first; seed < first + count; ++seed) {
         running = seed;
