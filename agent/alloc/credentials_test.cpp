@@ -2,10 +2,10 @@
 // The credentials of running tasks across agent restarts. One HTTP server fakes both Vault and Consul.
 #include <atomic>
 
-#include "agent/alloc/test_agent.h"
-#include "agent/neighbour/task_store.h"
-#include "agent/services/services.h"
-#include "agent/vault/client.h"
+#include "agent/integrations/common/task_store.h"
+#include "agent/integrations/vault/client.h"
+#include "agent/services/node_services.h"
+#include "agent/testing/test_agent.h"
 #include "http/testing/server.h"
 #include "ports/cluster_port.h"
 #include "tests/support/eventually.h"
@@ -44,7 +44,7 @@ class CredentialsTest : public AgentTest {
         context.tokens->end_unknown([](const std::string&) { return true; });
         const ServiceLogins logins{
             context.tokens, [](const auto&, const auto&, const auto& done) { done(std::string("jwt")); }};
-        const auto services = std::make_shared<Services>(
+        const auto services = std::make_shared<NodeServices>(
             context.io, [](const auto&, const auto&) {}, context.consuls, "n1", logins);
         context.services = services.get();
         agent_->own(services);

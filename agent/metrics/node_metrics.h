@@ -10,8 +10,8 @@
 #include <string>
 #include <vector>
 
+#include "agent/metrics/host_stats.h"
 #include "agent/metrics/task_counts.h"
-#include "agent/stats/host_stats.h"
 
 namespace drover::agentconfig {
 class Telemetry;

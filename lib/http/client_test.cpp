@@ -15,9 +15,9 @@
 namespace drover::http {
 namespace {
 
-using testing::DeafServer;
 using testing::Peer;
 using testing::Server;
+using testing::UnresponsiveServer;
 
 constexpr int64_t kLong = 60 * kSecond;  // more than anything here takes
 
@@ -191,7 +191,7 @@ TEST(HttpClient, AnUpgradedConnectionCarriesBytesBothWaysAtOnce) {
 }
 
 TEST(HttpClient, CancelledFromAnotherThreadInEachState) {
-    DeafServer deaf;
+    UnresponsiveServer deaf;
     Server silent([](Peer& peer) {
         while (!peer.read().empty()) continue;
     });
@@ -215,7 +215,7 @@ TEST(HttpClient, CancelledFromAnotherThreadInEachState) {
 }
 
 TEST(HttpClient, ConnectingHasADeadlineOfItsOwn) {
-    DeafServer deaf;
+    UnresponsiveServer deaf;
     Client client({.connect_ns = 50 * kMillisecond});
     auto answer = client.call({.url = fmt::format("http://127.0.0.1:{}/", deaf.port())}, kForever);
     EXPECT_EQ(text(answer), fmt::format("!dial tcp 127.0.0.1:{}: i/o timeout", deaf.port()));

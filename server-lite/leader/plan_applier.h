@@ -10,7 +10,7 @@
 
 #include "proto/raft/command.pb.h"
 #include "server-lite/broker/plan_queue.h"
-#include "server-lite/broker/rejections.h"
+#include "server-lite/broker/rejection_tracker.h"
 #include "server-lite/leader/duty.h"
 
 namespace drover::server {
@@ -44,7 +44,7 @@ class PlanApplier final : public Duty {
     PlanQueue<Pending*> queue_;
     size_t unanswered_ = 0;  // of the batch that is under way
     bool over_ = false;
-    std::optional<Rejections> rejections_;  // with plan_rejection_tracker; of whoever applies a batch
+    std::optional<RejectionTracker> rejections_;  // with plan_rejection_tracker; of whoever applies a batch
 };
 
 }  // namespace drover::server

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # The core is compiled here once more: with base and nothing else, so it stays pure, and optimized, also in the preset
 # dev. Hence a precompiled header of its own.
-set(core ${PROJECT_SOURCE_DIR}/server-lite/raft)
+set(core ${PROJECT_SOURCE_DIR}/server-lite/log/raft)
 add_library(drover_raft_sim STATIC cluster.cpp rollbacks.cpp server.cpp simulation.cpp
   ${core}/core.cpp ${core}/follow.cpp ${core}/lead.cpp ${core}/log.cpp ${core}/recover.cpp)
 drover_for_tests(drover_raft_sim)
@@ -10,7 +10,10 @@ target_compile_options(drover_raft_sim PRIVATE -O2)
 target_precompile_headers(drover_raft_sim PRIVATE ${PROJECT_SOURCE_DIR}/cmake/pch_std.h)
 drover_test(NAME raft_sim LABEL sim DEPS base raft_sim SRCS simulation_test.cpp)
 drover_test(NAME raft_stories LABEL golden DEPS base raft_sim
-  SRCS scenario_test.cpp ${PROJECT_SOURCE_DIR}/tests/support/golden.cpp)
+  SRCS
+    ${PROJECT_SOURCE_DIR}/tests/support/golden.cpp
+    scenario_test.cpp
+)
 drover_python_test(NAME raft_etcd LABEL e2e SCRIPT etcd_test.py TIMEOUT 300)
 drover_python_test(NAME raft_faults LABEL style SCRIPT faults.py TIMEOUT 60)
 drover_python_test(NAME raft_mutants LABEL compiling SCRIPT faults.py PROCESSORS 2 TIMEOUT 600

@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "agent/integrations/integrations.h"
+
+#include "agent/agent.h"
+#include "agent/integrations/consul/attributes.h"
+#include "agent/integrations/consul/client.h"
+#include "agent/integrations/vault/client.h"
+#include "agent/task/sign_identity.h"
+#include "base/log_filter.h"
+#include "proto/model/model.pb.h"
+
+namespace drover::agent {
+namespace {
+
+Tokens::Issuers issuers_of(const ClientOptions& options) {
+    Tokens::Issuers all;
+    for (const auto& [name, consul] : options.consuls) all[consul->issuer()] = consul;
+    for (const auto& [name, vault] : options.vaults) all["vault/" + name] = vault;
+    return all;
+}
+
+}  // namespace
+
+Integrations::Integrations(boost::asio::io_context& io, const ClientOptions& options,
+                           const std::string& state_dir)
+    : io_(io), tokens_(std::make_shared<Tokens>(io, state_dir, issuers_of(options))) {
+    log::set_filter(std::bind_front(&Redactor::redact_log_line, tokens_->secrets().redactor()));
+    for (const auto& [name, consul] : options.consuls)
+        questions_.push_back(
+            {.client = consul,
+             .path = "/v1/agent/self",
+             .read = [cluster = name](const std::string& said) { return consul_attributes(said, cluster); },
+             .consequence = "this node gets no job with services in Consul"});
+    for (const auto& [name, vault] : options.vaults)
+        questions_.push_back(
+            {.client = vault,
+             .path = "/v1/sys/seal-status",
+             .read = [cluster = name](const std::string& said) { return vault_attributes(cluster, said); },
+             .consequence = "this node gets no job that needs Vault"});
+}
+
+ServiceLogins Integrations::service_logins(ports::ClusterPort& cluster, const Identity& node) const {
+    auto prove = [&cluster, &node](const std::string& alloc, const model::Service& service,
+                                   TokenRenewer::Identity done) {
+        agent::prove(cluster,
+                     {.node_id = node.node_id,
+                      .node_secret = node.secret_id,
+                      .alloc_id = alloc,
+                      .task = {},
+                      .service = service.name(),
+                      .identity = "consul_" + (service.cluster().empty() ? "default" : service.cluster())},
+                     [done = std::move(done)](Result<Proof> proof) {
+                         done(proof ? Result<std::string>(std::move(proof->token))
+                                    : Result<std::string>(std::move(proof).error()));
+                     });
+    };
+    return {.tokens = tokens_, .prove = std::move(prove)};
+}
+
+void Integrations::watch(const std::function<void()>& changed) {
+    const std::lock_guard lock(mutex_);
+    for (const auto& question : questions_)
+        watches_.push_back(IntegrationFingerprinter::start(io_, question, changed));
+}
+
+void Integrations::apply(model::Node& node) const {
+    const std::lock_guard lock(mutex_);
+    for (const auto& watch : watches_)
+        for (const auto& [key, value] : watch->attributes()) (*node.mutable_attributes())[key] = value;
+}
+
+}  // namespace drover::agent

@@ -1,0 +1,307 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "agent/templates/dependency_watcher.h"
+
+#include <boost/asio/thread_pool.hpp>
+
+#include "agent/integrations/common/request_policy.h"
+#include "agent/templates/consul_source.h"
+#include "agent/templates/vault_source.h"
+#include "base/clock.h"
+#include "base/strings.h"
+#include "model/json/json.h"
+#include "ports/cluster_port.h"
+#include "proto/cluster/cluster.pb.h"
+#include "proto/model/model.pb.h"
+
+namespace drover::agent {
+namespace {
+
+using templates::Dependency;
+using templates::DependencyData;
+
+constexpr auto kLookEvery = std::chrono::seconds(2);
+
+DependencyData here(std::string text) {
+    return {DependencyData::State::Present, std::move(text)};
+}
+
+void add(model::MapValue& map, const std::string& name, const std::string& text) {
+    (*map.mutable_fields())[name].set_string_value(text);
+}
+
+// As Consul's /v1/health/service answers it.
+std::string as_health(const cluster::ServiceInstancesResponse& response) {
+    model::Value all;
+    auto* list = all.mutable_list_value();
+    for (const auto& one : response.services()) {
+        auto& fields = *list->add_values()->mutable_map_value()->mutable_fields();
+        auto& node = *fields["Node"].mutable_map_value();
+        add(node, "ID", one.node_id());
+        add(node, "Node", one.node_id());
+        add(node, "Address", one.address());
+        add(node, "Datacenter", one.datacenter());
+        auto& service = *fields["Service"].mutable_map_value();
+        add(service, "ID", one.id());
+        add(service, "Service", one.service_name());
+        add(service, "Address", one.address());
+        (*service.mutable_fields())["Port"].set_int_value(one.port());
+        for (const auto& tag : one.tags())
+            (*service.mutable_fields())["Tags"].mutable_list_value()->add_values()->set_string_value(tag);
+        for (const auto& [key, value] : one.meta())
+            add(*(*service.mutable_fields())["Meta"].mutable_map_value(), key, value);
+        auto& checks = *fields["Checks"].mutable_list_value();
+        for (const auto& check : one.checks()) {
+            auto& said = *checks.add_values()->mutable_map_value();
+            add(said, "Name", check.name());
+            add(said, "Status", check.status());
+        }
+    }
+    return model::json::encode_value(all);
+}
+
+// As /v1/catalog/services does: the tags of each name.
+std::string as_catalogue(const cluster::ServiceListResponse& response) {
+    model::Value all;
+    auto& names = *all.mutable_map_value()->mutable_fields();
+    for (const auto& space : response.namespaces())
+        for (const auto& service : space.services()) {
+            auto& tags = *names[service.service_name()].mutable_list_value();
+            for (const auto& tag : service.tags()) tags.add_values()->set_string_value(tag);
+        }
+    return model::json::encode_value(all);
+}
+
+cluster::QueryOptions query_of(const Dependency& question, uint64_t index, const std::string& job_namespace) {
+    cluster::QueryOptions query;
+    query.set_min_index(index);
+    query.set_region(question.region);
+    const bool own =
+        question.kind == Dependency::Kind::Service || question.kind == Dependency::Kind::Services;
+    query.set_namespace_(own ? job_namespace : question.place);
+    return query;
+}
+
+// Applies the selector again, since older servers ignore it and return the task's own variables. `own`: the
+// question names one of those.
+Result<DependencyData> pick_variable(const Dependency& question, bool own,
+                                     const cluster::TaskVariablesResponse& response) {
+    if (question.kind == Dependency::Kind::Variables) {
+        cluster::TaskVariablesResponse listed;
+        for (const auto& variable : response.variables()) {
+            if (question.place != "*" && question.place != variable.namespace_()) continue;
+            if (!starts_with(variable.path(), question.name)) continue;
+            *listed.add_variables() = variable;
+            listed.mutable_variables()->rbegin()->clear_items();
+        }
+        return here(model::json::encode_list(listed.variables()));
+    }
+    if (!response.selected() && !own)
+        return make_error(Code::Unavailable,
+                          "variable {}@{}: the server's version serves only a task's own variables; upgrade "
+                          "the servers",
+                          question.name, question.place)
+            .with_retry(Retry::Yes);
+    if (response.denied())
+        return DependencyData{
+            DependencyData::State::Unknown,
+            fmt::format("permission denied for variable {}@{}; check the ACL policies attached to the job",
+                        question.name, question.place)};
+    for (const auto& variable : response.variables())
+        if (variable.path() == question.name) return here(model::json::encode(variable));
+    return DependencyData{DependencyData::State::Absent};
+}
+
+}  // namespace
+
+DependencyWatcher::DependencyWatcher(Strand strand, boost::asio::thread_pool& pool, Sources sources,
+                                     TaskIdentity task, FileVersion file_version, OnResult told)
+    : strand_(strand),
+      way_back_(std::make_shared<WayBack>(strand)),
+      pool_(pool),
+      sources_(std::move(sources)),
+      task_(std::move(task)),
+      file_version_(std::move(file_version)),
+      told_(std::move(told)),
+      timer_(strand) {}
+
+DependencyWatcher::~DependencyWatcher() {
+    way_back_->close();
+    for (auto& [question, followed] : followed_)
+        if (followed.cancel) followed.cancel->cancel();
+}
+
+void DependencyWatcher::follow(const Dependency& question) {
+    followed_[question] = {.cancel = nullptr, .serial = ++serials_, .last = std::nullopt};
+    if (question.kind == Dependency::Kind::File)
+        look_at_files();
+    else
+        ask(question, 0);
+}
+
+void DependencyWatcher::forget(const Dependency& question) {
+    const auto found = followed_.find(question);
+    if (found == followed_.end()) return;
+    const auto cancel = std::move(found->second.cancel);
+    followed_.erase(found);
+    if (cancel) cancel->cancel();
+}
+
+template <class Response, class Request, class Convert>
+void DependencyWatcher::call(const Dependency& question, const char* method, Request request, uint64_t index,
+                             Convert convert) {
+    auto& followed = followed_[question];
+    followed.cancel = std::make_shared<ports::CancelToken>();
+    *request.mutable_query() = query_of(question, index, task_.job_namespace);
+    request.mutable_query()->set_auth_token(task_.node_secret);
+    std::function<void(Result<Response>)> done = [weak = weak_from_this(), way = way_back_, question, convert,
+                                                  serial = followed.serial](Result<Response> response) {
+        Result<DependencyData> answer =
+            response ? Result<DependencyData>(convert(*response)) : Result<DependencyData>(response.error());
+        if (!response && is_transient(response.error().code()))
+            answer = Error(response.error()).with_retry(Retry::Yes);
+        const uint64_t seen = response ? response->meta().index() : 0;
+        way->run([weak, question, serial, seen, answer = std::move(answer)] {
+            if (const auto self = weak.lock()) self->answered(question, serial, seen, answer);
+        });
+    };
+    ports::call<Response>(*sources_.cluster, method, std::move(request), std::move(done), followed.cancel);
+}
+
+void DependencyWatcher::refuse(const Dependency& question, Error why) {
+    run_on(strand_,
+           [weak = weak_from_this(), question, serial = followed_[question].serial, why = std::move(why)] {
+               if (const auto self = weak.lock()) self->answered(question, serial, 0, why);
+           });
+}
+
+void DependencyWatcher::ask_for_variables(const Dependency& question, uint64_t index) {
+    const bool own =
+        question.place == task_.job_namespace && std::ranges::count(task_.own_variables, question.name) > 0;
+    cluster::TaskVariablesRequest request;
+    if (question.kind == Dependency::Kind::Variable)
+        request.set_path(valid_utf8(question.name));
+    else
+        request.set_prefix(valid_utf8(question.name));
+    request.set_node_id(task_.node_id);
+    request.set_secret_id(task_.node_secret);
+    request.set_alloc_id(task_.alloc_id);
+    request.set_task(task_.task);
+    call<cluster::TaskVariablesResponse>(
+        question, "Variable.OfTask", request, index,
+        [question, own](const auto& response) { return pick_variable(question, own, response); });
+}
+
+void DependencyWatcher::ask_vault(const Dependency& question, uint64_t index) {
+    if (!sources_.vault)
+        return refuse(question, Error(Code::FailedPrecondition,
+                                      "a secret of Vault is asked for, and the task has no vault block"));
+    auto& followed = followed_[question];
+    followed.cancel = std::make_shared<ports::CancelToken>();
+    followed.cancel->on_cancel([vault = sources_.vault, question] { vault->forget(question); });
+    sources_.vault->ask(question, index,
+                        [weak = weak_from_this(), question, serial = followed.serial](
+                            uint64_t seen, Result<DependencyData> answer) {
+                            if (const auto self = weak.lock())
+                                self->answered(question, serial, seen, std::move(answer));
+                        });
+}
+
+void DependencyWatcher::ask(const Dependency& question, uint64_t index) {
+    using Kind = Dependency::Kind;
+    const auto cannot = [&](const char* why) { refuse(question, Error(Code::FailedPrecondition, why)); };
+    if (sources_.consul && !consul_path(question).empty()) {
+        auto& followed = followed_[question];
+        followed.cancel = std::make_shared<ports::CancelToken>();
+        const auto token = sources_.consul_token ? sources_.consul_token() : std::string();
+        return ask_consul({sources_.consul, token, sources_.consul_max_stale_ns}, strand_, question, index,
+                          followed.cancel,
+                          [weak = weak_from_this(), question, serial = followed.serial](
+                              uint64_t seen, Result<DependencyData> answer) {
+                              if (const auto self = weak.lock())
+                                  self->answered(question, serial, seen, std::move(answer));
+                          });
+    }
+    if (!sources_.cluster) return cannot("no server is known here");
+    switch (question.kind) {
+        case Kind::Service:
+        case Kind::ConsulHealth:
+        case Kind::ConsulConnect: {
+            cluster::ServiceInstancesRequest request;
+            request.set_service_name(question.name);
+            request.set_choose(question.choose);
+            return call<cluster::ServiceInstancesResponse>(
+                question, "Service.Instances", request, index, [kind = question.kind](const auto& response) {
+                    return here(kind == Kind::Service ? model::json::encode_list(response.services())
+                                                      : as_health(response));
+                });
+        }
+        case Kind::Services:
+        case Kind::ConsulServices: {
+            cluster::ListRequest request;
+            return call<cluster::ServiceListResponse>(
+                question, "Service.List", request, index, [kind = question.kind](const auto& response) {
+                    return here(kind == Kind::Services ? model::json::encode_list(response.namespaces())
+                                                       : as_catalogue(response));
+                });
+        }
+        case Kind::Variable:
+        case Kind::Variables:
+            return ask_for_variables(question, index);
+        case Kind::VaultSecret:
+        case Kind::VaultSecrets:
+        case Kind::VaultCertificate:
+            return ask_vault(question, index);
+        default:
+            return cannot(
+                sources_.consul
+                    ? "the template asks for a part of Consul that this agent does not know"
+                    : "the template asks for Consul, and the agent's configuration has no consul block; "
+                      "services are known without it");
+    }
+}
+
+void DependencyWatcher::answered(const Dependency& question, uint64_t serial, uint64_t index,
+                                 Result<DependencyData> answer) {
+    const auto found = followed_.find(question);
+    if (found == followed_.end() || found->second.serial != serial) return;
+    if (!answer) {
+        followed_.erase(found);
+        return told_(question, std::move(answer));
+    }
+    auto seen = fmt::format("{} {}", static_cast<int>(answer->state), answer->text);
+    const bool news = found->second.last != seen;  // others of the same table may have changed
+    found->second.last = std::move(seen);
+    ask(question, std::max<uint64_t>(index, 1));
+    if (news) told_(question, std::move(answer));
+}
+
+void DependencyWatcher::look_at_files() {
+    if (looking_) return;
+    std::map<Dependency, std::string> versions;
+    for (const auto& [question, followed] : followed_)
+        if (question.kind == Dependency::Kind::File) versions[question];
+    if (versions.empty()) return;
+    looking_ = true;
+    run_on(pool_, [weak = weak_from_this(), strand = strand_, look = file_version_, versions]() mutable {
+        for (auto& [question, version] : versions) version = look(question.name);
+        run_on(strand, [weak, versions = std::move(versions)] {
+            if (const auto self = weak.lock()) self->looked(versions);
+        });
+    });
+}
+
+void DependencyWatcher::looked(const std::map<Dependency, std::string>& versions) {
+    looking_ = false;
+    for (const auto& [question, version] : versions) {
+        const auto found = followed_.find(question);
+        if (found == followed_.end() || found->second.last == version) continue;
+        found->second.last = version;
+        told_(question, DependencyData());
+    }
+    timer_.expires_after(kLookEvery);
+    timer_.async_wait([weak = weak_from_this()](const boost::system::error_code& error) {
+        if (const auto self = weak.lock(); self && !error) self->look_at_files();
+    });
+}
+
+}  // namespace drover::agent

@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+// alloc checks, stop, restart, pause, signal.
+#include "base/clock.h"
+#include "base/strings.h"
+#include "cli/alloc/alloc_pick.h"
+#include "cli/job/monitor.h"
+#include "cli/verbs.h"
+#include "proto/model/model.pb.h"
+
+namespace drover::cli {
+
+int alloc_checks(Invocation& in) {
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    auto id = resolve_alloc(in, *client, in.args[0]);
+    if (!id) return kExitError;
+    model::AllocChecks checks;
+    auto got = client->get_message(fmt::format("/v1/client/allocation/{}/checks", *id), checks);
+    if (!got) return fail(in, "Error querying allocation checks: {}", got.error().message());
+    if (wants_data(in)) return print_data(in, model::json::encode(checks, {.view = model::json::View::Api}));
+    in.io.line(fmt::format("Status of {} Nomad Service Checks\n", checks.by_id_size()));
+    const std::map<std::string, model::AllocCheckStatus> sorted(checks.by_id().begin(), checks.by_id().end());
+    for (const auto& [key, check] : sorted) {
+        KeyValues pairs = {
+            {"ID", check.id()},           {"Name", check.check()},
+            {"Group", check.group()},     {"Task", check.task().empty() ? "(group)" : check.task()},
+            {"Service", check.service()}, {"Status", check.status()}};
+        if (check.status_code() != 0) pairs.emplace_back("StatusCode", std::to_string(check.status_code()));
+        pairs.emplace_back("Mode", check.mode());
+        pairs.emplace_back("Timestamp", format_time(check.timestamp() * kSecond));
+        pairs.emplace_back("Output", std::string(trim(check.output())));
+        in.io.line(key_values(pairs) + "\n");
+    }
+    return kExitOk;
+}
+
+int alloc_stop(Invocation& in) {
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    auto id = resolve_alloc(in, *client, in.args[0]);
+    if (!id) return kExitError;
+    api::QueryParams query = {{"no_shutdown_delay", in.on("no-shutdown-delay") ? "true" : "false"}};
+    auto reply = client->put(fmt::format("/v1/allocation/{}/stop", *id), "", query);
+    cluster::AllocStopResponse response;
+    auto done = reply ? model::json::decode(reply->body, response) : Status(reply.error());
+    if (!done) return fail(in, "Error stopping allocation: {}", done.error().message());
+    if (in.on("detach")) {
+        in.io.line(response.eval_id());
+        return kExitOk;
+    }
+    return monitor_eval(in, *client, response.eval_id());
+}
+
+int alloc_restart(Invocation& in) {
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    auto task = in.text("task");
+    if (in.args.size() == 2 && !task.empty())
+        return fail(in, "A task can be given with -task or as an argument, not both");
+    if (in.args.size() == 2) task = in.args[1];
+    if (!task.empty() && in.on("all-tasks"))
+        return fail(in, "-all-tasks is for all of them: leave out either it or the task {}", quoted(task));
+    auto alloc = pick_alloc(in, *client, in.args[0]);
+    if (!alloc || (!task.empty() && !check_task(in, *alloc, task))) return kExitError;
+    model::AllocationRestartRequest request;
+    request.set_task_name(task);
+    request.set_all_tasks(in.on("all-tasks"));
+    auto sent = client->put(fmt::format("/v1/client/allocation/{}/restart", alloc->id()),
+                            model::json::encode(request));
+    if (!sent) return fail(in, "Failed to restart allocation:\n\n{}", sent.error().message());
+    return kExitOk;
+}
+
+int alloc_pause(Invocation& in) {
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    const auto state = in.text("state");
+    if (state != "pause" && state != "run" && state != "scheduled")
+        return fail(in, "-state is {}: pause, run or scheduled is expected", quoted(state));
+    const auto alloc = pick_alloc(in, *client, in.args[0]);
+    if (!alloc) return kExitError;
+    const auto named = in.args.size() == 2 && !in.given("task") ? in.args[1] : in.text("task");
+    const auto task = named.empty() ? only_task(in, *alloc) : named;
+    if (!task || !check_task(in, *alloc, *task)) return kExitError;
+    const auto path = fmt::format("/v1/client/allocation/{}/pause", alloc->id());
+    if (in.on("status")) {
+        model::AllocPauseResponse response;
+        if (auto got = client->get_message(path, response, {{"task", *task}}); !got)
+            return fail(in, "Error getting task pause state: {}", got.error().message());
+        in.io.line("Pause state: " + quoted(response.schedule_state()));
+        return kExitOk;
+    }
+    model::AllocPauseRequest request;
+    request.set_task(*task);
+    request.set_schedule_state(state);
+    if (auto sent = client->put(path, model::json::encode(request)); !sent)
+        return fail(in, "Error setting pause state: {}", sent.error().message());
+    return kExitOk;
+}
+
+int alloc_signal(Invocation& in) {
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    auto task = in.args.size() == 2 ? in.args[1] : in.text("task");
+    auto alloc = pick_alloc(in, *client, in.args[0]);
+    if (!alloc || (!task.empty() && !check_task(in, *alloc, task))) return kExitError;
+    model::AllocSignalRequest request;
+    request.set_task(task);
+    request.set_signal(in.text("s"));
+    auto sent = client->put(fmt::format("/v1/client/allocation/{}/signal", alloc->id()),
+                            model::json::encode(request));
+    if (!sent) return fail(in, "Error signalling allocation: {}", sent.error().message());
+    return kExitOk;
+}
+
+}  // namespace drover::cli

@@ -1,0 +1,252 @@
+// SPDX-License-Identifier: Apache-2.0
+// The smaller job verbs: stop, eval, revert, inspect, history, allocs, deployments.
+#include "base/clock.h"
+#include "base/strings.h"
+#include "cli/output/diff_text.h"
+#include "cli/job/monitor.h"
+#include "cli/output/show.h"
+#include "cli/verbs.h"
+#include "model/status.h"
+#include "proto/model/model.pb.h"
+
+namespace drover::cli {
+namespace {
+
+int stop_one(Invocation& in, api::Client& client, const std::string& wanted) {
+    auto name = resolve_job(in, client, wanted, "Error querying job prefix");
+    if (!name) return kExitError;
+    if (!name->exact && !in.on("yes")) {
+        auto refused = refusal(in, fmt::format("Are you sure you want to stop job {}?", quoted(name->id)),
+                               "Cancelling job stop");
+        if (refused) return *refused;
+    }
+    api::QueryParams query = {{"namespace", name->namespace_name},
+                              {"purge", in.on("purge") ? "true" : "false"},
+                              {"global", in.on("global") ? "true" : "false"},
+                              {"eval_priority", std::to_string(in.number("eval-priority"))},
+                              {"no_shutdown_delay", in.on("no-shutdown-delay") ? "true" : "false"}};
+    auto reply = client.erase(job_path(name->id), query);
+    cluster::JobDeregisterResponse response;
+    auto done = reply ? model::json::decode(reply->body, response) : Status(reply.error());
+    if (!done) return fail(in, "Error deregistering job with id {} err: {}", wanted, done.error().message());
+    // Of a detached stop, and of periodic and parameterized jobs, nothing is left to follow.
+    if (response.eval_id().empty()) return kExitOk;
+    if (in.on("detach")) {
+        in.io.line(response.eval_id());
+        return kExitOk;
+    }
+    return monitor_eval(in, client, response.eval_id());
+}
+
+}  // namespace
+
+int job_stop(Invocation& in) {
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    int code = kExitOk;
+    for (const auto& wanted : in.args) code = std::max(code, stop_one(in, *client, wanted));
+    return code;
+}
+
+int job_eval(Invocation& in) {
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    auto name = resolve_job(in, *client, in.args[0], "Error querying job prefix");
+    if (!name) return kExitError;
+    cluster::JobEvaluateRequest request;
+    request.set_job_id(name->id);
+    request.mutable_eval_options()->set_force_reschedule(in.on("force-reschedule"));
+    cluster::JobRegisterResponse response;
+    auto sent = client->put_message(job_path(name->id, "/evaluate"), request, response,
+                                    {{"namespace", name->namespace_name}});
+    if (!sent) return fail(in, "Error evaluating job: {}", sent.error().message());
+    if (in.on("detach")) {
+        in.io.line(fmt::format("Created eval ID: {} ", quoted(limit_id(response.eval_id(), id_length(in)))));
+        return kExitOk;
+    }
+    return monitor_eval(in, *client, response.eval_id());
+}
+
+int job_revert(Invocation& in) {
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    auto name = resolve_job(in, *client, in.args[0], "Error querying job prefix");
+    if (!name) return kExitError;
+    auto version = parse_uint(in.args[1]);
+    if (!version) {
+        cluster::JobVersionsResponse kept;
+        auto got =
+            client->get_message(job_path(name->id, "/versions"), kept, {{"namespace", name->namespace_name}});
+        if (!got) return fail(in, "Error retrieving job versions: {}", got.error().message());
+        for (const auto& job : kept.versions())
+            if (job.has_version_tag() && job.version_tag().name() == in.args[1]) version = job.version();
+        if (!version)
+            return fail(in,
+                        "{} is neither a number nor a tag of job {}: drover job history lists its versions",
+                        quoted(in.args[1]), quoted(name->id));
+    }
+    cluster::JobRevertRequest request;
+    request.set_job_id(name->id);
+    request.set_job_version(*version);
+    cluster::JobRegisterResponse response;
+    auto sent = client->put_message(job_path(name->id, "/revert"), request, response,
+                                    {{"namespace", name->namespace_name}});
+    if (!sent) return fail(in, "Error retrieving job versions: {}", sent.error().message());
+    return follow(in, *client, response.eval_id());
+}
+
+namespace {
+
+// One version of a job as it was written, and with -with-vars how to submit that again.
+int show_source(Invocation& in, api::Client& client, const JobName& name, uint64_t version) {
+    model::JobSubmission submission;
+    auto got = client.get_message(job_path(name.id, "/submission"), submission,
+                                  {{"namespace", name.namespace_name}, {"version", std::to_string(version)}});
+    if (!got) return fail(in, "The job's file was not kept: {}", got.error().message());
+    in.io.data_line(trim(submission.source()));
+    if (!in.on("with-vars")) return kExitOk;
+    std::map<std::string, std::string> variables(submission.variable_flags().begin(),
+                                                 submission.variable_flags().end());
+    std::string flags;
+    for (const auto& [key, value] : variables)
+        flags += fmt::format("-var '{}={}' ", key, replace_all(value, "'", "'\\''"));
+    const bool file = !trim(submission.variables()).empty();
+    in.io.warn_line(
+        fmt::format("\nTo run this job as it was submitted:\n\n    drover job inspect -hcl -version {} {} | "
+                    "drover job run {}{}{}-",
+                    version, name.id, submission.format() == "json" ? "-json " : "", flags,
+                    file ? "-var-file variables.hcl " : ""));
+    if (file) in.io.warn_line(fmt::format("\nvariables.hcl:\n\n{}", trim(submission.variables())));
+    return kExitOk;
+}
+
+}  // namespace
+
+int job_inspect(Invocation& in) {
+    if (in.on("hcl") && in.on("json")) return fail_text(in, "-hcl and -json exclude one another");
+    if (in.on("with-vars") && !in.on("hcl")) return fail_text(in, "-with-vars belongs to -hcl");
+    if (in.args.empty() && !wants_data(in)) return usage_error(in, in.command().args_error);
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    if (in.args.empty()) {
+        auto reply = client->get("/v1/jobs");
+        if (!reply) return fail(in, "Error querying jobs: {}", reply.error().message());
+        return print_data(in, reply->body);
+    }
+    auto name = resolve_job(in, *client, in.args[0], "Error inspecting job");
+    if (!name) return kExitError;
+    api::QueryParams scope = {{"namespace", name->namespace_name}};
+    model::Job job;
+    if (in.given("version")) {
+        cluster::JobVersionsResponse versions;
+        if (auto got = client->get_message(job_path(name->id, "/versions"), versions, scope); !got)
+            return fail(in, "Error inspecting job: {}", got.error().message());
+        const model::Job* found = nullptr;
+        for (const auto& item : versions.versions())
+            if (static_cast<int64_t>(item.version()) == in.number("version")) found = &item;
+        if (!found)
+            return fail(in, "Job {} has no version {} any more; drover job history lists those that it has",
+                        quoted(name->id), in.number("version"));
+        job = *found;
+    } else if (auto got = client->get_message(job_path(name->id), job, scope); !got) {
+        return fail(in, "Error inspecting job: {}", got.error().message());
+    }
+    if (in.on("hcl")) return show_source(in, *client, *name, job.version());
+    // With -json or -t it is the job itself; else in the shape that `job run -json` takes.
+    auto json = model::json::encode(job, {.view = model::json::View::Api});
+    return print_data(in, wants_data(in) ? json : fmt::format("{{\"Job\":{}}}", json));
+}
+
+int job_history(Invocation& in) {
+    const bool diffs = in.on("p");
+    const bool by_tag = in.given("diff-tag");
+    const bool by_version = in.given("diff-version");
+    if ((by_tag || by_version) && !diffs) return fail_text(in, "-diff-tag and -diff-version belong to -p");
+    if (by_tag && by_version) return fail_text(in, "-diff-tag and -diff-version exclude one another");
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    auto name = resolve_job(in, *client, in.args[0], "Error listing jobs");
+    if (!name) return kExitError;
+    api::QueryParams query = {{"namespace", name->namespace_name}, {"diffs", true_or_false(diffs)}};
+    if (by_tag) query.emplace_back("diff_tag", in.text("diff-tag"));
+    if (by_version) query.emplace_back("diff_version", in.text("diff-version"));
+    auto reply = client->get(job_path(name->id, "/versions"), query);
+    if (!reply) return fail(in, "Error retrieving job versions: {}", reply.error().message());
+    cluster::JobVersionsResponse versions;
+    if (auto decoded = model::json::decode(reply->body, versions); !decoded)
+        return fail(in, "Error retrieving job versions: {}", decoded.error().message());
+    const bool all = !in.given("version");
+    if (wants_data(in) && all) return print_data(in, model::json::encode_list(versions.versions()));
+    // Each has a diff but the one they are compared with; without one named, that is the oldest.
+    auto compared = [&](const model::Job& job) {
+        if (by_version) return static_cast<int64_t>(job.version()) != in.number("diff-version");
+        return !by_tag || job.version_tag().name() != in.text("diff-tag");
+    };
+    bool any = false;
+    auto next_diff = versions.diffs().begin();
+    for (const auto& job : versions.versions()) {
+        const bool has_diff = next_diff != versions.diffs().end() && compared(job);
+        const auto* diff = has_diff ? &*next_diff++ : nullptr;
+        if (!all && static_cast<int64_t>(job.version()) != in.number("version")) continue;
+        if (wants_data(in)) return print_data(in, model::json::encode(job));
+        if (std::exchange(any, true)) in.io.line("");
+        KeyValues pairs = {{"Version", std::to_string(job.version())},
+                           {"Stable", job.stable() ? "true" : "false"},
+                           {"Submit Date", format_time(job.submit_time())}};
+        if (!job.version_tag().name().empty()) pairs.emplace_back("Tag Name", job.version_tag().name());
+        if (const auto& about = job.version_tag().description(); !about.empty())
+            pairs.emplace_back("Tag Description", about);
+        auto text = key_values(pairs);
+        if (diffs && diff && diff->type() != "None")
+            text += fmt::format("\nDiff        = \n{}", diff_text(*diff, {false, in.io.colour}));
+        if (in.on("full"))
+            text += "\nFull        = JSON Job:\n" +
+                    model::json::encode_value(*model::json::parse_value(model::json::encode(job)), 4);
+        in.io.line(text);
+    }
+    return any ? kExitOk : fail(in, "version {} not found", in.text("version"));
+}
+
+int job_allocs(Invocation& in) {
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    auto name = resolve_job(in, *client, in.args[0], "Error listing jobs");
+    if (!name) return kExitError;
+    api::QueryParams query = {{"namespace", name->namespace_name}, {"all", in.on("all") ? "true" : "false"}};
+    auto reply = client->get(job_path(name->id, "/allocations"), query);
+    if (!reply) return fail(in, "Error retrieving allocations: {}", reply.error().message());
+    if (wants_data(in)) return print_data(in, reply->body);
+    auto allocs = read_list<model::AllocationListStub>(reply->body);
+    if (!allocs) return fail(in, "Error retrieving allocations: {}", allocs.error().message());
+    in.io.line(allocs_table(*allocs, {id_length(in) == kFullId, in.io.clock()}));
+    return kExitOk;
+}
+
+int job_deployments(Invocation& in) {
+    auto client = make_client(in);
+    if (!client) return kExitError;
+    auto name = resolve_job(in, *client, in.args[0], "Error listing jobs");
+    if (!name) return kExitError;
+    api::QueryParams query = {{"namespace", name->namespace_name}, {"all", in.on("all") ? "true" : "false"}};
+    if (in.on("latest")) {
+        auto reply = client->get(job_path(name->id, "/deployment"), query);
+        if (!reply) return fail(in, "Error retrieving deployments: {}", reply.error().message());
+        if (wants_data(in)) return print_data(in, reply->body);
+        if (trim(reply->body) == "null") return in.io.line("No deployment found"), kExitOk;
+        model::Deployment deployment;
+        if (auto decoded = model::json::decode(reply->body, deployment); !decoded)
+            return fail(in, "Error retrieving deployments: {}", decoded.error().message());
+        in.io.line(
+            deployment_text(deployment, {id_length(in) == kFullId, in.io.clock()}, in.io.bold("Deployed")));
+        return kExitOk;
+    }
+    auto reply = client->get(job_path(name->id, "/deployments"), query);
+    if (!reply) return fail(in, "Error retrieving deployments: {}", reply.error().message());
+    if (wants_data(in)) return print_data(in, reply->body);
+    auto deployments = read_list<model::Deployment>(reply->body);
+    if (!deployments) return fail(in, "Error retrieving deployments: {}", deployments.error().message());
+    in.io.line(deployments_table(*deployments, id_length(in)));
+    return kExitOk;
+}
+
+}  // namespace drover::cli

@@ -1,0 +1,287 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/job/monitor.h"
+
+#include <thread>
+
+#include "base/clock.h"
+#include "base/escape.h"
+#include "base/strings.h"
+#include "cli/job/first_failure.h"
+#include "cli/framework/follow.h"
+#include "cli/output/show.h"
+#include "model/status.h"
+#include "proto/model/model.pb.h"
+
+namespace drover::cli {
+namespace {
+
+constexpr int kExitNotPlaced = 2;
+constexpr size_t kAllocsNamedMax = 10;
+constexpr std::string_view kPollWait = "1000ms";
+
+class EvalMonitor {
+ public:
+    EvalMonitor(Invocation& in, api::Client& client) : in_(in), client_(client), length_(id_length(in)) {}
+
+    int run(std::string eval_id);
+
+ private:
+    void headline(std::string_view text) { in_.io.line(in_.io.bold(fmt::format("==> {}: {}", now(), text))); }
+    void output(std::string_view text) { in_.io.line(fmt::format("    {}: {}", now(), text)); }
+    std::string now() const { return format_time(in_.io.clock()); }
+    std::string id(std::string_view text) const { return quoted(limit_id(text, length_)); }
+
+    bool poll(const std::string& eval_id, model::Evaluation& eval);
+    bool goes_on(const model::Evaluation& eval);
+    void show_changes(const model::Evaluation& eval, const std::vector<model::AllocationListStub>& allocs);
+    struct Change {
+        const model::AllocationListStub* alloc;
+        std::string details;
+    };
+    void show_change(const std::string& what, const std::vector<Change>& changes);
+    void show_end(const model::Evaluation& eval);
+
+    Invocation& in_;
+    api::Client& client_;
+    const size_t length_;
+    struct Seen {  // of the evaluation that is followed now
+        std::string status = "pending";
+        std::string job;
+        std::string node;
+        std::string deployment;
+        std::map<std::string, std::string> allocs;  // client status by id
+        uint64_t index = 0;
+        bool not_placed = false;
+    };
+    Seen seen_;
+};
+
+// One look at the evaluation and its allocations; waits for a change of the evaluation.
+bool EvalMonitor::poll(const std::string& eval_id, model::Evaluation& eval) {
+    api::QueryParams query = {{"index", std::to_string(seen_.index)}, {"wait", std::string(kPollWait)}};
+    auto reply = outlast_restart([&] {
+        return client_.get("/v1/evaluation/" + api::escape_segment(eval_id),
+                           seen_.index > 0 ? query : api::QueryParams());
+    });
+    auto read = reply ? model::json::decode(reply->body, eval) : Status(reply.error());
+    if (!read) return fail(in_, "Error reading evaluation: {}", read.error().message()), false;
+    bool same = reply->index() == seen_.index;
+    seen_.index = reply->index();
+    auto allocs = outlast_restart([&] {
+        return get_list<model::AllocationListStub>(client_, fmt::format("/v1/evaluation/{}/allocations", eval_id));
+    });
+    if (!allocs) return fail(in_, "Error reading allocations: {}", allocs.error().message()), false;
+    show_changes(eval, *allocs);
+    // A server without blocking queries would be asked as fast as it answers.
+    if (same && !model::eval_terminal(eval.status()))
+        std::this_thread::sleep_for(std::chrono::milliseconds(100));
+    return true;
+}
+
+// A line each, but one that counts for more than fit on a screen.
+void EvalMonitor::show_change(const std::string& what, const std::vector<Change>& changes) {
+    if (changes.size() <= kAllocsNamedMax) {
+        for (const auto& change : changes)
+            output(fmt::format("Allocation {} {}{}", id(change.alloc->id()), what, change.details));
+        return;
+    }
+    std::set<std::string> nodes, groups;
+    for (const auto& change : changes) {
+        nodes.insert(change.alloc->node_id());
+        groups.insert(change.alloc->task_group());
+    }
+    const auto on = nodes.size() == 1 ? "node " + id(*nodes.begin()) : fmt::format("{} nodes", nodes.size());
+    const auto of =
+        groups.size() == 1 ? "group " + quoted(*groups.begin()) : fmt::format("{} groups", groups.size());
+    output(fmt::format("{} allocations {}: {}, {}", changes.size(), what, on, of));
+}
+
+void EvalMonitor::show_changes(const model::Evaluation& eval,
+                               const std::vector<model::AllocationListStub>& allocs) {
+    if (seen_.node.empty() && !eval.node_id().empty())
+        output(fmt::format("Evaluation triggered by node {}", id(eval.node_id())));
+    if (seen_.job.empty() && !eval.job_id().empty())
+        output(fmt::format("Evaluation triggered by job {}", quoted(eval.job_id())));
+    if (seen_.deployment.empty() && !eval.deployment_id().empty())
+        output(fmt::format("Evaluation within deployment: {}", id(eval.deployment_id())));
+    seen_.node = eval.node_id();
+    seen_.job = eval.job_id();
+    seen_.deployment = eval.deployment_id();
+    std::map<std::string, std::vector<Change>> changes;
+    for (const auto& alloc : allocs) {
+        auto [it, fresh] = seen_.allocs.try_emplace(alloc.id(), alloc.client_status());
+        const auto where =
+            fmt::format(": node {}, group {}", id(alloc.node_id()), quoted(alloc.task_group()));
+        if (fresh && alloc.create_index() < eval.create_index())
+            changes["modified"].push_back({&alloc, where});
+        else if (fresh && alloc.desired_status() == model::kAllocDesiredRun)
+            changes["created"].push_back({&alloc, where});
+        if (fresh || it->second == alloc.client_status()) continue;
+        auto why = alloc.client_description().empty()
+                       ? ""
+                       : fmt::format(" ({})", visible(alloc.client_description()));
+        changes[fmt::format("status changed: {} -> {}", quoted(it->second), quoted(alloc.client_status()))]
+            .push_back({&alloc, why});
+        it->second = alloc.client_status();
+    }
+    for (const auto& [what, changed] : changes) show_change(what, changed);
+    if (seen_.status != eval.status() && eval.status() != model::kEvalStatusPending)
+        output(
+            fmt::format("Evaluation status changed: {} -> {}", quoted(seen_.status), quoted(eval.status())));
+    seen_.status = eval.status();
+}
+
+void EvalMonitor::show_end(const model::Evaluation& eval) {
+    auto finished =
+        fmt::format("Evaluation {} finished with status {}", id(eval.id()), quoted(eval.status()));
+    if (eval.failed_tg_allocs().empty()) return headline(finished);
+    seen_.not_placed = true;
+    headline(finished + " but failed to place all allocations:");
+    std::map<std::string, const model::AllocationMetric*> groups;
+    for (const auto& [name, metrics] : eval.failed_tg_allocs()) groups[name] = &metrics;
+    for (const auto& [name, metrics] : groups) {
+        output(failed_group_title(name, *metrics));
+        in_.io.line(metrics_text(*metrics, false, "      "));
+    }
+    if (eval.blocked_eval().empty()) return;
+    output(fmt::format("Evaluation {} {}", id(eval.blocked_eval()), waits_for(eval)));
+    model::Evaluation blocked;
+    if (eval.type() == model::kJobTypeBatch &&
+        client_.get_message("/v1/evaluation/" + eval.blocked_eval(), blocked))
+        if (const auto place = queue_place_text(blocked); !place.empty()) output(place);
+}
+
+// Whether there is a deployment to follow: not one that had ended before, nor that of a job that is stopped.
+bool EvalMonitor::goes_on(const model::Evaluation& eval) {
+    if (seen_.deployment.empty() || eval.triggered_by() == model::kTriggerJobDeregister) return false;
+    model::Deployment deployment;
+    const auto read = outlast_restart(
+        [&] { return client_.get_message("/v1/deployment/" + api::escape_segment(seen_.deployment), deployment); });
+    return !read || model::deployment_active(deployment.status()) || deployment.modify_index() >= eval.create_index();
+}
+
+int EvalMonitor::run(std::string eval_id) {
+    model::Evaluation eval;
+    while (true) {
+        headline(fmt::format("Monitoring evaluation {}", id(eval_id)));
+        seen_ = {};
+        do {
+            eval.Clear();
+            if (!poll(eval_id, eval)) return kExitError;
+        } while (!model::eval_terminal(eval.status()));
+        show_end(eval);
+        if (eval.next_eval().empty()) break;
+        if (eval.wait() > 0)
+            headline(fmt::format("Monitoring next evaluation {} in {}", id(eval.next_eval()),
+                                 format_duration(eval.wait())));
+        eval_id = eval.next_eval();
+    }
+    if (!goes_on(eval)) return seen_.not_placed ? kExitNotPlaced : kExitOk;
+    headline(fmt::format("Monitoring deployment {}", id(seen_.deployment)));
+    auto status = monitor_deployment(in_, client_, seen_.deployment, "    ");
+    if (!status) return fail(in_, "Error monitoring deployment: {}", status.error().message());
+    // What could not be placed at first was placed by the time a deployment succeeds.
+    return *status == model::kDeploymentSuccessful ? kExitOk : kExitError;
+}
+
+bool auto_reverts(const model::Deployment& deployment) {
+    for (const auto& [name, state] : deployment.task_groups())
+        if (state.auto_revert()) return true;
+    return false;
+}
+
+// Whether it goes on only when somebody promotes its canaries, which all are healthy.
+bool waits_for_promotion(const model::Deployment& deployment) {
+    bool by_hand = false;
+    for (const auto& [name, group] : deployment.task_groups()) {
+        if (group.desired_canaries() == 0 || group.promoted()) continue;
+        if (group.healthy_allocs() < group.desired_canaries()) return false;
+        by_hand |= !group.auto_promote();
+    }
+    return by_hand && deployment.status() == model::kDeploymentRunning;
+}
+
+// The deployment that a failed one with auto_revert has led to; empty when none comes.
+std::string rollback_of(api::Client& client, const model::Deployment& failed) {
+    constexpr int kTries = 20;
+    for (int i = 0; i < kTries; ++i) {
+        model::Deployment latest;
+        auto status = client.get_message(job_path(failed.job_id(), "/deployment"), latest);
+        if (status && !latest.id().empty() && latest.id() != failed.id() &&
+            latest.job_version() != failed.job_version())
+            return latest.id();
+        std::this_thread::sleep_for(std::chrono::milliseconds(250));
+    }
+    return "";
+}
+
+}  // namespace
+
+int monitor_eval(Invocation& in, api::Client& client, const std::string& eval_id) {
+    return EvalMonitor(in, client).run(eval_id);
+}
+
+int follow(Invocation& in, api::Client& client, const std::string& eval_id) {
+    if (eval_id.empty()) return kExitOk;
+    if (!in.on("detach")) return monitor_eval(in, client, eval_id);
+    in.io.line(fmt::format("Evaluation ID: {}", eval_id));
+    return kExitOk;
+}
+
+Result<std::string> monitor_deployment(Invocation& in, api::Client& client, const std::string& deployment_id,
+                                       std::string_view line_prefix) {
+    BlockPrinter printer(in.io, fmt::format("{}\n", line_prefix));
+    uint64_t index = 0;
+    std::string shown;
+    bool verbose = id_length(in) == kFullId;
+    bool failure_shown = false;
+    bool promotion_asked = false;
+    auto allocs_of = [&] {
+        return get_list<model::AllocationListStub>(client, "/v1/deployment/allocations/" + deployment_id);
+    };
+    while (true) {
+        api::QueryParams query;
+        if (index > 0) query = {{"index", std::to_string(index)}, {"wait", "2000ms"}};
+        DROVER_TRY(auto reply, outlast_restart([&] {
+                       return client.get("/v1/deployment/" + api::escape_segment(deployment_id), query);
+                   }));
+        model::Deployment deployment;
+        DROVER_CHECK(model::json::decode(reply.body, deployment));
+        bool same = reply.index() == index;
+        index = reply.index();
+        auto block = deployment_text(deployment, {verbose, in.io.clock()}, in.io.bold("Deployed"));
+        if (verbose) {
+            DROVER_TRY(auto allocs, outlast_restart(allocs_of));
+            block += fmt::format("\n\n{}\n{}", in.io.bold("Allocations"),
+                                 allocs_table(allocs, {verbose, in.io.clock()}));
+        }
+        if (block != shown) printer.print(fmt::format("{}\n{}", format_time(in.io.clock()), block));
+        shown = block;
+        if (!failure_shown && deployment.status() != model::kDeploymentSuccessful) {
+            const auto allocs = allocs_of();  // an extra: without them the rest is still worth showing
+            const auto text = allocs ? first_failure(in, client, *allocs, line_prefix) : "";
+            failure_shown = !text.empty();
+            if (failure_shown) printer.note(text);
+        }
+        if (!promotion_asked && waits_for_promotion(deployment)) {
+            promotion_asked = true;
+            const auto id = limit_id(deployment.id(), id_length(in));
+            printer.note(
+                fmt::format("{0}The canaries are healthy and wait for you, in another terminal if need be:\n"
+                            "{0}  drover deployment promote {1}   # the others are updated too\n"
+                            "{0}  drover deployment fail {1}      # the canaries stop",
+                            line_prefix, id));
+        }
+        if (!model::deployment_active(deployment.status())) {
+            if (deployment.status() != model::kDeploymentFailed || !auto_reverts(deployment))
+                return deployment.status();
+            auto next = rollback_of(client, deployment);
+            if (next.empty()) return deployment.status();
+            DROVER_TRY(auto ignored, monitor_deployment(in, client, next, line_prefix));
+            return deployment.status();  // the rollback's success is not this job version's
+        }
+        if (same) std::this_thread::sleep_for(std::chrono::milliseconds(100));
+    }
+}
+
+}  // namespace drover::cli

@@ -1,0 +1,317 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/endpoints/endpoints.h"
+
+#include <optional>
+
+#include "base/clock.h"
+#include "model/server_fields.h"
+#include "proto/cluster/policy.pb.h"
+#include "server-lite/leader/term.h"
+
+namespace drover::server {
+namespace {
+constexpr size_t kWaitingMax = 100'000;
+constexpr int64_t kWaitMax = 5 * kMinute;
+constexpr size_t kFewRows = 16;
+constexpr size_t kFewBytes = 16 << 10;
+
+size_t rows(const State& state, TableId table) {
+    const auto sizes = std::apply([](const auto&... each) { return std::array{each.size()...}; },
+                                  const_cast<State&>(state).all());
+    return sizes[static_cast<size_t>(table)];
+}
+
+// Clients are exempt: they report status in these fields, and their endpoints choose what to accept.
+std::shared_ptr<const Endpoints::Message> without_server_fields(
+    const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Endpoints::Message> request) {
+    if (method.options().GetExtension(cluster::policy).right() == "client" ||
+        !model::has_server_fields(*request))
+        return request;
+    std::shared_ptr<Endpoints::Message> copy(request->New());
+    copy->CopyFrom(*request);
+    model::clear_server_fields(*copy);
+    return copy;
+}
+
+}  // namespace
+
+// One read under way. It runs, then waits for a change, its time or its end, and runs again.
+struct Endpoints::Waiting {
+    const Reader* reader = nullptr;
+    std::shared_ptr<const Message> request;
+    Done done;
+    std::shared_ptr<ports::CancelToken> cancel;
+    uint64_t min_index = 0;
+    uint64_t sequence = 0;
+
+    std::mutex mutex;
+    bool waiting = false, changed = false, over = false, cancelled = false, finished = false;
+    uint64_t watch = 0, timer = 0;
+};
+
+Endpoints::Endpoints(Core& core, ports::ClusterPort& cluster) : core_(core), cluster_(cluster) {
+    register_access_endpoints(*this);
+    register_login_endpoints(*this);
+    register_replication_endpoints(*this);
+    register_job_endpoints(*this);
+    register_job_plan_endpoints(*this);
+    register_job_version_endpoints(*this);
+    register_job_status_endpoints(*this);
+    register_volume_endpoints(*this);
+    register_csi_endpoints(*this);
+    register_csi_controller_endpoints(*this);
+    register_csi_node_endpoints(*this);
+    register_dispatch_endpoints(*this);
+    register_eval_endpoints(*this);
+    register_deployment_endpoints(*this);
+    register_scaling_endpoints(*this);
+    register_alloc_endpoints(*this);
+    register_node_endpoints(*this);
+    register_node_eval_endpoints(*this);
+    register_node_identity_endpoints(*this);
+    register_pool_endpoints(*this);
+    register_search_endpoints(*this);
+    register_service_endpoints(*this);
+    register_event_endpoints(*this);
+    register_variable_endpoints(*this);
+    register_keyring_endpoints(*this);
+    register_identity_endpoints(*this);
+    register_namespace_endpoints(*this);
+    register_cluster_endpoints(*this);
+    register_operator_endpoints(*this);
+    register_snapshot_endpoints(*this);
+}
+
+void propose_for_index(Core& core, cmd::Command command,
+                       std::function<void(Result<cluster::WriteMeta>)> done) {
+    core.propose(std::move(command), [done = std::move(done)](Result<uint64_t> index) {
+        if (!index) return done(std::move(index).error());
+        cluster::WriteMeta meta;
+        meta.set_index(*index);
+        done(std::move(meta));
+    });
+}
+
+const std::string& right_of(std::string_view method) {
+    return ports::cluster_method(method).options().GetExtension(cluster::policy).right();
+}
+
+Result<ListFilter> Endpoints::sight(const cluster::QueryOptions& query, std::string_view right) const {
+    DROVER_TRY(auto caller, core_.callers.of(*core_.store.snapshot(), query.auth_token()));
+    return ListFilter(std::move(caller), acl::RequiredCapability::parse(right).value(), namespace_of(query));
+}
+
+Endpoints::~Endpoints() {
+    stop();
+}
+
+std::vector<const google::protobuf::MethodDescriptor*> Endpoints::methods() const {
+    std::vector<const google::protobuf::MethodDescriptor*> out;
+    for (const auto& [method, reader] : readers_) out.push_back(method);
+    for (const auto& [method, writer] : writers_) out.push_back(method);
+    return out;
+}
+
+void Endpoints::call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
+                     Done done, std::shared_ptr<ports::CancelToken> cancel) {
+    if (auto writer = writers_.find(&method); writer != writers_.end()) {
+        request = without_server_fields(method, std::move(request));
+        const bool here =
+            !writer->second.pool || (writer->second.at_once && request->ByteSizeLong() <= kFewBytes);
+        if (here) return writer->second.act(std::move(request), std::move(done));
+        auto shared = std::make_shared<Done>(std::move(done));
+        const bool taken = writer->second.pool->post([act = &writer->second.act, request, shared] {
+            (*act)(request,
+                   [shared](Result<std::unique_ptr<Message>> result) { (*shared)(std::move(result)); });
+        });
+        if (!taken) (*shared)(Error(Code::Cancelled, "the server is shutting down"));
+        return;
+    }
+    auto reader = readers_.find(&method);
+    if (reader == readers_.end())
+        return done(make_error(Code::Unimplemented, "{} is not implemented", method.full_name()));
+    const auto& query = reader->second.query(*request);
+
+    auto waiting = std::make_shared<Waiting>();
+    waiting->reader = &reader->second;
+    waiting->request = std::move(request);
+    waiting->done = std::move(done);
+    waiting->cancel = cancel;
+    waiting->min_index = query.min_index();
+    std::optional<Error> refused;
+    {
+        std::lock_guard lock(mutex_);
+        waiting->sequence = next_read_++;
+        if (stopped_)
+            refused = Error(Code::Cancelled, "the server is shutting down");
+        else if (waiting_.size() >= kWaitingMax)
+            refused = Error(Code::ResourceExhausted, "too many requests are waiting");
+        else
+            waiting_.emplace(waiting->sequence, waiting);
+    }
+    if (refused) return waiting->done(std::move(*refused));
+    if (waiting->min_index > 0) {
+        int64_t wait = query.max_wait_ns() > 0 ? std::min(query.max_wait_ns(), kWaitMax) : kWaitMax;
+        wait += wait / 16 * static_cast<int64_t>(waiting->sequence % 16) / 16;  // spread the herd
+        const auto timer =
+            core_.timers.schedule(core_.runtime.mono_now() + wait, [this, weak = std::weak_ptr(waiting)] {
+                auto w = weak.lock();
+                if (!w) return;
+                bool again;
+                {
+                    std::lock_guard lock(w->mutex);
+                    w->over = true;
+                    again = std::exchange(w->waiting, false);
+                }
+                if (again) w->reader->pool->post([this, w] { run(w); });
+            });
+        std::lock_guard lock(waiting->mutex);
+        waiting->timer = timer;
+    }
+    if (cancel)
+        cancel->on_cancel([this, weak = std::weak_ptr(waiting)] {
+            auto w = weak.lock();
+            if (!w) return;
+            bool again;
+            {
+                std::lock_guard lock(w->mutex);
+                w->cancelled = true;
+                again = std::exchange(w->waiting, false);
+            }
+            if (again && !w->reader->pool->post([this, w] { run(w); })) run(w);
+        });
+    if (is_small(*waiting->reader, query)) return run(waiting);
+    if (!waiting->reader->pool->post([this, waiting] { run(waiting); }))
+        finish(waiting, Error(Code::Cancelled, "the server is shutting down"));
+}
+
+// Answered sooner than another thread wakes.
+bool Endpoints::is_small(const Reader& reader, const cluster::QueryOptions& query) const {
+    if (query.min_index() != 0 || !query.filter().empty()) return false;
+    if (reader.one_row || reader.tables.empty()) return reader.one_row;
+    const auto state = core_.store.snapshot();
+    return std::all_of(reader.tables.begin(), reader.tables.end(),
+                       [&](TableId table) { return rows(*state, table) <= kFewRows; });
+}
+
+std::unique_ptr<google::protobuf::Message> Endpoints::again(const google::protobuf::MethodDescriptor& method,
+                                                            const Message& request, uint64_t index) const {
+    const auto writer = writers_.find(&method);
+    if (writer == writers_.end() || !writer->second.again) return nullptr;
+    return writer->second.again(request, *core_.store.snapshot(), index);
+}
+
+void Endpoints::run(const std::shared_ptr<Waiting>& w) {
+    for (bool first = true;; first = false) {
+        bool over, cancelled, woken;
+        {
+            std::lock_guard lock(w->mutex);
+            if (w->finished) return;
+            woken = std::exchange(w->changed, false) && first;
+            cancelled = w->cancelled;
+            over = w->over || w->min_index == 0;
+            if (w->watch != 0) core_.store.unwatch(std::exchange(w->watch, 0));
+        }
+        if (cancelled) return finish(w, Error(Code::Cancelled, "cancelled"));
+        // Watch first, then look: a change in between is not missed. A read that a change has woken nearly
+        // always has its answer, so it looks once without watching.
+        if (!over && !woken) {
+            const auto watch =
+                core_.store.watch(w->reader->keys(*w->request), [this, weak = std::weak_ptr(w)] {
+                    auto waiting = weak.lock();
+                    if (!waiting) return;
+                    bool again;
+                    {
+                        std::lock_guard lock(waiting->mutex);
+                        waiting->changed = true;
+                        again = std::exchange(waiting->waiting, false);
+                    }
+                    if (again) waiting->reader->pool->post([this, waiting] { run(waiting); });
+                });
+            std::lock_guard lock(w->mutex);
+            w->watch = watch;
+        }
+        const auto state = core_.store.snapshot();
+        const auto& tables = w->reader->tables;
+        const bool unmoved = !over && !tables.empty() && index_of(*state, tables) <= w->min_index;
+        static const State kNothing;
+        auto response = w->reader->make(*w->request);
+        auto index = w->reader->answer(*w->request, unmoved ? kNothing : *state, *response);
+        if (!index) return finish(w, std::move(index).error());
+        if (over || *index > w->min_index) {
+            const auto standing = core_.log->standing();
+            auto& meta = w->reader->meta(*response);
+            meta.set_index(std::max<uint64_t>(1, *index));
+            meta.set_known_leader(standing.leader.has_value());
+            meta.set_last_contact_ns(standing.last_contact_ns);
+            return finish(w, std::move(response));
+        }
+        std::lock_guard lock(w->mutex);
+        if (woken || w->changed || w->over || w->cancelled) continue;
+        w->waiting = true;
+        return;
+    }
+}
+
+void Endpoints::finish(const std::shared_ptr<Waiting>& w, Result<std::unique_ptr<Message>> result) {
+    uint64_t watch, timer;
+    {
+        std::lock_guard lock(w->mutex);
+        if (std::exchange(w->finished, true)) return;
+        watch = std::exchange(w->watch, 0);
+        timer = std::exchange(w->timer, 0);
+    }
+    if (watch != 0) core_.store.unwatch(watch);
+    if (timer != 0) core_.timers.cancel(timer);
+    {
+        std::lock_guard lock(mutex_);
+        waiting_.erase(w->sequence);
+    }
+    w->done(std::move(result));
+    w->done = nullptr;
+}
+
+void Endpoints::stop() {
+    if (const auto term = core_.term()) term->csi_calls.end();  // the listener waits for every call
+    std::vector<std::shared_ptr<Waiting>> left;
+    {
+        std::lock_guard lock(mutex_);
+        stopped_ = true;
+        for (const auto& [sequence, read] : waiting_) left.push_back(read);
+    }
+    for (auto& w : left) finish(w, Error(Code::Cancelled, "the server is shutting down"));
+}
+
+std::string eval_made_at(uint64_t index, const State& state, const std::string& ns,
+                         const std::string& job_id) {
+    for (const auto& eval : state.job_evals(ns, job_id))
+        if (eval->create_index() == index) return eval->id();
+    return {};
+}
+
+Status check_name(std::string_view what, const std::string& name) {
+    constexpr size_t kNameMax = 128;
+    const auto fits = [](char c) { return std::isalnum(static_cast<unsigned char>(c)) || c == '-'; };
+    if (!name.empty() && name.size() <= kNameMax && std::all_of(name.begin(), name.end(), fits)) return {};
+    return make_error(Code::InvalidArgument,
+                      "{} name \"{}\": 1 to {} letters, digits and dashes are expected", what, name,
+                      kNameMax);
+}
+
+Status check_description(const std::string& description) {
+    constexpr size_t kDescriptionMax = 256;
+    if (description.size() <= kDescriptionMax) return {};
+    return make_error(Code::InvalidArgument, "the description has {} bytes: at most {} are expected",
+                      description.size(), kDescriptionMax);
+}
+
+Status check_id_prefix(const cluster::QueryOptions& query, std::string_view what) {
+    for (const char c : query.prefix())
+        if (c != '-' && !std::isxdigit(static_cast<unsigned char>(c)))
+            return make_error(Code::Internal,
+                              "{} lookup failed: index error: Invalid UUID: encoding/hex: invalid byte: U+{:04X} {:?}",
+                              what, static_cast<unsigned char>(c), c);
+    return {};
+}
+
+}  // namespace drover::server

@@ -1,0 +1,136 @@
+// SPDX-License-Identifier: Apache-2.0
+// The Alloc service, and the question whose turn it is to restart.
+#include "model/status.h"
+#include "proto/cluster/restart.pb.h"
+#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/node/client_allocs.h"
+#include "server-lite/leader/term.h"
+#include "server-lite/scheduler/disconnect.h"
+
+namespace drover::server {
+namespace {
+
+Status alloc_list(const cluster::AllocListRequest& r, const State& s, const ListFilter& sight,
+                  const Redactor& onlooker, cluster::AllocListResponse& out) {
+    static const Filter::View kViews[] = {{model::Job::descriptor(), "Job"},
+                                          {model::Allocation::descriptor(), ""},
+                                          {model::AllocationListStub::descriptor(), ""}};
+    DROVER_CHECK(check_id_prefix(r.query(), "alloc"));
+    DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
+    auto add = [&](const Age& age, const AllocPtr& record) {
+        if (!sight.sees(record->brief.ns)) return true;
+        if (!s.job(record->brief.ns, record->brief.job_id)) return true;  // purged, and about to end
+        auto seen = [&](size_t view) -> std::shared_ptr<const google::protobuf::Message> {
+            if (view == 0) return record->job;
+            if (view == 1) return std::make_shared<model::Allocation>(onlooker.shown(spelled_alloc(*record)));
+            return std::make_shared<model::AllocationListStub>(onlooker.shown(alloc_stub(*record)));
+        };
+        if (!page.takes(seen, [&] { return age.token(); })) return !page.full();
+        auto& stub = *out.add_allocs();
+        stub = onlooker.shown(alloc_stub(*record));
+        if (r.resources()) *stub.mutable_allocated_resources() = record->alloc.whole().allocated_resources();
+        if (r.without_task_states()) stub.clear_task_states();
+        return true;
+    };
+    const Status walked = each_by_age(
+        s.allocs, r.query(), [](const AllocPtr& a) { return a->brief.create_index; }, add);
+    return walked ? page.status() : walked;
+}
+
+void alloc_stop(Core& core, const cluster::AllocStopRequest& r,
+                std::function<void(Result<cluster::AllocStopResponse>)> done) {
+    const auto state = core.store.snapshot();
+    const auto record = state->alloc(r.alloc_id());
+    if (!record) return done(make_error(Code::NotFound, "alloc not found"));
+    const auto job = state->job(record->alloc->namespace_(), record->alloc->job_id());
+    cmd::Command command;
+    command.set_request_id(r.write().request_id());
+    auto& transition = *command.mutable_alloc_transition();
+    auto& wanted = (*transition.mutable_transitions())[r.alloc_id()];
+    wanted.set_migrate(true);
+    if (r.no_shutdown_delay()) wanted.set_no_shutdown_delay(true);
+    if (r.reschedule()) wanted.set_reschedule(true);
+    auto& eval = *transition.add_evals();
+    eval = core.new_eval(job ? *job : *record->job, model::kTriggerAllocStop);
+    core.propose(std::move(command), [eval_id = eval.id(), done = std::move(done)](Result<uint64_t> index) {
+        if (!index) return done(std::move(index).error());
+        cluster::AllocStopResponse response;
+        response.mutable_meta()->set_index(*index);
+        response.set_eval_id(eval_id);
+        done(std::move(response));
+    });
+}
+
+}  // namespace
+
+void register_alloc_endpoints(Endpoints& e) {
+    using namespace cluster;
+    using Keys = Endpoints::Keys;
+    auto& core = e.core();
+    e.look_up<AllocGetRequest, AllocGetResponse>(
+        "Alloc.Get", [](const auto& r) { return Keys{watch::row<Allocs>(r.alloc_id())}; },
+        [&e](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+            const auto record = s.alloc(r.alloc_id());
+            if (!record) return s.table(TableId::Allocs);
+            *out.mutable_alloc() = e.onlooker(r.query(), s).shown(full_alloc(*record));
+            return record->brief.modify_index;
+        });
+    e.list<AllocListRequest, AllocListResponse>(
+        "Alloc.List", {TableId::Allocs},
+        [&e](const auto& r, const State& s, const ListFilter& sight, auto& out) {
+            return alloc_list(r, s, sight, e.onlooker(r.query(), s), out);
+        });
+    e.poll<AllocGetManyRequest, AllocGetManyResponse>(
+        "Alloc.GetMany",
+        [](const auto& r) {
+            Keys keys;
+            for (const auto& id : r.alloc_ids()) keys.push_back(watch::row<Allocs>(id));
+            return keys;
+        },
+        [&core](const auto& r, const State& s, auto& out) -> Result<uint64_t> {
+            DROVER_TRY(const auto caller, core.callers.of(s, r.query().auth_token()));
+            const auto askers = s.nodes.in(Nodes::BySecret, r.query().auth_token());
+            const std::string asker = askers.empty() ? "" : askers[0]->id();
+            uint64_t index = 0;
+            size_t bytes = 0;
+            for (const auto& id : r.alloc_ids())
+                if (const auto record = s.alloc(id)) {
+                    if (bytes > kClientAllocsBytes) {
+                        out.set_partial(true);
+                        break;
+                    }
+                    // A node waits on the index of a predecessor or successor without reading it.
+                    index = std::max(index, record->brief.modify_index);
+                    if (record->brief.node_id != asker && !caller->rights.management()) continue;
+                    const auto alloc = client_alloc(s, *record, asker);
+                    out.add_allocs()->ParseFromString(alloc);
+                    bytes += alloc.size();
+                }
+            return index != 0 ? index : s.table(TableId::Allocs);
+        });
+    e.write<TakeTurnRequest, TakeTurnResponse>("Restarts.TakeTurn", [&core](auto r, auto done) {
+        const auto state = core.store.snapshot();
+        const auto node = state->node(r->node_id());
+        if (!node) return done(make_error(Code::NotFound, "node not found"));
+        if (auto status = check_secret(*node, r->secret_id()); !status)
+            return done(std::move(status).error());
+        const auto record = state->alloc(r->alloc_id());
+        if (!record || record->alloc->node_id() != r->node_id())
+            return done(
+                make_error(Code::PermissionDenied, "allocation {} does not run on this node", r->alloc_id()));
+        const auto term = core.term();
+        term ? term->restarts.take(r->alloc_id(), std::move(done)) : done(Core::not_leading());
+    });
+    e.write<AllocStopRequest, AllocStopResponse>(
+        "Alloc.Stop", [&core](auto r, auto done) { alloc_stop(core, *r, done); },
+        [](const AllocStopRequest& r, const State& s, uint64_t index) {
+            AllocStopResponse response;
+            response.mutable_meta()->set_index(index);
+            if (const auto record = s.alloc(r.alloc_id()))
+                response.set_eval_id(
+                    eval_made_at(index, s, record->alloc->namespace_(), record->alloc->job_id()));
+            return response;
+        });
+}
+
+}  // namespace drover::server

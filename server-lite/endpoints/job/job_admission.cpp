@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/endpoints/job/job_admission.h"
+
+#include "base/strings.h"
+#include "model/next_launch.h"
+#include "model/status.h"
+#include "model/validate.h"
+#include "proto/agent/config.pb.h"
+#include "server-lite/endpoints/endpoints.h"
+#include "server-lite/endpoints/operator/namespace_admission.h"
+#include "server-lite/scheduler/multiregion.h"
+#include "server-lite/scheduler/scheduler.h"
+#include "server-lite/scheduler/unmet.h"
+
+namespace drover::server {
+namespace {
+
+using model::Job;
+
+constexpr size_t kJobIdBytesMax = 2048;  // it stands in the path of URLs, with up to three bytes for each
+
+}  // namespace
+
+model::CanonicalizeOptions defaults_of(const Core& core, const State& state, const std::string& ns) {
+    model::CanonicalizeOptions out;
+    out.priority_default = core.config.job_default_priority();
+    if (const auto of = state.namespaces.get(ns))
+        if (const auto& pool = of->node_pool_configuration().default_(); !pool.empty()) out.node_pool = pool;
+    return out;
+}
+
+void keep_parent(const State& state, Job& job) {
+    const auto stored = state.job(job.namespace_(), job.id());
+    // Older versions stored any parent that a request named.
+    const bool is_child =
+        stored && !stored->parent_id().empty() && stored->id().starts_with(stored->parent_id() + "/");
+    const Job& source = is_child ? *stored : Job::default_instance();
+    job.set_parent_id(source.parent_id());
+    job.set_dispatched(source.dispatched());
+    job.set_payload(source.payload());
+    job.clear_dispatch_idempotency_token();
+    if (source.has_dispatch_idempotency_token())
+        job.set_dispatch_idempotency_token(source.dispatch_idempotency_token());
+}
+
+Status may_follow(const Job& existing, const Job& job) {
+    if (existing.type() != job.type())
+        return make_error(
+            Code::InvalidArgument,
+            "job \"{}\" is of type \"{}\" and cannot become one of type \"{}\": purge it first, or take "
+            "another ID",
+            job.id(), existing.type(), job.type());
+    if (existing.stop()) return {};
+    if (model::is_periodic(existing) != model::is_periodic(job))
+        return make_error(Code::InvalidArgument, "cannot update {} job to being {}",
+                          model::is_periodic(job) ? "non-periodic" : "periodic",
+                          model::is_periodic(job) ? "periodic" : "non-periodic");
+    if (model::is_parameterized(existing) != model::is_parameterized(job))
+        return make_error(Code::InvalidArgument, "cannot update {} job to being {}",
+                          model::is_parameterized(job) ? "non-parameterized" : "parameterized",
+                          model::is_parameterized(job) ? "parameterized" : "non-parameterized");
+    return {};
+}
+
+Status admit_schedule(const Core& core, const Job& job) {
+    if (!model::is_periodic_active(job)) return {};
+    DROVER_TRY(const auto due, model::next_launch(job.periodic(), core.runtime.unix_now()));
+    if (due != 0) return {};
+    return make_error(Code::InvalidArgument,
+                      "the job would never run: all times that its crons name are over");
+}
+
+Status may_mount(const Core& core, const State& state, const std::string& token, const Job& job) {
+    if (!core.callers.enabled()) return {};
+    DROVER_TRY(const auto caller, core.callers.of(state, token));
+    const auto write = *acl::capability(acl::Scope::HostVolume, "mount-readwrite");
+    const auto read = *acl::capability(acl::Scope::HostVolume, "mount-readonly") | write;
+    const auto may = [&](std::string_view right) {
+        return caller->rights.may(acl::RequiredCapability::parse(right).value(), job.namespace_());
+    };
+    for (const auto& group : job.task_groups())
+        for (const auto& task : group.tasks())
+            if (task.has_csi_plugin_config() && !may("csi-register-plugin")) return permission_denied();
+    for (const auto& group : job.task_groups())
+        for (const auto& [name, volume] : group.volumes()) {
+            if (volume.type() == "csi" && !(may("csi-mount-volume") && may("plugin:read")))
+                return permission_denied();
+            bool writes = !volume.read_only();
+            for (const auto& task : group.tasks())
+                for (const auto& mount : task.volume_mounts())
+                    writes |= mount.volume() == name && mount.propagation_mode() == "bidirectional";
+            if (volume.type() != "csi" &&
+                !caller->rights.may({acl::Scope::HostVolume, writes ? write : read}, volume.source()))
+                return permission_denied();
+        }
+    return {};
+}
+
+Status admit(Core& core, const State& state, Job& job, const cluster::WriteOptions& write,
+             const DriverConfigs::Places& places, std::string& warnings) {
+    if (job.id().empty() && job.name().empty() && job.task_groups().empty())
+        return make_error(Code::InvalidArgument, "missing job for registration");
+    DROVER_CHECK(model::check_size(job));
+    if (job.namespace_().empty()) job.set_namespace_(namespace_of(write));
+    keep_parent(state, job);
+    DROVER_CHECK(fit_to_region(job, core.region));
+    // "global" is also what Nomad's clients write into jobs that name no region.
+    if (job.region().empty() || job.region() == "global") job.set_region(core.region);
+    if (job.region() != core.region)
+        return make_error(Code::InvalidArgument, "job \"{}\" is of region \"{}\", this is region \"{}\"",
+                          job.id(), job.region(), core.region);
+    auto notes = model::job_warnings(job);
+    model::canonicalize(job, defaults_of(core, state, job.namespace_()));
+    note_unmet_requirements(state, job, Redactor(core.callers, state, write.auth_token()).reads_nodes(),
+                            notes);
+    warnings = notes.empty() ? "" : model::format_warnings(notes);
+    if (job.id().size() > kJobIdBytesMax)
+        return make_error(Code::InvalidArgument, "job ID has {} bytes, at most {} are allowed",
+                          job.id().size(), kJobIdBytesMax);
+    if (job.id().find('\0') != std::string::npos)
+        return make_error(Code::InvalidArgument, "job ID contains a null character");
+    DROVER_CHECK(model::validate(job, {core.config.job_max_priority(), core.config.job_max_count()}));
+    DROVER_CHECK(admit_schedule(core, job));
+    if (const auto scheduler = scheduler_of(job); !scheduler) return scheduler.error();
+    if (const auto mistakes = core.driver_configs.mistakes(state, job, places); !mistakes.empty())
+        return Error(Code::InvalidArgument, model::format_errors(mistakes));
+    DROVER_CHECK(admit_to_namespace(state, job));
+    if (job.node_pool() != model::kNodePoolDefault && job.node_pool() != model::kNodePoolAll) {
+        bool known = false;
+        state.nodes.each([&](std::string_view, const NodePtr& node) {
+            known = node->node_pool() == job.node_pool();
+            return !known;
+        });
+        if (!known && !state.node_pools.get(job.node_pool()))
+            return make_error(Code::InvalidArgument, "job \"{}\" is in nonexistent node pool \"{}\"",
+                              job.id(), job.node_pool());
+    }
+    const auto existing = state.job(job.namespace_(), job.id());
+    return existing ? may_follow(*existing, job) : Status();
+}
+
+}  // namespace drover::server

@@ -1,0 +1,21 @@
+# SPDX-License-Identifier: Apache-2.0
+drover_server_module(
+  SRCS
+    apply.cpp
+    apply_access.cpp
+    apply_allocs.cpp
+    apply_csi.cpp
+    apply_deployments.cpp
+    apply_launches.cpp
+    apply_login.cpp
+    apply_namespaces.cpp
+    apply_nodes.cpp
+    apply_scaling.cpp
+    apply_services.cpp
+    apply_variables.cpp
+    apply_volumes.cpp
+    fsm.cpp
+    proposal_cache.cpp
+    snapshot.cpp
+    state_writer.cpp
+)

@@ -1,0 +1,28 @@
+# SPDX-License-Identifier: Apache-2.0
+drover_server_module(
+  SRCS
+    alloc_tracer.cpp
+    bootstrapper.cpp
+    core.cpp
+    csi_attacher.cpp
+    csi_calls.cpp
+    deployment_watcher.cpp
+    drainer.cpp
+    effects.cpp
+    evaluations.cpp
+    health_monitor.cpp
+    heartbeats.cpp
+    janitor.cpp
+    key_rotator.cpp
+    multiregion_watcher.cpp
+    peer_manager.cpp
+    periodic_dispatcher.cpp
+    plan_applier.cpp
+    region_replicator.cpp
+    rolling_restart.cpp
+    signer.cpp
+    term.cpp
+    upgrade_watcher.cpp
+    variable_locks.cpp
+    workers.cpp
+)

@@ -1,0 +1,245 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/leader/key_rotator.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "proto/agent/config.pb.h"
+#include "server-lite/keyring/key_exchange.h"
+#include "server-lite/leader/term.h"
+
+namespace drover::server {
+namespace {
+
+// Of one entry of the log, when variables are sealed anew.
+constexpr int kResealItemsMax = 256;
+constexpr size_t kResealBytesMax = 1u << 20;
+
+void tell(std::string_view what, const std::string& key_id, const Status& status) {
+    if (status)
+        log::info("server.keyring", what, {{"key", key_id}});
+    else if (status.error().code() != Code::Cancelled)
+        log::warn("server.keyring", what, {{"key", key_id}, {"error", status.error().message()}});
+}
+
+}  // namespace
+
+void KeyRotator::begin(const State& state) {
+    auto& keyring = *term_.core.keyring;
+    // At once, although it renames a file or two: what is proposed from now on makes pending keys of its own.
+    keyring.settle_all([&](const std::string& id) { return state.root_keys.find(id) != nullptr; });
+    state.root_keys.each([&](std::string_view, const RowPtr<RootKeys>& key) {
+        const auto used = state.variables.in(Variables::ByRootKey, key->key_id()).size();
+        if (!keyring.has(key->key_id()) && alone() && (used > 0 || key->state() == "active"))
+            log::error("server.keyring",
+                       "a root key is missing: the variables that it has sealed are out of reach",
+                       {{"key", key->key_id()}, {"variables", used}});
+    });
+    term_.post([this] { look(); });
+}
+
+void KeyRotator::changed(const Effects& effects) {
+    if (effects.root_keys) term_.post([this] { look(); });
+}
+
+void KeyRotator::active(Done then) {
+    // Another key beside one that others have would leave each server with a part of the variables.
+    const auto current = term_.core.store.snapshot()->active_root_key();
+    if (current && !term_.core.keyring->has(current->key_id()) && !alone())
+        return then(
+            make_error(Code::FailedPrecondition,
+                       "root key {} is not on this server, which leads now and asks the others for it",
+                       current->key_id()));
+    std::string id;
+    {
+        std::lock_guard lock(mutex_);
+        const auto key = term_.core.store.snapshot()->active_root_key();
+        if (key && term_.core.keyring->has(key->key_id())) {
+            id = key->key_id();
+        } else {
+            waiting_.push_back(then);
+            if (waiting_.size() > 1) return;
+        }
+    }
+    if (!id.empty()) return then(id);
+    rotate({}, [this](const Result<std::string>& key) {
+        std::vector<Done> waiting;
+        {
+            std::lock_guard lock(mutex_);
+            waiting.swap(waiting_);
+        }
+        for (const auto& each : waiting) each(key);
+    });
+}
+
+bool KeyRotator::alone() const {
+    return term_.core.log->peers().size() <= 1;
+}
+
+void KeyRotator::rotate(const Rotation& rotation, Done done) {
+    auto made = term_.core.keyring->make(term_.core.runtime.new_uuid());
+    if (!made) return done(std::move(made).error());
+    if (!term_.core.key_exchange) return propose_new(rotation, *made, std::move(done));
+    // A rotation can wait for stopped servers. The first key cannot: no variable or identity works without
+    // it.
+    const bool needs_all =
+        term_.core.config.log().engine() == "etcd" && term_.core.store.snapshot()->active_root_key();
+    const auto quorum = needs_all ? KeyExchange::Quorum::All : KeyExchange::Quorum::Majority;
+    term_.core.key_exchange->give(
+        *made, quorum,
+        [this, self = term_.shared_from_this(), rotation, id = *made, done = std::move(done)](Status given) {
+            if (given) return propose_new(rotation, id, done);
+            const Result<uint64_t> refused = given.error();
+            settle_later(id, refused, Keyring::Resolution::Keep, [refused, done] { done(refused.error()); });
+        });
+}
+
+void KeyRotator::propose_new(const Rotation& rotation, const std::string& id, Done done) {
+    const auto current = term_.core.store.snapshot()->active_root_key();
+    const int64_t now = term_.core.runtime.unix_now();
+    cmd::Command command;
+    auto& set = *command.mutable_root_key_set();
+    set.set_replaces(current ? current->key_id() : "");
+    set.set_reseal(rotation.full);
+    auto& key = *set.mutable_key();
+    key.set_key_id(id);
+    key.set_algorithm(std::string(kKeyAlgorithm));
+    key.set_create_time(now);
+    key.set_publish_time(rotation.publish_time);
+    key.set_state(rotation.publish_time > now ? "prepublished" : "active");
+    term_.propose(std::move(command), [this, id, done = std::move(done)](Result<uint64_t> index) {
+        settle_later(id, index, Keyring::Resolution::Keep, [id, index, done] {
+            if (!index) return done(index.error());
+            done(id);
+        });
+    });
+}
+
+void KeyRotator::remove(const std::string& key_id, bool force, std::function<void(Result<uint64_t>)> done) {
+    if (auto retired = term_.core.keyring->retire(key_id); !retired) return done(std::move(retired).error());
+    cmd::Command command;
+    command.mutable_root_key_remove()->set_key_id(key_id);
+    command.mutable_root_key_remove()->set_force(force);
+    term_.propose(std::move(command), [this, key_id, done = std::move(done)](Result<uint64_t> index) {
+        settle_later(key_id, index, Keyring::Resolution::Discard, [index, done] { done(index); });
+    });
+}
+
+void KeyRotator::settle_later(const std::string& key_id, const Result<uint64_t>& index,
+                              Keyring::Resolution fate, std::function<void()> then) {
+    const auto refused =
+        fate == Keyring::Resolution::Keep ? Keyring::Resolution::Discard : Keyring::Resolution::Keep;
+    // Of what a stop or the end of the term cuts off nobody knows whether it is in the log: the next begin()
+    // does.
+    const bool unknown = !index && index.error().code() == Code::Cancelled;
+    // Not by the term's post(): that may drop it, and somebody waits for `then`.
+    auto settle = [this, self = term_.shared_from_this(), key_id, unknown, fate = index ? fate : refused,
+                   then = std::move(then)] {
+        if (!unknown) term_.core.keyring->settle(key_id, fate);
+        then();
+    };
+    if (!term_.core.pool.post(settle)) settle();
+}
+
+void KeyRotator::look() {
+    const auto state = term_.core.store.snapshot();
+    const int64_t now = term_.core.runtime.unix_now();
+    const int64_t lifetime = term_.core.config.root_key_rotation_threshold();
+    RowPtr<RootKeys> next;
+    std::string worn, unused, old_key;
+    state->root_keys.each([&](std::string_view id, const RowPtr<RootKeys>& key) {
+        const int64_t age = now - std::max(key->create_time(), key->publish_time());
+        if (key->state() == "prepublished" && (!next || key->publish_time() < next->publish_time()))
+            next = key;
+        if (key->state() == "active" && age > lifetime) worn = id;
+        if (key->state() == "inactive" && age > lifetime + term_.core.config.root_key_gc_threshold() &&
+            state->variables.in(Variables::ByRootKey, id).empty())
+            unused = id;
+        if (key->state() == "rekeying" && old_key.empty()) old_key = id;
+    });
+    const bool due = next && next->publish_time() <= now;
+    const int64_t interval = term_.core.config.root_key_gc_interval();
+    bool busy;
+    {
+        std::lock_guard lock(mutex_);
+        if (timer_ != 0) term_.cancel(timer_);
+        timer_ = term_.after(next && !due ? std::min(interval, next->publish_time() - now) : interval,
+                             [this] { look(); });
+        const auto current = state->root_keys.get(resealing_);
+        busy = current && current->state() == "rekeying";
+        if (!busy) resealing_ = old_key;
+    }
+    if (due)
+        publish(*state, *next);
+    else if (!worn.empty())
+        rotate({}, [worn](const Result<std::string>& made) {
+            tell("root key is old: a new one takes its place", worn, made ? Status() : Status(made.error()));
+        });
+    if (!unused.empty())
+        remove(unused, false, [unused](const Result<uint64_t>& index) {
+            tell("root key is not needed any more: removed", unused,
+                 index ? Status() : Status(index.error()));
+        });
+    if (!busy && !old_key.empty()) reseal(old_key, "");
+}
+
+void KeyRotator::publish(const State& state, const model::RootKeyMeta& key) {
+    cmd::Command command;
+    auto& set = *command.mutable_root_key_set();
+    *set.mutable_key() = key;
+    set.mutable_key()->set_state("active");
+    if (const auto current = state.active_root_key()) set.set_replaces(current->key_id());
+    term_.propose_with_retry(std::move(command), "publish a root key", [this] { look(); });
+}
+
+void KeyRotator::reseal(const std::string& old_key, const std::string& after) {
+    const auto state = term_.core.store.snapshot();
+    const auto active = state->active_root_key();
+    cmd::Command command;
+    auto& batch = *command.mutable_variable_reseal();
+    batch.set_key_id(active->key_id());
+    std::string last = after;
+    size_t bytes = 0;
+    state->variables.each_in(Variables::ByRootKey, old_key, [&](const RowPtr<Variables>& variable) {
+        const auto about = Variables::key(*variable);
+        if (about <= after) return true;  // it could not be read the first time
+        last = about;
+        auto plain = term_.core.keyring->decrypt(old_key, variable->items(), about);
+        auto sealed = plain ? term_.core.keyring->encrypt(active->key_id(), *plain, about)
+                            : Result<std::string>(plain.error());
+        if (plain) wipe(*plain);
+        if (!sealed) {
+            log::error("server.keyring", "a variable stays with its old root key",
+                       {{"path", variable->meta().path()}, {"error", sealed.error().message()}});
+            return true;
+        }
+        bytes += sealed->size();
+        auto& item = *batch.add_items();
+        item.set_namespace_(variable->meta().namespace_());
+        item.set_path(variable->meta().path());
+        item.set_modify_index(variable->meta().modify_index());
+        item.set_items(std::move(*sealed));
+        return bytes < kResealBytesMax && batch.items_size() < kResealItemsMax;
+    });
+    if (batch.items().empty()) return finish(old_key);
+    term_.propose(std::move(command), [this, old_key, after, last](const Result<uint64_t>& index) {
+        if (index) {
+            term_.post([this, old_key, last] { reseal(old_key, last); });
+        } else if (index.error().code() != Code::Cancelled) {
+            log::warn("server.keyring", "failed to seal variables anew, trying again",
+                      {{"error", index.error().message()}});
+            term_.after(kSecond, [this, old_key, after] { reseal(old_key, after); });
+        }
+    });
+}
+
+void KeyRotator::finish(const std::string& old_key) {
+    const auto key = term_.core.store.snapshot()->root_keys.get(old_key);
+    if (!key || key->state() != "rekeying") return;
+    cmd::Command command;
+    *command.mutable_root_key_set()->mutable_key() = *key;
+    command.mutable_root_key_set()->mutable_key()->set_state("inactive");
+    term_.propose_with_retry(std::move(command), "end the use of a root key",
+                             [this, old_key] { finish(old_key); });
+}
+
+}  // namespace drover::server

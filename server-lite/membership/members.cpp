@@ -1,0 +1,166 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "server-lite/membership/members.h"
+
+#include <set>
+
+#include "base/files.h"
+#include "base/host_port.h"
+#include "base/log.h"
+#include "base/strings.h"
+#include "base/version.h"
+#include "proto/agent/config.pb.h"
+#include "server-lite/leader/core.h"
+#include "server-lite/membership/gossip_io/gossip.h"
+#include "server-lite/state/feature_level.h"
+
+namespace drover::server {
+namespace {
+
+using Tags = std::map<std::string, std::string>;
+
+// Nomad's names, which scripts know.
+Tags own_tags(const Core& core) {
+    const auto& config = *core.options.config;
+    const std::string address = core.rpc_address();
+    const auto rpc = parse_host_port(address.empty() ? "127.0.0.1:4647" : address);
+    const int64_t expect = config.server().bootstrap_expect();
+    Tags tags = {{"role", "nomad"},
+                 {"region", config.region()},
+                 {"dc", config.datacenter()},
+                 {"build", std::string(kNomadVersion)},
+                 {"drover", std::string(kVersion)},
+                 {"feature_level", std::to_string(model::kFeatureLevel)},
+                 {"feature_level_in_use", std::to_string(state::feature_level(*core.store.snapshot()))},
+                 {"vsn", "1"},
+                 {"raft_vsn", "3"},
+                 {"id", core.log->standing().id},
+                 {"rpc_addr", rpc ? rpc->host : ""},
+                 {"port", rpc ? fmt::format("{}", rpc->port) : ""},
+                 {"expect", fmt::format("{}", expect)}};
+    if (expect == 1) tags["bootstrap"] = "1";
+    if (!build_revision.empty()) tags["drover_revision"] = build_revision;
+    if (core.options.open_http) tags["http"] = "open";
+    if (const auto cluster = core.store.snapshot()->cluster_id; !cluster.empty())
+        tags["cluster"] = cluster;
+    else if (expect == 1 && core.log->peers().size() <= 1)
+        tags["cluster"] = tags["id"];  // it is about to found one
+    return tags;
+}
+
+model::AgentMember shown(const std::string& name, const HostPort& address, std::string_view status,
+                         Tags tags) {
+    model::AgentMember member;
+    member.set_name(name);
+    member.set_addr(address.host);
+    member.set_port(static_cast<uint32_t>(address.port));
+    member.set_status(std::string(status));
+    member.set_protocol_min(1);
+    member.set_protocol_max(5);
+    member.set_protocol_cur(2);
+    member.set_delegate_min(2);
+    member.set_delegate_max(5);
+    member.set_delegate_cur(4);
+    member.mutable_tags()->insert(tags.begin(), tags.end());
+    return member;
+}
+
+std::string_view serf_status(const gossip::Member& member) {
+    return member.state() == gossip::FAILED ? "failed" : member.state() == gossip::LEFT ? "left" : "alive";
+}
+
+struct RegionServers {
+    std::vector<std::string> alive;  // addresses of the cluster RPC
+    std::vector<std::string> gone;   // names
+};
+
+std::map<std::string, RegionServers> servers_by_region(const Core& core) {
+    std::map<std::string, RegionServers> regions;
+    const auto* gossip = core.gossip.load();
+    if (!gossip) return regions;
+    for (const auto& member : gossip->members()) {
+        const auto region = member.tags().find("region"), port = member.tags().find("port");
+        if (region == member.tags().end() || port == member.tags().end()) continue;
+        auto& servers = regions[region->second];
+        if (serf_status(member) == "alive")
+            servers.alive.push_back(
+                join_host_port(member.host(), static_cast<int64_t>(parse_uint(port->second).value_or(0))));
+        else
+            servers.gone.push_back(member.name());
+    }
+    return regions;
+}
+
+}  // namespace
+
+Result<std::unique_ptr<gossip::Gossip>> start_gossip(const Core& core) {
+    const auto& config = *core.options.config;
+    const auto& server = config.server();
+    const auto& join = server.server_join();
+    gossip::Options o;
+    if (config.addresses().serf().empty()) return std::unique_ptr<gossip::Gossip>();
+    o.bind_host = config.addresses().serf();
+    o.port = static_cast<uint16_t>(config.ports().serf());
+    o.advertise = config.advertise().serf();
+    o.name = config.name();
+    o.region = config.region();
+    o.tags = [&core] { return own_tags(core); };
+    if (!core.options.data_dir.empty()) o.dir = join_path(core.options.data_dir, "server");
+    o.encrypt = server.encrypt();
+    for (const auto* list : {&join.start_join(), &server.start_join()})
+        o.start_join.insert(o.start_join.end(), list->begin(), list->end());
+    for (const auto* list : {&join.retry_join(), &server.retry_join()})
+        o.retry_join.insert(o.retry_join.end(), list->begin(), list->end());
+    o.retry_interval_ns = server.has_retry_interval() ? server.retry_interval() : join.retry_interval();
+    o.retry_max = server.has_retry_max() ? server.retry_max() : join.retry_max();
+    o.rejoin_after_leave = server.rejoin_after_leave();
+    o.give_up = core.options.give_up;
+    const bool alone =
+        o.start_join.empty() && o.retry_join.empty() && o.encrypt.empty() && server.bootstrap_expect() == 1;
+    auto started = gossip::Gossip::start(std::move(o));
+    if (started || !alone || started.error().code() != Code::AlreadyExists) return started;
+    log::warn("server.gossip",
+              "other servers cannot join this one: give it a port of its own (ports { serf })",
+              {{"error", started.error().message()}});
+    return std::unique_ptr<gossip::Gossip>();
+}
+
+model::ServerMembers server_members(const Core& core) {
+    const auto& config = *core.options.config;
+    model::ServerMembers out;
+    out.set_server_name(config.name());
+    out.set_server_region(config.region());
+    out.set_server_dc(config.datacenter());
+    const std::string own = config.name() + "." + config.region();
+    const auto* gossip = core.gossip.load();
+    auto& first = *out.add_members();
+    if (!gossip) {
+        first = shown(own, parse_host_port(config.advertise().serf()).value_or(HostPort()), "alive",
+                      own_tags(core));
+        return out;
+    }
+    for (const auto& member : gossip->members())
+        (member.name() == own ? first : *out.add_members()) =
+            shown(member.name(), {member.host(), static_cast<int>(member.port())}, serf_status(member),
+                  member.name() == own ? own_tags(core) : Tags(member.tags().begin(), member.tags().end()));
+    return out;
+}
+
+std::vector<std::string> known_regions(const Core& core) {
+    std::set<std::string> regions = {core.region};
+    for (const auto& [name, servers] : servers_by_region(core))
+        if (!servers.alive.empty()) regions.insert(name);
+    return {regions.begin(), regions.end()};
+}
+
+Result<std::vector<std::string>> servers_of_region(const Core& core, const std::string& region) {
+    const auto regions = servers_by_region(core);
+    const auto found = regions.find(region);
+    if (found == regions.end())
+        return make_error(Code::Unknown, "No path to region \"{}\" (known: {})", region,
+                          join(known_regions(core), ", "));
+    if (!found->second.alive.empty()) return found->second.alive;
+    return make_error(Code::Unknown, "No path to region \"{}\": none of its servers is alive ({})", region,
+                      join(found->second.gone, ", "));
+}
+
+}  // namespace drover::server

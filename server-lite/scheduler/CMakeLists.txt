@@ -1,0 +1,37 @@
+# SPDX-License-Identifier: Apache-2.0
+drover_server_module(LIBS re2
+  SRCS
+    alloc_names.cpp
+    assign.cpp
+    device_match.cpp
+    disconnect.cpp
+    feasible.cpp
+    fit.cpp
+    gang_ranks.cpp
+    generic.cpp
+    handover.cpp
+    hardware.cpp
+    hardware_offer.cpp
+    locality.cpp
+    multiregion.cpp
+    node_cache.cpp
+    node_ranking.cpp
+    place.cpp
+    place_explain.cpp
+    place_plan.cpp
+    place_rank.cpp
+    place_select.cpp
+    preempt.cpp
+    quota_headroom.cpp
+    reconcile.cpp
+    reschedule.cpp
+    rollout.cpp
+    scheduler.cpp
+    schedulers.cpp
+    shortage.cpp
+    spread.cpp
+    system.cpp
+    unmet.cpp
+    version.cpp
+    volume_match.cpp
+)
