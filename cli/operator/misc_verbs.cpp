@@ -8,6 +8,7 @@
 #include "base/strings.h"
 #include "base/version.h"
 #include "cli/alloc/frames.h"
+#include "cli/framework/flags.h"
 #include "cli/framework/support.h"
 #include "cli/framework/verb_flags.h"
 #include "cli/output/format.h"
@@ -55,8 +56,8 @@ int status(Invocation& in) {
     };
     auto show = [&](std::string_view verb, const std::string& id) {
         auto argv = split(verb, ' ');
-        for (const char* name : {"address", "region", "namespace", "token"})
-            if (in.given(name)) argv.push_back(fmt::format("-{}={}", name, in.text(name)));
+        for (const auto& flag : general_flags())
+            if (in.given(flag.name)) argv.push_back(fmt::format("-{}={}", flag.name, in.text(flag.name)));
         for (auto& flag : flags()) argv.push_back(flag);
         if (!id.empty()) argv.push_back(id);
         return run_command_line(argv, in.io);

@@ -92,6 +92,8 @@ class Https(unittest.TestCase):
         flags = [f"-address={self.server.address}", f"-ca-cert={ca}", f"-client-cert={cert}", f"-client-key={key}"]
         for done in (self.drover("node", "status"), self.drover("node", "status", *flags, env={})):
             self.assertIn("ready", done.stdout, done.stderr)
+        delegated = self.drover("status", *flags, env={})
+        self.assertEqual(delegated.returncode, 0, delegated.stderr)
         named = self.drover("node", "status", "-tls-server-name=server.global.nomad")
         self.assertEqual(named.returncode, 0, named.stderr)
         other = self.drover("node", "status", "-tls-server-name=server.eu.nomad")
