@@ -31,7 +31,7 @@ namespace {
 constexpr int kNodes = 32, kGpus = 8;
 constexpr model::Comparable kNode{.cpu = 96 * 2500, .memory_mb = 1'000'000};
 constexpr double kDay = 24 * 60, kMonth = 30 * kDay;  // minutes
-constexpr double kPatience = 12 * 60;                 // then a request is given up
+constexpr double kPatience = 12 * 60;                 // a request is abandoned after this many minutes
 
 struct Request {
     double arrives, lives;
@@ -50,7 +50,7 @@ std::vector<Request> month_of_requests(uint64_t seed, double load) {
         const int gpus = size < 0.7 ? 1 : size < 0.8 ? 2 : size < 0.9 ? 4 : 8;
         const double radius = std::sqrt(-2 * std::log(uniform())), normal = radius * wave(uniform());
         const double lives = std::min(7 * kDay, 20 * std::sqrt(gpus) * std::exp(1.8 * normal));
-        // From a quarter to all of the processors and memory that belong to so many GPUs.
+        // Each request needs 25 to 100% of the CPU and memory in proportion to its GPUs.
         const auto part = [&](int64_t whole) {
             return static_cast<int64_t>((0.25 + 0.75 * uniform()) * gpus / kGpus *
                                         static_cast<double>(whole));
@@ -77,7 +77,7 @@ struct Machine {
 };
 using Machines = std::array<Machine, kNodes>;
 
-// Asked only when some machine has room.
+// A placement strategy. place() is called only if some machine has capacity.
 struct Rule {
     virtual ~Rule() = default;
     virtual size_t place(const Request& request, const Machines& machines, double now) = 0;
@@ -92,8 +92,8 @@ struct FirstFit : Rule {
     }
 };
 
-// The fullest by processors and memory of a few that have room, taken by chance; GPUs do not count in the
-// score. For a service job Nomad looks at log2(nodes), for a batch job at two.
+// Bin-packs by CPU and memory over a random sample of feasible nodes; GPUs do not affect the score. Nomad
+// samples log2(nodes) for service jobs and two for batch jobs.
 struct NomadsRule : Rule {
     explicit NomadsRule(size_t nodes) : looks_at(nodes) {}
     size_t place(const Request& request, const Machines& machines, double) override {
@@ -164,7 +164,7 @@ class DroversRule : public Rule {
 };
 
 struct Waits {
-    std::vector<double> all, of_eight;  // kPatience for those that were given up
+    std::vector<double> all, of_eight;  // in minutes; kWaitMax for abandoned requests
 
     double placed() const {
         return static_cast<double>(of_eight.size() - std::ranges::count(of_eight, kPatience));
@@ -179,8 +179,8 @@ struct Waits {
 
 struct Row {
     const char *name, *colour;
-    Waits waits = {};                           // of all months
-    std::vector<double> placed = {}, p95 = {};  // of each
+    Waits waits = {};                           // across all months
+    std::vector<double> placed = {}, p95 = {};  // one value per month
 
     void add(const Waits& month) {
         waits.all.insert(waits.all.end(), month.all.begin(), month.all.end());
@@ -190,7 +190,7 @@ struct Row {
     }
 };
 
-// By how much the first are more in the mean, and the standard error of that.
+// Formats the mean paired difference and its standard error.
 std::string lead(const std::vector<double>& more, const std::vector<double>& less) {
     const auto count = static_cast<double>(more.size());
     double mean = 0, squares = 0;
@@ -199,7 +199,7 @@ std::string lead(const std::vector<double>& more, const std::vector<double>& les
     return fmt::format("{:.1f} ± {:.1f}", mean, std::sqrt(squares / (count - 1) / count));
 }
 
-// Whatever waits is placed as soon as it fits, the oldest first.
+// Places waiting requests as soon as they fit, oldest first.
 Waits play(const std::vector<Request>& requests, Rule&& rule) {
     Waits out;
     Machines machines;
@@ -234,7 +234,7 @@ Waits play(const std::vector<Request>& requests, Rule&& rule) {
     return out;
 }
 
-// From all down to one in 1,000 by powers of ten: the rules differ in the few that wait long.
+// Plots the fraction still waiting on a log scale from 1 to 0.001, because the rules differ only in the tail.
 std::string curve(const Row& row, int line) {
     const auto& waits = row.waits.of_eight;
     std::string points;

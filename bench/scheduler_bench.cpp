@@ -112,8 +112,8 @@ StatePtr state_of(const Workload& load) {
     return std::make_shared<const State>(std::move(state));
 }
 
-// How many nodes the job takes when each placement goes to the best of the next log2(nodes) that have room,
-// as Nomad does it. The nodes are alike, so their order does not matter.
+// Returns how many nodes the job would use if, as in Nomad, each placement picked the best of the next
+// log2(nodes) feasible nodes. The nodes are identical, so their order does not matter.
 int64_t nodes_used_by_sampling(const Workload& load) {
     const auto room = model::available(node_of(0));
     const auto sample = std::max<int64_t>(2, std::llround(std::ceil(std::log2(load.nodes))));

@@ -17,7 +17,7 @@ class JoinableServer final : private ports::ClusterPort, private ports::MembersP
  public:
     static Result<std::unique_ptr<JoinableServer>> start(ServerOptions options);
 
-    // As in Server. Requests fail with Unavailable during a replacement.
+    // These delegate to the current Server. Requests fail with Unavailable while it is being replaced.
     ports::ClusterPort& port() { return *this; }
     ports::MembersPort* members();
     Status health();
@@ -33,13 +33,13 @@ class JoinableServer final : private ports::ClusterPort, private ports::MembersP
     Status force_leave(const std::string& name, bool prune) override;
     Result<ports::GossipKeys> keyring(const std::string& action, const std::string& key) override;
 
-    // Keeps the current Server from being replaced.
+    // The current Server is not replaced while a Borrowed pointer exists.
     struct Release {
         JoinableServer* owner;
         void operator()(Server* server) const;
     };
     using Borrowed = std::unique_ptr<Server, Release>;
-    Borrowed borrow();  // null during a replacement
+    Borrowed borrow();  // null while the Server is being replaced
 
     // These need `admin_mutex_`.
     Result<ports::MembersPort*> gossip();

@@ -8,7 +8,7 @@
 namespace drover::server {
 namespace {
 
-// Lists what agents write by themselves, so that a new table counts as user data.
+// Counts the rows that agents write automatically, so that any new table is treated as user data.
 bool has_user_data(State state) {
     const auto edited = [](const auto& row) { return row.modify_index() != row.create_index(); };
     if (edited(state.config()) || edited(state.autopilot()) ||

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// In which region a call is answered (proto/cluster/home.proto).
+// Decides which RPCs are forwarded to the authoritative region (proto/cluster/home.proto).
 #pragma once
 #include <google/protobuf/descriptor.h>
 #include <google/protobuf/message.h>
@@ -8,8 +8,8 @@
 
 namespace drover::server {
 
-// Whether it is the authoritative region, whichever the request names. As far as this state knows: every
-// region has the global tokens and the auth methods.
+// Returns true if the authoritative region must handle the request, whichever region it names. The local
+// state is enough to decide, because global tokens and auth methods are replicated to every region.
 bool is_for_authoritative(const google::protobuf::MethodDescriptor& method,
                           const google::protobuf::Message& request, const State& state);
 

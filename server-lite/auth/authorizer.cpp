@@ -13,7 +13,7 @@ const std::string& Authorizer::Field::of(const Message& request) const {
     static const std::string kNone;
     if (!text) return kNone;
     const auto& message = part ? request.GetReflection()->GetMessage(request, part) : request;
-    std::string unused;  // only other kinds of strings than ours are copied into it
+    std::string unused;  // scratch space that protobuf does not use for plain string fields
     return message.GetReflection()->GetStringReference(message, text, &unused);
 }
 
@@ -79,7 +79,7 @@ Status Authorizer::may(const Caller& caller, const State& state, const Message& 
     const bool here =
         asked == "*" ? caller.rights.may_in_any_namespace(need) : caller.rights.may(need, asked);
     if (need_.workload && caller.workload) return {};
-    if (need_.workload && asked == "*") return {};  // a list of services, which Sight filters
+    if (need_.workload && asked == "*") return {};  // a service list, which ListFilter restricts
     if (!of_object_) return here ? Status() : permission_denied();
     const std::string* of = nullptr;
     std::string_view what;
@@ -91,11 +91,11 @@ Status Authorizer::may(const Caller& caller, const State& state, const Message& 
     if (deployment) of = &deployment->namespace_(), what = "deployment";
     if (of && caller.rights.may(need_, *of)) return {};
     if (!here) return permission_denied();
-    // Who may look here is told the same of what is elsewhere as of what is nowhere.
+    // An object in an unreadable namespace must look the same as one that does not exist.
     return of && !lists_ ? Status(make_error(Code::NotFound, "{} not found", what)) : Status();
 }
 
-// Lists show what they may, instead of being refused.
+// List requests have no path. They are filtered rather than denied.
 Status Authorizer::may_use_variable(const Caller& caller, const Message& request) const {
     const auto& path = path_.of(request);
     if (path.empty()) return {};
@@ -108,9 +108,11 @@ Status Authorizer::may_use_variable(const Caller& caller, const Message& request
                                                                                 : permission_denied();
 }
 
-// The operator RPCs that a client agent needs: the node list for DNS, and the rest for drain_on_shutdown.
+// Allows the operator RPCs that a client agent needs: Node.List for DNS, and the others for
+// drain_on_shutdown.
 bool Authorizer::may_as_node(const model::Node& node, const Message& request) const {
-    if (method_ == "Node.List" || method_ == "Node.Allocations") return true;  // the latter filters
+    // Node.Allocations filters its results
+    if (method_ == "Node.List" || method_ == "Node.Allocations") return true;
     if (node_.of(request) != node.id()) return false;
     const auto* drain = dynamic_cast<const cluster::NodeUpdateDrainRequest*>(&request);
     return drain ? drain->has_drain_spec() : method_ == "Node.Get";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Judge: whether a caller may have a call answered, by what the method says of itself (cluster/policy.proto).
-// The door asks one for each method, so that no endpoint has to think of it; those whose right is `each`
-// judge piece by piece. What a list shows is Sight's business.
+// Authorizes an RPC against its method's policy option (proto/cluster/policy.proto). RpcRouter runs this
+// check before calling an endpoint. Endpoints whose policy is `each` authorize each object themselves, and
+// ListFilter filters list results.
 #pragma once
 #include <google/protobuf/descriptor.h>
 #include <google/protobuf/message.h>
@@ -15,17 +15,17 @@ class Authorizer {
     using Message = google::protobuf::Message;
 
     explicit Authorizer(const google::protobuf::MethodDescriptor& method);
-    bool open() const { return need_.open; }  // nobody is refused, whatever the secret
+    bool open() const { return need_.open; }  // true if the method needs no token
     const std::string& secret(const Message& request) const { return secret_.of(request); }
-    // PermissionDenied; or NotFound, for an object that the caller may know nothing of.
+    // Fails with PermissionDenied, or with NotFound if the caller must not learn that the object exists.
     Status may(const Caller& caller, const State& state, const Message& request) const;
 
  private:
-    // A text of a request, which may stand in a part of it.
+    // A string field of the request or of one of its submessages.
     struct Field {
         const std::string& of(const Message& request) const;
         const google::protobuf::FieldDescriptor* part = nullptr;
-        const google::protobuf::FieldDescriptor* text = nullptr;  // null: always empty
+        const google::protobuf::FieldDescriptor* text = nullptr;  // null if the request has no such field
     };
     static Field find(const google::protobuf::Descriptor& request, std::initializer_list<const char*> parts,
                       const char* name);
@@ -33,13 +33,13 @@ class Authorizer {
     Status may_use_variable(const Caller& caller, const Message& request) const;
     bool may_as_node(const model::Node& node, const Message& request) const;
 
-    std::string method_;  // "Node.Get"
+    std::string method_;  // for example "Node.Get"
     acl::RequiredCapability need_;
-    bool of_object_;      // its namespace counts, not that of the request
-    bool lists_;          // what belongs to the object: nothing, where there is none
-    bool proves_itself_;  // a client's call that has its secret, which the endpoint looks at
+    bool of_object_;      // authorize in the target object's namespace, not the request's
+    bool lists_;          // the method lists an object's allocations, and returns none if it is missing
+    bool proves_itself_;  // the request carries a node secret, which the endpoint verifies
     Field secret_, path_, alloc_, eval_, deployment_, node_;
-    Field namespaces_[2];  // the first that is not empty counts, as for the endpoint
+    Field namespaces_[2];  // the first non-empty one applies, as in the endpoints
 };
 
 }  // namespace drover::server

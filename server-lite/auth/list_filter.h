@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Sight: what of a list its caller sees: what stands in the namespace that the question names, or with "*" in
-// all those where its policies allow it to look.
+// Filters a list to the requested namespace or, for "*", to all namespaces that the token may read.
 #pragma once
 #include "server-lite/auth/token_resolver.h"
 
@@ -8,7 +7,8 @@ namespace drover::server {
 
 class ListFilter {
  public:
-    // `ns` as asked for; `need` is what the rows of other namespaces take.
+    // `ns` is the requested namespace. If it is "*", a row is included only if the caller has `need` in the
+    // row's namespace.
     ListFilter(CallerPtr caller, const acl::RequiredCapability& need, std::string ns)
         : caller_(std::move(caller)),
           need_(need),
@@ -16,7 +16,8 @@ class ListFilter {
           everywhere_(namespace_ == "*") {}
 
     const Caller& caller() const { return *caller_; }
-    // Whether there may be anything to see. The door asks this itself where a method has one right.
+    // Returns true if the caller has the capability in any requested namespace. RpcRouter has already checked
+    // this for methods that require a single capability.
     bool may_look() const {
         if (open_to_node() || need_.scope == acl::Scope::Variables) return true;
         return everywhere_ ? caller_->rights.may_in_any_namespace(need_)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The claims and lifetimes of introduction tokens and node identities. Neither is an ACL token: they only
-// admit a node to a pool (rpc/node_admission.h).
+// admit a node to a node pool (endpoints/node/node_admission.h).
 #pragma once
 #include "jwt/token.h"
 #include "server-lite/leader/core.h"

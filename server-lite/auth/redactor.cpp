@@ -18,7 +18,7 @@ bool Redactor::reads(const std::string& ns) const {
 
 bool Redactor::reads_alloc(const std::string& id) const {
     if (const auto record = state_.alloc(id)) return reads(record->alloc->namespace_());
-    // It was collected, and nobody knows its namespace any more.
+    // The allocation was garbage-collected, so its namespace is unknown.
     return caller() && caller()->rights.management();
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Onlooker: what an object that the caller may read tells of other objects. Preemption and the batch queue
-// reach across namespaces, and the caller learns only of those whose jobs it may read. Lives for one answer.
+// Removes references to objects that the caller may not read from a response. Preemption and the batch queue
+// span namespaces, so a readable object can refer to an unreadable one. Create one Redactor per response.
 #pragma once
 #include <optional>
 
@@ -14,7 +14,7 @@ class Redactor {
         : callers_(callers), state_(state), secret_(secret) {}
 
     bool reads(const std::string& ns) const;
-    // An allocation or its stub, without the ids of those that the caller may not read.
+    // Returns an allocation or stub without the IDs of allocations that the caller may not read.
     template <class Alloc>
     Alloc shown(Alloc alloc) const {
         const auto hidden = [this](const std::string& id) { return !reads_alloc(id); };
@@ -27,17 +27,17 @@ class Redactor {
         return alloc;
     }
     bool reads_nodes() const;
-    // Removes what placement failures report about nodes, unless the caller may read nodes.
+    // Removes node details from placement failures, unless the caller may read nodes.
     void hide_nodes(model::Evaluation& eval) const;
 
  private:
-    const Caller* caller() const;  // null: the secret is nobody's
+    const Caller* caller() const;  // null if the secret is invalid
     bool reads_alloc(const std::string& id) const;
 
     TokenResolver& callers_;
     const State& state_;
     const std::string& secret_;
-    mutable std::optional<CallerPtr> caller_;  // most answers never need it
+    mutable std::optional<CallerPtr> caller_;  // resolved lazily: most responses do not need it
 };
 
 }  // namespace drover::server

@@ -15,13 +15,13 @@ namespace {
 constexpr std::string_view kAnonymous = "anonymous";
 constexpr std::string_view kManagement = "management";
 constexpr int64_t kWorkloadLeewayNs = kMinute;
-constexpr size_t kKnownMax = 1u << 15;  // identities come and go
+constexpr size_t kKnownMax = 1u << 15;  // bounds the cache, since workload identities are short-lived
 
 void add_policy(acl::Permissions& rights, const State& state, std::string_view name) {
     if (const auto policy = state.access_policies.get(name)) rights.add(policy->rules_json());
 }
 
-// Who a policy is attached to has it without a token that says so.
+// Returns true if the policy is attached to this job, group or task.
 bool is_attached(const model::ACLPolicy& policy, const std::string& ns, const std::string& job,
                  const std::string& group, const std::string& task) {
     const auto fits = [&](const model::JobACL& to) {
@@ -57,7 +57,7 @@ Result<CallerPtr> TokenResolver::of(const State& state, const std::string& secre
         DROVER_TRY(caller, find_out(state, secret));
         if (caller->node) return caller;
         const std::unique_lock lock(mutex_);
-        if (version > version_) {  // who reads an older state does not take away what others know by now
+        if (version > version_) {  // a reader of an older snapshot must not evict newer entries
             known_.clear();
             version_ = version;
         }
@@ -72,7 +72,7 @@ Result<CallerPtr> TokenResolver::of(const State& state, const std::string& secre
     return caller;
 }
 
-// Tokens come and go all the time. After each change it is looked whether this one is still the same.
+// Tokens change often, so a change revalidates each entry on use instead of clearing the cache.
 bool TokenResolver::is_so(Known& known, const State& state, const std::string& secret) {
     const auto tokens = state.table(TableId::AccessTokens);
     if (known.tokens >= tokens) return true;
@@ -121,7 +121,7 @@ Result<CallerPtr> TokenResolver::find_out(const State& state, const std::string&
 
 Result<CallerPtr> TokenResolver::find_workload(const State& state, const std::string& token) const {
     const auto claims = verify_cluster_token(state, token, runtime_.unix_now(), kWorkloadLeewayNs);
-    if (!claims) {  // the caller learns no more than that it is refused
+    if (!claims) {  // the reason is logged, but not revealed to the caller
         log::debug("server.access", "a signed identity is refused", {{"why", claims.error().message()}});
         return permission_denied();
     }

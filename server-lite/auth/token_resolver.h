@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Callers: whose secret a request has, and what its bearer may do. What was found out is kept until the
-// token, a policy or a role changes, so that a request costs one look and no memory. Thread-safe.
+// Resolves a request's secret to its caller and that caller's capabilities. Results are cached until the
+// token, a policy or a role changes, so most requests cost one lookup and no memory allocation. Thread-safe.
 #pragma once
 #include <array>
 #include <atomic>
@@ -17,20 +17,20 @@
 
 namespace drover::server {
 
-// In the words that clients compare.
+// Clients match this exact message.
 inline Error permission_denied() {
     return Error(Code::PermissionDenied, "Permission denied");
 }
 
-// A task, or a service, that has a signed identity.
+// A task or service that authenticated with a workload identity.
 struct Workload {
     std::string alloc_id;
-    int64_t expires = 0;                // unix ns; 0: with its allocation
-    std::vector<std::string> policies;  // those attached to its job, group or task
+    int64_t expires = 0;                // Unix ns; 0: valid as long as the allocation runs
+    std::vector<std::string> policies;  // the policies attached to its job, group or task
 };
 
 struct Caller {
-    // None of them: without access control, and nobody's.
+    // At most one of these three is set. None is set for anonymous requests, or when ACLs are disabled.
     RowPtr<AccessTokens> token;
     NodePtr node;
     std::shared_ptr<const Workload> workload;
@@ -38,8 +38,8 @@ struct Caller {
 };
 using CallerPtr = std::shared_ptr<const Caller>;
 
-// The rights of a task's identity: its own variables and its attached policies. `task` is empty for a group
-// service.
+// Returns the caller for a workload identity, which grants access to the task's own variables and its
+// attached policies. `task` is empty for a group service.
 CallerPtr workload_caller(const State& state, const AllocRecord& record, const std::string& task,
                           Workload workload = {});
 
@@ -47,19 +47,19 @@ class TokenResolver {
  public:
     TokenResolver(Runtime& runtime, bool enabled);
     bool enabled() const { return enabled_; }
-    // Without access control everybody may do everything; without a secret it is the policy `anonymous` that
-    // counts. PermissionDenied for a secret that nobody has, or that has expired. What was signed for a
-    // workload is one as long as its allocation runs.
+    // With ACLs disabled, every caller has all capabilities. An empty secret gets the `anonymous` policy.
+    // Fails with PermissionDenied if the secret is unknown or expired. A workload identity expires when its
+    // allocation stops.
     Result<CallerPtr> of(const State& state, const std::string& secret);
 
  private:
-    using Version = std::array<uint64_t, 3>;  // of the tables that rights follow from, beside the token's
+    using Version = std::array<uint64_t, 3>;  // indexes of the policy, role and signing key tables
     Result<CallerPtr> find_out(const State& state, const std::string& secret) const;
     Result<CallerPtr> find_workload(const State& state, const std::string& token) const;
     bool is_over(const Caller& caller, const State& state) const;
     struct Known {
         CallerPtr caller;
-        std::atomic<uint64_t> tokens = 0;  // the change of their table up to which it is so
+        std::atomic<uint64_t> tokens = 0;  // token table index at the last validation
     };
     static bool is_so(Known& known, const State& state, const std::string& secret);
 
@@ -68,7 +68,7 @@ class TokenResolver {
     const CallerPtr everybody_;
     std::shared_mutex mutex_;
     Version version_{};
-    std::unordered_map<std::string, Known> known_;  // by secret; without nodes, which come and go
+    std::unordered_map<std::string, Known> known_;  // keyed by secret; node secrets are not cached
 };
 
 }  // namespace drover::server

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: who may do what costs no memory, however many tokens and policies there are. Method: all memory that
-// this program asks for is counted, while calls are judged as the door does it.
+// Checks that authorization allocates no memory, even with many tokens and policies, by counting calls to
+// operator new.
 #include <gtest/gtest.h>
 
 #include <atomic>
@@ -100,12 +100,12 @@ TEST(TokenResolver, AreJudgedWithoutMemory) {
         return may(get, job) && may(stop, end) && may(list, all) && may(nodes, machines) &&
                may(variable, setting) && may(eval, evaluation);
     };
-    EXPECT_TRUE(all_may());  // makes what is kept of this token
+    EXPECT_TRUE(all_may());  // fills the cache
     size_t before = g_allocations;
     EXPECT_TRUE(all_may());
     EXPECT_EQ(g_allocations - before, 0u);
 
-    put_token(state, kTokens, 1);  // somebody else's
+    put_token(state, kTokens, 1);  // an unrelated token
     before = g_allocations;
     EXPECT_TRUE(all_may());
     EXPECT_EQ(g_allocations - before, 0u);
@@ -123,7 +123,7 @@ TEST(TokenResolver, AChangeCountsFromTheNextRequestOn) {
         return caller && (*caller)->rights.may(submit, "default");
     };
     EXPECT_TRUE(may());
-    put_token(state, 7, 2);  // a policy that is none
+    put_token(state, 7, 2);  // this policy does not exist yet
     EXPECT_FALSE(may());
     put_policy(state, "team-2", R"(namespace "default" { policy = "write" })");
     EXPECT_TRUE(may());

@@ -43,8 +43,8 @@ Status gather_root_keys(Core& core, std::vector<std::string> ids, Keyring& into)
     return {};
 }
 
-// A new cluster raises its level only when the leader has heard from every server, and a restore is often its
-// first request.
+// Waits for the cluster to reach `level`. A new cluster raises its feature level only once the leader has
+// probed every server, and a restore is often its first request.
 Status await_feature_level(const Core& core, uint32_t level) {
     const auto deadline = core.runtime.mono_now() + kFeatureLevelWaitNs;
     while (state::feature_level(*core.store.snapshot()) < level) {
@@ -152,7 +152,6 @@ Result<ArchiveInfo> save_snapshot(Core& core, const State& state, int fd,
 }
 
 Result<uint64_t> restore_snapshot(Core& core, int fd, const cluster::RestoreRequest& request) {
-    // A new term discards pending keys, so the restore must finish in the term that stored them.
     const auto term = core.term();
     if (!term) return Core::not_leading();
     DROVER_TRY(const auto keys, Keyring::open(""));

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Saves and restores the state of a running server. Both block for as long as the file takes.
+// Saves and restores snapshots of a running server's state. Both functions block until they finish.
 #pragma once
 #include <optional>
 
@@ -18,8 +18,9 @@ struct Core;
 Result<ArchiveInfo> save_snapshot(Core& core, const State& state, int fd,
                                   const std::optional<DataKey>& data_key);
 
-// On the leader. Checks the file and its root keys, then replicates it; the last log entry switches all
-// servers to the new state. Returns that entry's index.
+// Validates the snapshot and its root keys, then replicates it; the last log entry switches all servers to
+// the new state. Returns that entry's index. Runs on the leader, and fails if `term` ends, because a new term
+// discards pending root keys. `key_exchange` may be null.
 Result<uint64_t> restore_snapshot(Core& core, int fd, const cluster::RestoreRequest& request);
 
 }  // namespace drover::server

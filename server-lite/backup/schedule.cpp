@@ -22,7 +22,7 @@ constexpr int64_t kDefaultBackupsRetained = 24;
 constexpr int64_t kBackupPollNs = 10 * kSecond;
 constexpr int64_t kBackupRetryNs = kMinute;
 
-// "20261121T100000Z.snap"
+// Returns a suffix such as "20261121T100000Z.snap".
 std::string backup_suffix(int64_t time) {
     return replace_all(replace_all(format_rfc3339(time - time % kSecond), "-", ""), ":", "") + ".snap";
 }
@@ -77,11 +77,12 @@ Status BackupSchedule::save_if_due(int64_t interval) {
     const auto& config = core_.config.backup();
     const auto standing = core_.log->standing();
     const auto current = core_.store.snapshot();
-    // A server that is cut off, or has only just reconnected, would pass off old state as a new backup.
+    // A server that is partitioned, or has only just reconnected, would save stale state as a new backup.
     const bool connected = std::exchange(had_leader_, standing.leader.has_value()) && standing.leader;
     if (current->cluster_id.empty()) return {};
 
-    // The IDs keep the empty cluster that replaces a lost one from pruning the backups that it needs.
+    // The cluster and server IDs stop a new, empty cluster from pruning the backups of the one that it
+    // replaces.
     const auto prefix = fmt::format("drover-{:.8}-{:.8}-", current->cluster_id, standing.id);
     const auto now = core_.runtime.unix_now();
     DROVER_CHECK(make_dirs(config.directory()));

@@ -19,7 +19,7 @@ class BackupSchedule {
     explicit BackupSchedule(Core& core) : core_(core) {}
 
     void start();  // does nothing without a backup block
-    void stop();   // before the core stops; waits for a snapshot that is being written
+    void stop();   // waits for a snapshot in progress; call before the log stops
 
  private:
     void poll();

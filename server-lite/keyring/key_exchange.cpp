@@ -13,7 +13,7 @@
 namespace drover::server {
 namespace {
 
-constexpr int64_t kKeyAnswerNs = 5 * kSecond;  // that a server has for one
+constexpr int64_t kKeyAnswerNs = 5 * kSecond;
 
 Status check_no_server_stopped(const State& current, const std::vector<raft::Peer>& running) {
     std::vector<std::string> stopped;
@@ -30,19 +30,19 @@ Status check_no_server_stopped(const State& current, const std::vector<raft::Pee
 
 }  // namespace
 
-// What becomes of a new key.
+// Tracks the distribution of one key to the peers.
 struct KeyExchange::Gift {
     ~Gift() { wipe(*key.mutable_key()); }
 
     cluster::RootKeyBytes key;
     Quorum quorum = Quorum::Majority;
-    int64_t until = 0;                       // whom it has not reached by then, it does not reach
-    std::mutex mutex;                        // of what follows
-    size_t servers = 0, have = 0, open = 0;  // voters; those that have it; all that have not answered
+    int64_t until = 0;                       // deadline for retries
+    std::mutex mutex;                        // guards the members below
+    size_t servers = 0, have = 0, open = 0;  // voters; voters that have the key; pending RPCs
     std::vector<std::string> refusals;
-    std::function<void(Status)> done;  // null when it was told
+    std::function<void(Status)> done;  // null once called
 
-    // The caller holds the mutex. What is to be told now, if anything.
+    // Returns the completion callback once the outcome is known, otherwise null. Requires `mutex`.
     std::function<void()> outcome() {
         const size_t needed = quorum == Quorum::All ? servers : servers / 2 + 1;
         const bool enough = have >= needed;
@@ -84,7 +84,7 @@ void KeyExchange::give_to(const std::shared_ptr<Gift>& gift, const std::string& 
     const std::shared_ptr<const Message> request(gift, &gift->key);
     ask(address, "RootKeys.Store", request,
         [this, gift, address, voter](const Result<std::unique_ptr<Message>>& answer) {
-            // A busy server may take longer than a connection is waited for.
+            // Retry, because a busy server can miss the connection timeout.
             if (!answer && answer.error().code() == Code::Unavailable &&
                 core_.runtime.mono_now() < gift->until) {
                 const std::lock_guard lock(mutex_);
@@ -120,7 +120,7 @@ void KeyExchange::look() {
         const auto& id = key->key_id();
         if (!core_.keyring->load(id))
             missing.push_back(id);
-        else if (!leads)  // which settles its own, and may be taking this one out
+        else if (!leads)  // the leader's KeyRotator resolves pending keys, and may be removing this one
             core_.keyring->settle(id, Keyring::Resolution::Keep);
     });
     auto others = core_.log->peers();
@@ -216,7 +216,7 @@ void KeyExchange::ask(const std::string& address, std::string_view method,
             [this, cancel, timer, done = std::move(done)](Result<std::unique_ptr<Message>> answer) {
                 core_.timers.cancel(timer);
                 done(std::move(answer));
-                // Last: stop() may be waiting for it, and then all of this goes.
+                // This must come last: once stop() is notified, this object may be destroyed.
                 const std::lock_guard lock(mutex_);
                 open_.erase(cancel);
                 if (open_.empty()) none_open_.notify_all();
@@ -233,7 +233,7 @@ void KeyExchange::stop() {
         open = open_;
         again.swap(again_);
     }
-    for (const auto& give : again) give();  // which ends at once now
+    for (const auto& give : again) give();  // each retry now fails immediately
     for (const auto& cancel : open) cancel->cancel();
     std::unique_lock lock(mutex_);
     none_open_.wait(lock, [this] { return open_.empty(); });

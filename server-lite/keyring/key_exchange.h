@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// KeyExchange: has the servers of a region share their root keys. The leader gives a new key to the others
-// before anything is sealed by it; who lacks one, because it was away or is new, asks the others. Keys travel
-// on the port of the cluster RPC and nowhere else: never in the log or in an event.
+// Distributes root keys among a region's servers. The leader pushes a new key before encrypting anything with
+// it; a server that is new or was unreachable fetches missing keys from its peers. Keys are sent only over
+// the cluster RPC, never in the log or in events.
 #pragma once
 #include <atomic>
 #include <condition_variable>
@@ -29,20 +29,19 @@ class KeyExchange {
     ~KeyExchange() { stop(); }
 
     enum class Quorum {
-        Majority,  // of the voters: with Raft, the next leader or one of its electors has the key
+        Majority,  // with Raft, the next leader or a server that voted for it then has the key
         All,       // including stopped servers: with etcd, any single server may be the only one left
     };
     // Calls `done` when the quorum, counting this server, has the key on disk.
     void give(const std::string& key_id, Quorum quorum, std::function<void(Status)> done);
-    // Adds to `into` those of the keys that the server at `address` has.
+    // Fetches the keys `ids` from the server at `address`, and adds those that it has to `into`.
     void fetch(const std::string& address, const std::vector<std::string>& ids, Keyring& into,
                std::function<void(Status)> done);
-    // Now and then: compares the keys that there should be with those that are here, and asks for what is
-    // missing, one server at a time.
+    // Retries failed pushes, and requests missing keys from one peer. Called periodically.
     void look();
-    // Of the log's apply thread: a key that was removed goes from here too.
+    // Deletes the local files of keys that were removed from the state. Called on the apply thread.
     void changed(const Changes& changes);
-    void stop();  // nothing is asked or answered any more when it returns
+    void stop();  // cancels all RPCs and waits for their callbacks
 
  private:
     using Message = google::protobuf::Message;
@@ -61,9 +60,9 @@ class KeyExchange {
     std::mutex mutex_;
     std::condition_variable none_open_;
     bool stopped_ = false, fetching_ = false;
-    size_t next_ = 0;                           // of the others: whom to ask
-    std::vector<std::function<void()>> again_;  // for the next look: servers that could not be reached
-    std::map<std::string, int> asked_;          // for missing keys, how often in vain
+    size_t next_ = 0;                           // round-robin index of the peer to fetch from
+    std::vector<std::function<void()>> again_;  // pushes to retry at the next sync()
+    std::map<std::string, int> asked_;          // failed fetches per missing key
     std::set<std::shared_ptr<ports::CancelToken>> open_;
 };
 

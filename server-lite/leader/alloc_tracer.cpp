@@ -29,7 +29,8 @@ void AllocTracer::changed(const Effects& effects) {
     if (!journeys.empty()) core.traces->send(std::move(journeys));
 }
 
-// Goes back from the evaluation that placed it, through those that waited for room, as far as they are kept.
+// Finds the original trigger by following the chain of blocked evaluations back from the one that placed
+// `alloc`.
 const Origin& AllocTracer::origin_of(const State& state, const AllocBrief& alloc) {
     const std::string eval_id(alloc.eval_id);
     if (const auto known = origins_.find(eval_id); known != origins_.end()) return known->second;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Journeys: sees allocations being placed and beginning to run, measures how long that took since they were
-// asked for, and hands them to the sender of traces where there is one.
+// Measures the time from an evaluation's creation until its allocations are placed and started. Also exports
+// traces, if tracing is enabled.
 #pragma once
 #include <string>
 #include <unordered_map>
@@ -19,7 +19,8 @@ class AllocTracer final : public Duty {
  private:
     const Origin& origin_of(const State& state, const AllocBrief& alloc);
 
-    // By evaluation. A large batch job waits for room again and again, each time with a new one.
+    // A cache by evaluation ID. A large batch job blocks many times, which builds a long chain of
+    // evaluations.
     std::unordered_map<std::string, Origin> origins_;
 };
 

@@ -7,7 +7,8 @@
 
 namespace drover::server {
 
-// Earlier releases knew of none. What they have stored in one, it is in from now on.
+// Creates the default namespace, and any that jobs or variables name in a state from before namespaces were
+// stored.
 void Bootstrapper::write_namespaces(const State& state) {
     const auto first = state.namespaces.get(model::kNamespaceDefault);
     if (first->create_index() != 0) return;

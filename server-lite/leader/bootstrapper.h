@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Founder: what the first leader of a new cluster writes: its id, how it schedules at first, what becomes
-// of failed servers, and its namespaces.
+// Writes a new cluster's initial state: its ID, scheduler and autopilot configuration, and namespaces.
 #pragma once
 #include "server-lite/leader/duty.h"
 

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: what was stored when there were no namespaces is in one afterwards. Method: a state as such a release
-// left it takes the place of the server's.
+// Checks that namespaces are created for objects in a state from a release without stored namespaces.
 #include "server-lite/fsm/apply.h"
 #include "server-lite/fsm/snapshot.h"
 #include "server-lite/testing/core_fixture.h"
@@ -12,7 +11,7 @@ using testing::eventually;
 
 class FounderTest : public CoreTest {
  protected:
-    // Since `change`, which an earlier term could not hear of.
+    // Runs `change` between two leadership terms.
     void lead_anew(const std::function<void()>& change = [] {}) {
         log_->lose();
         change();
@@ -50,7 +49,7 @@ TEST_F(FounderTest, GivesWhatIsInNoNamespaceOneOnce) {
     });
     EXPECT_TRUE(eventually([&] { return found("attic") && found("cellar"); }));
 
-    // Who deletes one does not get it back, though a job that has ended is still there.
+    // A deleted namespace is not created again, even though it still has a dead job.
     cmd::Command stop, removal;
     stop.mutable_job_deregister()->set_namespace_("attic");
     stop.mutable_job_deregister()->set_job_id("web");

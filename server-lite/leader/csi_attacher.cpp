@@ -21,7 +21,7 @@ cmd::Command change_of_volume(const model::CSIVolume& volume) {
     return command;
 }
 
-// Null when there is nothing to do.
+// Returns the node's attachment if it is waiting to be attached or detached, otherwise null.
 const model::CSIAttachment* unsettled(const RowPtr<CsiVolumes>& volume, const std::string& node_id) {
     const auto* found = volume ? model::find_csi_attachment(*volume, node_id) : nullptr;
     return found && found->state() != model::CSIAttachment::ATTACHED ? found : nullptr;
@@ -70,7 +70,8 @@ void CsiAttacher::look(const std::string& key) {
 }
 
 void CsiAttacher::attempt(const std::string& key, const std::string& node_id, int64_t pause_ns) {
-    std::unique_lock lock(mutex_);  // a change that look() passes over is in this state
+    // lock before the snapshot, so that it has any change that reconcile() skipped
+    std::unique_lock lock(mutex_);
     const auto state = term_.core.store.snapshot();
     const auto volume = state->csi_volumes.get(key);
     const auto* wanted = unsettled(volume, node_id);

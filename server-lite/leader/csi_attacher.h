@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// CsiAttacher: has controllers attach volumes to the nodes that claim them, and detach them when the last
-// claim there has ended. It tries until that succeeds. It also ends the claims of allocations that were lost
-// with their node, which cannot give them back.
+// Calls CSI controllers to attach volumes to the nodes that claim them, and to detach them after a node's
+// last claim is released, retrying until they succeed. Also releases the claims of allocations on lost nodes.
 #pragma once
 #include <map>
 #include <mutex>
@@ -21,13 +20,14 @@ class CsiAttacher final : public Duty {
  private:
     void look_at_all();
     void look(const std::string& key);
-    // One chain of tries for a volume and a node at a time: controllers need not cope with more.
+    // Only one attempt per volume and node is in flight, because controllers need not support concurrent
+    // calls.
     void attempt(const std::string& key, const std::string& node_id, int64_t pause_ns);
     void tried(const std::string& key, model::CSIAttachment attachment, const Status& status,
                int64_t pause_ns);
 
     std::mutex mutex_;
-    std::set<std::pair<std::string, std::string>> under_way_;  // volume, node
+    std::set<std::pair<std::string, std::string>> under_way_;  // (volume key, node ID)
 };
 
 }  // namespace drover::server

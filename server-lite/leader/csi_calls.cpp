@@ -8,16 +8,16 @@
 namespace drover::server {
 namespace {
 
-constexpr int64_t kCsiPollNs = 20 * kSecond;     // less than a node waits for any answer
-constexpr int64_t kCsiLookNs = 5 * kSecond;      // then a call that its node has not taken is offered to all
-constexpr int64_t kCsiUntakenNs = 20 * kSecond;  // then it fails
+constexpr int64_t kCsiPollNs = 20 * kSecond;     // shorter than a client's RPC timeout
+constexpr int64_t kCsiLookNs = 5 * kSecond;      // an unacknowledged call is reassigned after this time
+constexpr int64_t kCsiUntakenNs = 20 * kSecond;  // an unacknowledged call fails after this time
 constexpr size_t kCsiCallsMax = 10'000;
 
 Error csi_term_over() {
     return {Code::Cancelled, "this server does not lead any more"};
 }
 
-// The codes that tell a caller to try another server must not come from a plugin.
+// Maps a plugin's status code. Codes that make callers retry on another server must not be passed through.
 Code csi_code(int32_t of_plugin) {
     const auto code = static_cast<Code>(of_plugin);
     if (code == Code::InvalidArgument || code == Code::OutOfRange || code == Code::AlreadyExists)
@@ -71,7 +71,7 @@ void CsiCalls::look_later(const std::string& id) {
             auto& open = found->second;
             open.age_ns += kCsiLookNs;
             if (open.age_ns <= (open.taken ? model::kCsiCallNs : kCsiUntakenNs)) {
-                if (!open.taken) open.node.clear();  // the answer to its poll may be lost
+                if (!open.taken) open.node.clear();  // the poll response may have been lost
                 look_later(id);
                 return hand_out(later);
             }
@@ -120,13 +120,13 @@ void CsiCalls::poll(const cluster::CSICallsRequest& request, Polled done) {
             later.emplace_back([done] { done(csi_term_over()); });
             return;
         }
-        end_poll(node_id, {}, later);  // a node has one
+        end_poll(node_id, {}, later);  // replaces the node's previous poll
         for (auto& [id, open] : calls_) {
             const bool has = std::ranges::count(request.taken(), id) > 0;
             if (has && open.node.empty()) open.node = node_id;
             if (open.node != node_id) continue;
             open.taken = has;
-            if (!has) open.node.clear();  // its agent has started anew, or never heard of it
+            if (!has) open.node.clear();  // the agent restarted or never received the call
         }
         const auto timer = term_.after(
             kCsiPollNs, [this, node_id] { with_lock([&](Later& then) { end_poll(node_id, {}, then); }); });

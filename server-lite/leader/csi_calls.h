@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// CsiCalls: how the leader asks a storage plugin. Nodes that run one poll for calls and bring the answers.
-// Nothing of it is stored: every call of CSI may be repeated, and whoever needs one done asks the next
-// leader.
+// Relays the leader's calls to CSI plugins. Nodes that run a plugin long-poll for calls and report the
+// responses. Nothing is persisted: CSI calls are idempotent, so callers retry with the next leader.
 #pragma once
 #include <functional>
 #include <map>
@@ -18,10 +17,10 @@ class CsiCalls final : public Duty {
  public:
     using Duty::Duty;
     void begin(const State&) override {}
-    void end() override;  // what waits, and what comes later, is answered with Cancelled
+    void end() override;  // fails pending and later calls with Cancelled
 
-    // Goes to the first node with a healthy controller of the plugin that asks; with a `node_id`, to that
-    // node. Of the plugin's errors NotFound stays, a refused request is InvalidArgument, all else Unknown.
+    // Sends a call to `node_id` or, if that is empty, to the first polling node with a healthy controller for
+    // the plugin. Plugin errors become NotFound, InvalidArgument (request rejected) or Unknown.
     template <class Response>
     void call(const std::string& plugin_id, const std::string& method,
               const google::protobuf::Message& request, std::function<void(Result<Response>)> done,
@@ -44,13 +43,13 @@ class CsiCalls final : public Duty {
 
  private:
     using Done = std::function<void(Result<std::string>)>;
-    using Later = std::vector<std::function<void()>>;  // what is told once the lock is given back
+    using Later = std::vector<std::function<void()>>;  // callbacks to run after unlocking
     struct Open {
         cluster::CSICall call;
         std::string only_node;
         Done done;
-        std::string node = {};  // that it was handed to
-        bool taken = false;     // that node has said that it has it
+        std::string node = {};  // the node that the call was assigned to
+        bool taken = false;     // the node has acknowledged the call
         int64_t age_ns = 0;
     };
     struct Poll {
@@ -66,8 +65,8 @@ class CsiCalls final : public Duty {
 
     std::mutex mutex_;
     bool over_ = false;
-    std::map<std::string, Open> calls_;  // by id
-    std::map<std::string, Poll> polls_;  // by node
+    std::map<std::string, Open> calls_;  // by ID
+    std::map<std::string, Poll> polls_;  // by node ID
 };
 
 }  // namespace drover::server

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Duty: something that the leader does. It is made for one term and remembers nothing of earlier ones: all
-// that must outlast a term is in the state, and begin() takes up from there whatever was under way.
-// leader/term.h has the table of duties and what they act through.
+// The base class of the leader's background components ("duties"). A duty lives for one leadership term.
+// Anything that must outlast the term belongs in the state, from which begin() resumes unfinished work.
+// leader.h lists all duties.
 #pragma once
 
 namespace drover::server {
@@ -10,8 +10,8 @@ struct State;
 class Term;
 struct Effects;
 
-// All calls come from the log's apply thread and must not block. No change falls between begin() and the
-// first changed().
+// The virtual methods run on the log's apply thread and must not block. No state change is missed between
+// begin() and the first changed().
 class Duty {
  public:
     explicit Duty(Term& term) : term_(term) {}
@@ -21,8 +21,7 @@ class Duty {
 
     virtual void begin(const State& state) = 0;
     virtual void changed(const Effects& /*effects*/) {}
-    // Only for those that keep others waiting: timers, and work that was posted, end with the term by
-    // themselves.
+    // Override this to release blocked callers. Timers and posted work are dropped automatically.
     virtual void end() {}
 
  protected:

@@ -11,7 +11,7 @@ void add_alloc(const AllocRecord* before, const AllocRecord* after, const State&
     const auto& alloc = after ? after->brief : before->brief;
     if (after && !alloc.deployment_id.empty()) out.deployments.emplace(alloc.deployment_id);
     const bool freed = before && holds_resources(*before) && !(after && holds_resources(*after));
-    if (!before || freed) out.nodes.emplace(alloc.node_id);  // it may be draining by now
+    if (!before || freed) out.nodes.emplace(alloc.node_id);  // the node may have started draining
     if (before && takes_quota(*before) && !(after && takes_quota(*after)))
         if (const auto of = state.namespaces.get(alloc.ns); of && !of->quota().empty())
             out.freed_quotas.insert(of->quota());
@@ -19,7 +19,7 @@ void add_alloc(const AllocRecord* before, const AllocRecord* after, const State&
     if (const auto node = state.node(alloc.node_id)) out.freed_classes.insert(node->computed_class());
 }
 
-// A short task may be over before its client has said that it runs.
+// A short task can finish before its client reports it as running.
 bool has_begun(const AllocBrief& before, const AllocBrief& after) {
     if (before.client_status != model::kAllocClientPending) return false;
     const auto status = after.client_status;
@@ -27,7 +27,7 @@ bool has_begun(const AllocBrief& before, const AllocBrief& after) {
     return status == model::kAllocClientRunning || status == model::kAllocClientFailed;
 }
 
-// It is pending also while its tasks wait to be restarted.
+// Checks the task states, because an allocation is also pending while its tasks wait to restart.
 bool never_started(const AllocRecord& record) {
     return !record.brief.has_task_states ||
            std::ranges::all_of(record.alloc->task_states(),
@@ -58,7 +58,8 @@ Effects effects_of(const Changes& changes, StatePtr state) {
                 if (before && after && has_begun(before->brief, after->brief) && never_started(*before))
                     out.begun.push_back(change.now<Allocs>());
             } else if constexpr (std::is_same_v<T, Namespaces>) {
-                if (before) out.freed_quotas.insert(before->quota());  // its jobs may have another now
+                // the namespace may have switched quotas
+                if (before) out.freed_quotas.insert(before->quota());
             } else if constexpr (std::is_same_v<T, Quotas>) {
                 out.freed_quotas.insert(T::key(after ? *after : *before));
             } else if constexpr (std::is_same_v<T, Deployments>) {

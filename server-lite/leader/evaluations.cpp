@@ -30,7 +30,7 @@ Now Evaluations::now() const {
 
 void Evaluations::begin(const State& state) {
     const bool is_new =
-        state.config().modify_index() == 0;  // its founder is about to write what is configured
+        state.config().modify_index() == 0;  // Bootstrapper has not stored the configuration yet
     const bool paused = is_new ? term_.core.config.default_scheduler_config().pause_eval_broker()
                                : state.config().pause_eval_broker();
     broker.set_enabled(!paused);
@@ -40,10 +40,10 @@ void Evaluations::begin(const State& state) {
 }
 
 void Evaluations::end() {
-    broker.stop();  // the workers go home
+    broker.stop();  // makes the workers exit
 }
 
-// What waited for room is tried again: room may have come while nobody looked.
+// Rebuilds the queues. Blocked evaluations are retried, since capacity may have been freed meanwhile.
 void Evaluations::restore(const State& state) {
     if (!broker.enabled()) return;
     batch.capacity_freed_anywhere(state.index);
@@ -79,7 +79,7 @@ void Evaluations::changed(const Effects& effects) {
         batch.quota_freed(quota, state.index);
     }
     if (effects.rules_changed) {
-        blocked.unblock("", state.index);  // a class that is hopeless to none
+        blocked.unblock("", state.index);  // no evaluation excludes the empty class, so all are unblocked
         batch.capacity_freed_anywhere(state.index);
     }
     serve_batch(state);
@@ -120,7 +120,7 @@ void Evaluations::serve_batch(const State& state) {
 }
 
 void Evaluations::config_changed(std::function<void()> then) {
-    // Not by the term's post(): that may drop it, and somebody waits for `then`.
+    // Term::post() may drop work, but `then` must always run.
     const bool posted = term_.core.pool.post([this, self = term_.shared_from_this(), then] {
         const auto state = term_.core.store.snapshot();
         const bool enable = !state->config().pause_eval_broker();
@@ -128,7 +128,8 @@ void Evaluations::config_changed(std::function<void()> then) {
             broker.set_enabled(enable);
             blocked.set_enabled(enable);
             batch.clear();
-            if (enable) restore(*term_.core.store.snapshot());  // taken after enabling: none falls between
+            // a snapshot taken after enabling misses no evaluation
+            if (enable) restore(*term_.core.store.snapshot());
         }
         then();
     });
@@ -142,8 +143,8 @@ void Evaluations::unblock_max_plans_later() {
     });
 }
 
-// Whatever ends makes room, and then each job that waits for some costs a run of the scheduler. So the first
-// room is used at once, and what comes within a moment after it is used together.
+// Rate-limits unblocking, because every stopped allocation frees capacity and every blocked job then costs a
+// scheduler run. The first release is immediate; later ones are batched per interval.
 void Evaluations::release_blocked() {
     if (release_rests_ || !blocked.has_room() || release_rests_.exchange(true)) return;
     blocked.release();
@@ -153,7 +154,7 @@ void Evaluations::release_blocked() {
     });
 }
 
-// Something is due sooner, or there is something to write about evaluations that were dropped.
+// Called when a queue's next deadline moves earlier, or when it has dropped evaluations.
 void Evaluations::attention() {
     rearm();
     if (!reap_posted_.exchange(true))
@@ -164,14 +165,14 @@ void Evaluations::attention() {
 }
 
 void Evaluations::rearm() {
-    std::lock_guard lock(rearm_mutex_);  // before the tick: the newest answer arms the timer
+    std::lock_guard lock(rearm_mutex_);  // lock before tick(), so that the latest deadline sets the timer
     const Now at = now();
     const int64_t due = broker.tick(at);
     if (timer_ != 0) term_.cancel(timer_);
     timer_ = due == INT64_MAX ? 0 : term_.after(due - at.mono, [this] { attention(); });
 }
 
-// Nobody else knows of these evaluations any more: until they are written they would count as pending.
+// Marks dropped evaluations as canceled or failed. No queue holds them, so they would otherwise stay pending.
 void Evaluations::reap(Dropped dropped) {
     cmd::Command command;
     auto& evals = *command.mutable_eval_upsert();
@@ -195,7 +196,7 @@ void Evaluations::reap(Dropped dropped) {
         failed.set_status_description(
             fmt::format("evaluation reached delivery limit ({})", term_.core.options.eval_delivery_limit));
         auto job = state->job(eval->namespace_(), eval->job_id());
-        if (!job)  // purged, and what still runs must end
+        if (!job)  // the job was purged, but its allocations must still be stopped
             job = state->job_of_live_alloc(eval->namespace_(), eval->job_id());
         if (job) {
             auto next = term_.core.new_eval(*job, model::kTriggerFailedFollowUp);

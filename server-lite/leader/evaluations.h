@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Evaluations: which ones are to be processed now, and which wait for time or room. Feeds broker/'s three
-// queues from the state, and writes what became of those that the queues gave up.
+// Feeds evaluations from the state into the broker, the blocked evaluation tracker and the batch queue. Marks
+// the evaluations that those queues drop as canceled or failed.
 #pragma once
 #include <atomic>
 #include <functional>
@@ -21,12 +21,11 @@ class Evaluations final : public Duty {
     void changed(const Effects& effects) override;
     void end() override;
 
-    // After the scheduler's configuration has changed: the queues may have been paused or not. `then` is told
-    // in any case.
+    // Pauses or resumes the queues after a scheduler configuration change. Always calls `then`.
     void config_changed(std::function<void()> then);
-    // It has found no room again.
+    // Blocks an evaluation that again found no capacity.
     void block_again(EvalPtr eval);
-    void skip(const std::string& eval_id);  // it was over before a worker came to it
+    void skip(const std::string& eval_id);  // drops an evaluation that is already terminal
     Now now() const;
 
     EvalBroker broker;
@@ -39,7 +38,7 @@ class Evaluations final : public Duty {
     };
     void restore(const State& state);
     void block(EvalPtr eval, const State& state);
-    void release_blocked();  // some may have room now
+    void release_blocked();  // requeues blocked evaluations that may fit now
     void serve_batch(const State& state);
     void attention();
     void rearm();

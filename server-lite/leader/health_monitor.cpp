@@ -18,9 +18,10 @@ constexpr int64_t kEtcdContactNs = 3 * kSecond;
 struct HealthMonitor::Asked {
     std::mutex mutex;
     bool over = false;
-    std::map<std::string, std::shared_ptr<ports::CancelToken>> open;  // by id: not answered yet
+    std::map<std::string, std::shared_ptr<ports::CancelToken>> open;  // probes in flight, by server ID
     std::map<std::string, cluster::ProgressResponse> answers;
-    std::map<std::string, uint64_t> leader_index;  // by id: the leader's last index when it sent that request
+    // by server ID: the leader's last index when it sent the probe
+    std::map<std::string, uint64_t> leader_index;
 
     void forget(const std::string& id) {
         std::shared_ptr<ports::CancelToken> late;
@@ -108,7 +109,8 @@ void HealthMonitor::fill(cluster::OperatorHealth& out) const {
     const auto standing = core.log->standing();
     const auto members = server_members(core);
     out.set_leader(standing.id);
-    // Responses are up to a second old. Compared with the current index, a busy cluster would always lag.
+    // Use the leader's index at probe time. Responses are up to a second old, so against the current index
+    // the followers of a busy cluster would always seem to lag.
     auto leader_index = standing.last_index;
     for (const auto& peer : core.log->peers()) {
         auto& server = *out.add_servers();
@@ -116,7 +118,8 @@ void HealthMonitor::fill(cluster::OperatorHealth& out) const {
         server.set_address(peer.address);
         server.set_voter(peer.voter);
         server.set_leader(peer.id == standing.id);
-        if (core.config.log().engine() == "etcd") server.set_serf_status("alive");  // gossip is optional
+        // gossip is optional with etcd
+        if (core.config.log().engine() == "etcd") server.set_serf_status("alive");
         for (const auto& member : members.members()) {
             const auto id = member.tags().find("id");
             if (id == member.tags().end() || id->second != peer.id) continue;

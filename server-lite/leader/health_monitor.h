@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Health: how the servers are that keep the log together. Each is asked every second how far it is; what that
-// means says autopilot.h.
+// Tracks the health of the Raft peers by probing each one's log position every second. membership/autopilot.h
+// defines the health criteria.
 #pragma once
 #include <map>
 #include <memory>
@@ -25,21 +25,23 @@ class HealthMonitor final : public Duty {
     void end() override;
 
     cluster::OperatorHealth now() const;
-    bool may_vote(const std::string& server_id) const;  // as far as its health goes
-    // Returns the level in each server's latest response, by server ID.
+    bool may_vote(const std::string& server_id) const;  // true once the server has been healthy long enough
+    // Returns the feature level from each server's latest response, by server ID.
     std::map<std::string, uint32_t> feature_levels() const;
 
  private:
-    struct Asked;  // outlives this: answers may come late
+    struct Asked;  // shared with RPC callbacks, which may outlive this object
     void look();
     void ask(const std::string& id, const std::string& address);
     void fill(cluster::OperatorHealth& out) const;
 
     const std::shared_ptr<Asked> asked_;
-    std::map<std::string, std::shared_ptr<ports::ServerChannel>> channels_;  // by address; of look() alone
+    // by address; used only by probe()
+    std::map<std::string, std::shared_ptr<ports::ServerChannel>> channels_;
     int64_t began_ = 0;
     mutable std::mutex mutex_;
-    std::map<std::string, std::pair<int64_t, int64_t>> healthy_since_;  // by id: monotonic, and unix time
+    // server ID -> (monotonic time, Unix time)
+    std::map<std::string, std::pair<int64_t, int64_t>> healthy_since_;
 };
 
 }  // namespace drover::server

@@ -11,7 +11,7 @@
 namespace drover::server {
 namespace {
 
-// Whether the scheduler is about to look at the job on a state that has all changes up to `index`.
+// Returns true if a pending evaluation will process the job on a state that includes `index`.
 bool awaits_evaluation(const State& state, const model::Allocation& alloc, uint64_t index) {
     for (const auto& eval : state.job_evals(alloc.namespace_(), alloc.job_id()))
         if (eval->status() == model::kEvalStatusPending && eval->modify_index() >= index &&
@@ -98,7 +98,7 @@ void Heartbeats::expired(const std::string& node_id, uint64_t turn) {
     {
         std::lock_guard lock(mutex_);
         auto found = timers_.find(node_id);
-        // Heard of after this timer had fired: that was too late to cancel it.
+        // A heartbeat arrived after this timer fired, too late to cancel it.
         if (found == timers_.end() || found->second.turn != turn) return;
         slept = found->second.awake != term_.core.awake.since();
         if (!slept) timers_.erase(found);
@@ -111,7 +111,8 @@ void Heartbeats::mark_down(const std::string& node_id) {
     const auto state = term_.core.store.snapshot();
     const auto node = state->node(node_id);
     if (!node || node->status() == model::kNodeStatusDown) return;
-    // A node for which some job waits is only disconnected, and looked at again until none does.
+    // While any job's disconnect window is open, the node is only marked disconnected, and is checked again
+    // later.
     const bool waited_for = awaits_reconnect(*state, *node, term_.core.runtime.unix_now());
     if (waited_for) start(node_id, term_.core.config.min_heartbeat_ttl());
     if (waited_for && node->status() == model::kNodeStatusDisconnected) return;
@@ -148,7 +149,7 @@ void Heartbeats::look_at_lost(const std::string& node_id) {
         const auto& alloc = *record->alloc;
         const uint64_t known_since =
             std::max(alloc.create_index(), node ? node->modify_index() : state->table(TableId::Nodes));
-        if (node && is_unknown(alloc)) continue;  // the scheduler has seen to it
+        if (node && is_unknown(alloc)) continue;  // the scheduler has already handled the disconnect
         if (model::terminal(alloc) || awaits_evaluation(*state, alloc, known_since) ||
             !seen.insert({alloc.namespace_(), alloc.job_id()}).second)
             continue;

@@ -13,15 +13,14 @@
 namespace drover::server {
 namespace {
 
-constexpr int64_t kInterval = 5 * kMinute;  // of jobs it is configured
+constexpr int64_t kInterval = 5 * kMinute;  // jobs use job_gc_interval instead
 constexpr int kTokensAtOnce = 4096;
 
 bool job_over(const JobPtr& job) {
     return !job || job->stop() || job->status() == model::kJobStatusDead;
 }
 
-// May the allocation be forgotten? Not while its client may run it, and not while a replacement may still
-// need it.
+// An allocation cannot be collected while its client may run it or while rescheduling still needs it.
 bool alloc_collectible(const AllocRecord& record, const JobPtr& job, int64_t cutoff) {
     if (!record.brief.client_terminal || record.brief.modify_time > cutoff) return false;
     if (job_over(job)) return true;
@@ -47,10 +46,11 @@ struct Collector {
     cmd::Reap out;
     std::set<std::string> allocs, evals;
     std::map<std::string, uint64_t> kept_from =
-        {};  // by periodic job: the create index of the oldest run that stays
+        {};  // per periodic job: create index of the oldest child to keep
     std::map<const model::VolumeRequest*, StaticClaims> claims = {};
 
-    // Whether the allocation records which node has a sticky volume's data. It stays as long as its job.
+    // Returns true if the allocation records which node has a sticky volume's data. Such an allocation is
+    // kept as long as its job.
     bool is_volume_claim(const AllocPtr& record, const JobPtr& job) {
         const auto* group = job ? model::find_group(*job, record->alloc.task_group()) : nullptr;
         if (!group) return false;
@@ -63,11 +63,12 @@ struct Collector {
         return false;
     }
 
-    // True when the evaluation and all its allocations may go; those that may are noted either way.
+    // Collects the evaluation's eligible allocations. If all are eligible, also collects the evaluation and
+    // returns true.
     bool eval(const model::Evaluation& e, int64_t cutoff) {
         if (!model::eval_terminal(e.status()) || e.modify_time() > cutoff) return false;
         const auto job = state.job(e.namespace_(), e.job_id());
-        // What a batch job did is remembered as long as the job is.
+        // A batch job's history is kept as long as the job.
         const bool keep = model::runs_to_completion(e.type()) && job && !job->stop();
         bool all = true;
         for (const auto& record : state.eval_allocs(e.id())) {
@@ -83,7 +84,7 @@ struct Collector {
         return true;
     }
 
-    // Whether it is one of the last runs of a periodic job that asks to keep them.
+    // Returns true if `job` is among the latest `keep_runs` children of a periodic job.
     bool is_kept_run(const model::Job& job) {
         const auto parent = job.parent_id().empty() ? nullptr : state.job(job.namespace_(), job.parent_id());
         if (!parent || parent->periodic().keep_runs() == 0) return false;
@@ -141,7 +142,7 @@ struct Collector {
             if (model::deployment_active(deployment->status()) ||
                 deployment->modify_time() > cutoffs.deployment)
                 return;
-            // Without it a version that failed would be rolled out further.
+            // Keep the current version's failed deployment, or the scheduler would resume the rollout.
             const auto job = state.job(deployment->namespace_(), deployment->job_id());
             if (deployment->status() == model::kDeploymentFailed && job && !job->stop() &&
                 is_of_version(*deployment, *job))
@@ -186,7 +187,8 @@ void Janitor::forget_tokens() {
         const int64_t cutoff = term_.core.runtime.unix_now() - term_.core.config.acl_token_gc_threshold();
         cmd::Command command;
         auto& removed = *command.mutable_access_change()->mutable_removed_tokens();
-        const bool all = term_.core.authoritative_region == term_.core.region;  // else global ones are copies
+        // elsewhere, replication removes global tokens
+        const bool all = term_.core.authoritative_region == term_.core.region;
         term_.core.store.snapshot()->access_tokens.each(
             [&](std::string_view accessor, const RowPtr<AccessTokens>& token) {
                 if ((all || !token->global()) && token->expiration_time() != 0 &&
@@ -200,7 +202,7 @@ void Janitor::forget_tokens() {
 
 void Janitor::begin(const State& /*state*/) {
     forget_tokens();
-    const auto& config = term_.core.config;  // lives as long as the timers
+    const auto& config = term_.core.config;  // outlives the timers
     schedule(kInterval, [&config](int64_t now) {
         return GcCutoffs{now - config.eval_gc_threshold(), now - config.batch_eval_gc_threshold(), 0, 0, 0};
     });

@@ -10,7 +10,7 @@
 namespace drover::server {
 namespace {
 
-// Of one entry of the log, when variables are sealed anew.
+// Limits per log entry when re-encrypting variables.
 constexpr int kResealItemsMax = 256;
 constexpr size_t kResealBytesMax = 1u << 20;
 
@@ -25,7 +25,7 @@ void tell(std::string_view what, const std::string& key_id, const Status& status
 
 void KeyRotator::begin(const State& state) {
     auto& keyring = *term_.core.keyring;
-    // At once, although it renames a file or two: what is proposed from now on makes pending keys of its own.
+    // Resolve pending key files now, despite the disk I/O, before this term creates new pending files.
     keyring.settle_all([&](const std::string& id) { return state.root_keys.find(id) != nullptr; });
     state.root_keys.each([&](std::string_view, const RowPtr<RootKeys>& key) {
         const auto used = state.variables.in(Variables::ByRootKey, key->key_id()).size();
@@ -42,7 +42,8 @@ void KeyRotator::changed(const Effects& effects) {
 }
 
 void KeyRotator::active(Done then) {
-    // Another key beside one that others have would leave each server with a part of the variables.
+    // Do not create a second key if peers may have the active one: each server could then decrypt only some
+    // variables.
     const auto current = term_.core.store.snapshot()->active_root_key();
     if (current && !term_.core.keyring->has(current->key_id()) && !alone())
         return then(
@@ -128,10 +129,9 @@ void KeyRotator::settle_later(const std::string& key_id, const Result<uint64_t>&
                               Keyring::Resolution fate, std::function<void()> then) {
     const auto refused =
         fate == Keyring::Resolution::Keep ? Keyring::Resolution::Discard : Keyring::Resolution::Keep;
-    // Of what a stop or the end of the term cuts off nobody knows whether it is in the log: the next begin()
-    // does.
+    // A canceled proposal may still have been committed. The next begin() resolves its key file.
     const bool unknown = !index && index.error().code() == Code::Cancelled;
-    // Not by the term's post(): that may drop it, and somebody waits for `then`.
+    // Term::post() may drop work, but `then` must always run.
     auto settle = [this, self = term_.shared_from_this(), key_id, unknown, fate = index ? fate : refused,
                    then = std::move(then)] {
         if (!unknown) term_.core.keyring->settle(key_id, fate);
@@ -201,7 +201,7 @@ void KeyRotator::reseal(const std::string& old_key, const std::string& after) {
     size_t bytes = 0;
     state->variables.each_in(Variables::ByRootKey, old_key, [&](const RowPtr<Variables>& variable) {
         const auto about = Variables::key(*variable);
-        if (about <= after) return true;  // it could not be read the first time
+        if (about <= after) return true;  // skip variables that an earlier batch failed to decrypt
         last = about;
         auto plain = term_.core.keyring->decrypt(old_key, variable->items(), about);
         auto sealed = plain ? term_.core.keyring->encrypt(active->key_id(), *plain, about)

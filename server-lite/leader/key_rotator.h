@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// KeyKeeper: what the leader does about root keys. It makes the first one when something is to be sealed;
-// changes the active one when it is old, an operator says so, or a key made in advance is due; removes those
-// that nothing needs any more; and seals anew what a full rotation leaves to do, a few variables at a time. A
-// start goes on where the last one was killed: what is to be done stands in the state.
+// Manages root keys on the leader. Creates the first key on demand; rotates the active key when it expires,
+// on request, or when a prepublished key is due; removes unused keys; and re-encrypts variables in batches
+// after a full rotation. Progress is stored in the state, so a new leader resumes it.
 #pragma once
 #include <functional>
 #include <mutex>
@@ -22,21 +21,22 @@ class KeyRotator final : public Duty {
     using Duty::Duty;
     void begin(const State& state) override;
     void changed(const Effects& effects) override;
-    // All of these run on the pool, and so do their answers.
-    void active(Done then);  // the key to seal with
+    // The following methods and their callbacks run on the worker pool.
+    void active(Done then);  // yields the active key's ID, creating a key if needed
     struct Rotation {
-        bool full = false;  // what older keys have sealed is sealed anew, which goes on after the answer
-        int64_t publish_time = 0;  // unix ns: the key becomes the active one then; 0: now
+        bool full = false;  // also re-encrypt existing variables, in the background
+        int64_t publish_time = 0;  // when the key becomes active, in Unix ns; 0: now
     };
     void rotate(const Rotation& rotation, Done done);
     void remove(const std::string& key_id, bool force, std::function<void(Result<uint64_t> index)> done);
 
  private:
-    bool alone() const;  // no other server may have a key that is missing here
+    bool alone() const;
     void propose_new(const Rotation& rotation, const std::string& key_id, Done done);
-    // Is something to be done? Asked whenever the keys have changed, and now and then.
+    // Rotates, publishes and removes keys as needed. Runs periodically and whenever the keys change.
     void look();
-    // The entry about a key is in the log, or was refused: so its file gets `fate`, or the other one.
+    // Keeps or deletes a pending key file once its log entry is decided: applies `fate` if the entry was
+    // committed, and the opposite if it was rejected.
     void settle_later(const std::string& key_id, const Result<uint64_t>& index, Keyring::Resolution fate,
                       std::function<void()> then);
     void publish(const State& state, const model::RootKeyMeta& key);
@@ -44,8 +44,8 @@ class KeyRotator final : public Duty {
     void finish(const std::string& old_key);
 
     std::mutex mutex_;
-    std::vector<Done> waiting_;  // for the first key
-    std::string resealing_;      // the key whose variables are being sealed anew
+    std::vector<Done> waiting_;  // callers waiting for the first key
+    std::string resealing_;      // ID of the key whose variables are being re-encrypted
     uint64_t timer_ = 0;
 };
 

@@ -14,7 +14,7 @@ namespace {
 
 constexpr int64_t kAskRegionsNs = 500 * kMillisecond;
 
-// The version that it rolls out; null when it is over, or in this region alone.
+// Returns the job version being deployed, or null unless the deployment is active and multiregion.
 JobPtr job_in_regions(const State& state, const DeploymentPtr& deployment) {
     if (!deployment || !deployment->is_multiregion() || !model::deployment_active(deployment->status()))
         return nullptr;
@@ -52,7 +52,7 @@ void MultiregionWatcher::ask(const std::string& deployment_id) {
     auto* cluster = term_.core.cluster.load();
     if (!cluster) return ask_later(deployment_id);
     const auto& regions = job->multiregion().regions();
-    // The last answer lets go of it.
+    // The deleter runs after the last region has responded.
     const std::shared_ptr<std::vector<std::string>> statuses(
         new std::vector<std::string>(static_cast<size_t>(regions.size())),
         [this, self = term_.shared_from_this(), deployment_id](std::vector<std::string>* all) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// RegionRollouts: moves this region's deployments of multiregion jobs on, by what the other regions say of
-// theirs. scheduler/multiregion.h has the rules. A region that does not answer is waited for.
+// Advances this region's deployments of multiregion jobs, based on their status in the other regions (see
+// scheduler/multiregion.h). Waits for regions that are unreachable.
 #pragma once
 #include <memory>
 #include <mutex>
@@ -25,7 +25,7 @@ class MultiregionWatcher final : public Duty {
     void ask_later(const std::string& deployment_id);
 
     std::mutex mutex_;
-    std::set<std::string> watched_;  // each has one question under way, or a timer for the next
+    std::set<std::string> watched_;  // deployments with a poll in flight or scheduled
 };
 
 }  // namespace drover::server

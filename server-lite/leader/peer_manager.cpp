@@ -23,7 +23,7 @@ namespace {
 
 constexpr std::string_view kVotersComponent = "server.voters";
 constexpr int64_t kLookEveryNs = 500 * kMillisecond;
-constexpr int64_t kAnswerNs = 2 * kSecond;  // that a server has for one
+constexpr int64_t kAnswerNs = 2 * kSecond;
 constexpr int64_t kLastWishNs = 5 * kSecond;
 constexpr size_t kSaidMax = 1000;
 
@@ -108,7 +108,7 @@ void PeerManager::found(Servers known) {
     const auto only_joins = [](const auto& entry) { return entry.second.expect == "0"; };
     for (const auto& entry : known) {
         if (!only_joins(entry)) continue;
-        // It may hold the only remaining copy of a cluster's state.
+        // A join-only server may hold the only remaining copy of a cluster's state.
         const auto& name = entry.second.name;
         const auto peers = ask<cluster::PeersResponse>(entry.second, "Cluster.Peers");
         if (!peers) return say(fmt::format("{}: {}", name, peers.error().message()));
@@ -142,7 +142,7 @@ void PeerManager::found(Servers known) {
             return say(fmt::format("{} is in a cluster: its leader will take this server in", server.name));
     }
     core_.log->bootstrap(std::move(founders), [expect](const Result<uint64_t>& founded) {
-        // It may have heard of a leader in between.
+        // Bootstrapping fails harmlessly if a leader has contacted this server in the meantime.
         if (founded) log::info(kVotersComponent, "the cluster is founded", {{"servers", expect}});
     });
 }
@@ -152,12 +152,12 @@ void PeerManager::keep(const Servers& known) {
     const auto own = core_.log->standing().id;
     const auto voters =
         std::count_if(peers.begin(), peers.end(), [](const auto& peer) { return peer.voter; });
-    // A server that was alone may not have been told yet that there shall be more.
+    // Use the highest bootstrap_expect: a server that started alone may still be configured with 1.
     auto expect = core_.config.bootstrap_expect();
     for (const auto& [id, server] : known) expect = std::max(expect, parse_int(server.expect).value_or(0));
     const bool enough = may_let_go(core_.store.snapshot()->autopilot(), voters, expect);
     const auto term = core_.term();
-    // One change at a time gets in; the others do at a later look.
+    // Raft accepts one membership change at a time. Later rounds retry the others.
     for (const auto& peer : peers) {
         const auto there = known.find(peer.id);
         const bool gone = there == known.end() ? seen_.contains(peer.id) : there->second.failed && enough;
@@ -176,8 +176,9 @@ void PeerManager::keep(const Servers& known) {
         const bool votes = found != peers.end();
         if (votes && !found->voter) {
             if (!term || !term->health.may_vote(id)) continue;
-            // A new leader takes everybody for stable, and gossip needs seconds to miss a server. A vote for
-            // one that has just died would cost a cluster of one its majority.
+            // Check that the server is reachable. A new leader assumes that all servers are stable, and
+            // gossip takes seconds to detect a failure. Promoting a dead server would cost a one-server
+            // cluster its quorum.
             if (!ask<cluster::PeersResponse>(server, "Cluster.Peers")) continue;
         }
         core_.log->set_peer(server.peer, [votes, name = server.name](const Result<uint64_t>& set) {
@@ -188,7 +189,7 @@ void PeerManager::keep(const Servers& known) {
     }
 }
 
-// Those that may be taken in: whose log is that of another cluster would lose it.
+// Returns the servers that can be added safely. A server with another cluster's log would lose its data.
 std::set<std::string> PeerManager::newcomers(const Servers& known, const std::vector<raft::Peer>& peers) {
     std::set<std::string> found;
     bool others = false;
@@ -213,7 +214,7 @@ std::set<std::string> PeerManager::newcomers(const Servers& known, const std::ve
                                  server.name)
                    : fmt::format("{}: {}", server.name, theirs.error().message()));
     }
-    // Whoever comes new to a region with two clusters is not for the server that is alone.
+    // If the region has two clusters, a single-server cluster must not claim new servers.
     if (others && peers.size() == 1) found.clear();
     return found;
 }
@@ -243,7 +244,7 @@ Result<Response> PeerManager::ask(const Server& server, std::string_view method)
     return std::move(static_cast<Response&>(**result));
 }
 
-// Why there is no cluster yet, or not with everybody: each reason once.
+// Logs why bootstrapping or adding a server has to wait, once per reason.
 void PeerManager::say(const std::string& why) {
     if (said_.size() >= kSaidMax) said_.clear();
     if (said_.insert(why).second) log::info(kVotersComponent, "waiting", {{"for", why}});

@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// Voters: the servers that keep the state of their region together, so that a majority of them is enough. Who
-// is there says gossip. They found the cluster once; from then on the leader takes in who comes, and lets go
-// who has left. Who has only failed may come back, and keeps its place until a new one has come instead.
+// Keeps a region's Raft membership in line with gossip. It bootstraps the cluster once. After that, the
+// leader adds servers that join and removes those that leave; a failed voter stays until it is replaced.
 //
-// A server founds when it knows exactly `bootstrap_expect` servers, itself included, and each of them answers
-// that it knows the same ones and has no log yet. What a server knows only grows, so it never confirms two
-// lists of one length: all who found do it with the same list, and their logs begin with the same entry.
-// Servers with `bootstrap_expect = 0` are not counted; they wait until a leader adds them.
+// A server bootstraps when it knows exactly `bootstrap_expect` servers, itself included, and each confirms
+// that it knows the same set and has no log. A server's set only grows, so it never confirms two different
+// sets of one size, and all logs begin with the same entry. Servers with `bootstrap_expect = 0` are not
+// counted; they wait for a leader to add them.
 #pragma once
 #include <functional>
 #include <map>
@@ -33,14 +32,14 @@ class WorkPool;
 
 class PeerManager {
  public:
-    explicit PeerManager(Core& core);  // which stops before this goes
+    explicit PeerManager(Core& core);
     ~PeerManager();
-    raft::Network& network() { return network_; }  // by which the logs reach one another
+    raft::Network& network() { return network_; }
     grpc::Service& service() { return network_.service(); }
 
-    void start();  // the core has started, and gossip too
-    void leave();  // gossip has said goodbye: the others do not count on this server any more
-    void stop();   // before gossip ends. If this server leads, another one takes over
+    void start();  // call after the log and gossip have started
+    void leave();  // on the leader, removes this server from Raft; call after leaving gossip
+    void stop();   // transfers leadership, if held; call before gossip stops
 
  private:
     struct Server {
@@ -49,9 +48,9 @@ class PeerManager {
         bool failed = false;
         uint32_t feature_level = 0;
     };
-    using Servers = std::map<std::string, Server>;  // by id
+    using Servers = std::map<std::string, Server>;  // by ID
 
-    // Those of the region that have not left.
+    // Returns this region's servers, except those that have left.
     Servers servers_in(const model::ServerMembers& members) const;
     void look();
     void look_later();
@@ -61,20 +60,20 @@ class PeerManager {
     template <class Response>
     Result<Response> ask(const Server& server, std::string_view method);
     void say(const std::string& why);
-    // Of a leader that goes. Waits for some seconds at most.
+    // Runs a last Raft operation if this server is the leader, and waits a few seconds for it.
     void last_wish(const std::function<void(raft::Consensus::Done done)>& wish);
 
     Core& core_;
     raft::GrpcNetwork network_;
-    const std::unique_ptr<WorkPool> thread_;  // one
+    const std::unique_ptr<WorkPool> thread_;
 
-    std::mutex mutex_;  // of the two below
+    std::mutex mutex_;  // guards the next two members
     std::shared_ptr<ports::CancelToken> asking_;
     bool stopped_ = false;
 
-    // The thread's own.
-    std::set<std::string> seen_;  // all that gossip has ever shown
-    std::set<std::string> said_;  // and not again
+    // Accessed only on thread_.
+    std::set<std::string> seen_;  // IDs of all servers ever seen in gossip
+    std::set<std::string> said_;  // messages already logged
 };
 
 }  // namespace drover::server

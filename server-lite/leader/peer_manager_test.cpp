@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: servers found one cluster, or none, and a leader takes in who has nothing to lose. Method: whole
-// servers that meet by gossip. tests/e2e/cluster_test.py does it with agents, and kills them.
+// Checks that servers bootstrap at most one cluster, and that the leader adds only servers without other
+// data. Uses whole servers with real gossip; tests/e2e/cluster_test.py covers agents and crashes.
 #include "base/host_port.h"
 #include "base/log.h"
 #include "ports/members_port.h"
@@ -50,7 +50,7 @@ class VotersTest : public ::testing::Test {
         return testing::ask<cluster::PeersResponse>(server.port(), "Cluster.Peers", cluster::StatusRequest())
             .addresses_size();
     }
-    // One that joins is a peer at once, and gets its vote when it has caught up.
+    // Counts the voters. A new server is a non-voter until it has caught up.
     static int64_t voters(Server& server) {
         const auto all =
             testing::ask<cluster::RaftConfiguration>(server.port(), "Operator.Peers", cluster::ListRequest());
@@ -86,7 +86,7 @@ TEST_F(VotersTest, FoundOnlyWhenTheyAreAsManyAsExpected) {
     EXPECT_TRUE(eventually([&] { return !leader(*a).empty() && leader(*a) == leader(*b); }));
     ASSERT_TRUE(eventually([&] { return in_a_cluster(*a); })) << "the leader names it";
 
-    // Whoever has a state keeps it, and whoever has none gets that of the cluster.
+    // A server with its own cluster is rejected, and an empty server is added.
     auto other = start("other", 1), e = start("e", 3);
     const auto refused = other->members()->join({gossip_address(*a)});
     ASSERT_FALSE(refused);
@@ -95,10 +95,10 @@ TEST_F(VotersTest, FoundOnlyWhenTheyAreAsManyAsExpected) {
     join(*e, *a);
     EXPECT_TRUE(eventually([&] { return peers(*e) == 4 && peers(*a) == 4; }));
     EXPECT_EQ(peers(*other), 1);
-    c->stop();  // as if killed
+    c->stop();  // stops without leaving, like a crash
     EXPECT_TRUE(eventually([&] { return peers(*a) == 3 && peers(*e) == 3; })) << "e has taken its place";
 
-    // Down to the last one, which needs no majority with those who have left.
+    // Servers that leave no longer count toward quorum, so the cluster can shrink to one.
     std::vector<std::unique_ptr<Server>*> left = {&a, &b, &e};
     while (left.size() > 1) {
         const auto leads = [](const auto* server) { return leader(**server) == (*server)->rpc_address(); };
@@ -147,7 +147,7 @@ TEST_F(VotersTest, ShareTheirRootKeysBeforeTheyUseThem) {
             testing::ask<cluster::RootKeysFetched>((*server)->port(), "RootKeys.Fetch", request).keys_size();
     EXPECT_GE(have, 2);
 
-    // The one that made it is lost for good.
+    // Permanently stop the leader that created the key.
     std::vector<std::unique_ptr<Server>*> left = {&a, &b, &c};
     const auto first = std::find_if(
         left.begin(), left.end(), [](auto* server) { return leader(**server) == (*server)->rpc_address(); });
@@ -158,7 +158,7 @@ TEST_F(VotersTest, ShareTheirRootKeysBeforeTheyUseThem) {
         EXPECT_TRUE(eventually([&] { return read_here(**server, "first").variable().items().size() == 1; }));
     write(**left[0], "second");
 
-    // Who comes later gets all there are, and loses what an operator removes.
+    // A server that joins later fetches all keys, and deletes those that an operator removes.
     auto d = start("d", 3);
     join(*d, **left[0]);
     testing::ask<cluster::KeyringRotateResponse>((*left[0])->port(), "Keyring.Rotate",
@@ -188,7 +188,7 @@ TEST_F(VotersTest, JoinAServerThatWasAloneAndRunsOn) {
     ASSERT_TRUE(eventually([&] { return !leader(*second).empty() && !leader(*third).empty(); }));
     EXPECT_TRUE(eventually([&] { return voters(*second) == 3 && voters(*third) == 3; }));
     EXPECT_EQ(leader(*first), first->rpc_address());
-    third->stop();  // as if killed: it keeps its place, also several looks later
+    third->stop();  // a failed voter must stay in the Raft configuration
     ASSERT_TRUE(logged("a server has failed"));
     const int64_t observed_until = mono_now() + 2 * kSecond;
     bool removed = false;

@@ -10,7 +10,7 @@
 namespace drover::server {
 namespace {
 
-// Clocks are set now and then.
+// Caps timer delays, because the wall clock can jump.
 constexpr int64_t kLookAgain = kMinute;
 
 }  // namespace

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Launcher: launches periodic jobs when they are due. When each was launched last is in the log, together
-// with what was launched: a new leader goes on from there. What was due while nobody led is launched once,
-// however often it was.
+// Launches periodic jobs when they are due. The launch time is committed together with the child job, so a
+// new leader continues the schedule. Launches missed while there was no leader are collapsed into one.
 #pragma once
 #include <map>
 #include <mutex>
@@ -13,7 +12,7 @@ namespace drover::server {
 
 struct Core;
 
-// A job that is `parent` once, at this time (unix ns), and its evaluation.
+// Returns a child job of `parent` for the launch time `at` (Unix ns), with its evaluation.
 cmd::JobLaunch periodic_launch(const Core& core, const model::Job& parent, int64_t at);
 
 class PeriodicDispatcher final : public Duty {

@@ -27,7 +27,7 @@ Result<PlanResult> PlanApplier::submit(cmd::Plan plan) {
         term_.core.runtime.wait(
             changed_, lock, [&] { return mine.result || unanswered_ == 0; }, Runtime::kNoLimit);
         if (mine.result) return std::move(*mine.result);
-        // Nobody is at it, and at least this one waits.
+        // No batch is in flight and this plan is still queued, so this worker applies the next batch.
         const auto batch = queue_.take(kBatchMax);
         unanswered_ = batch.size();
         lock.unlock();
@@ -48,8 +48,8 @@ size_t PlanApplier::depth() const {
     return queue_.size();
 }
 
-// The next batch begins when all of this one is applied: the state has it then. A plan is gone when it was
-// answered.
+// The next batch starts only after this one is applied, so the snapshot includes all earlier plans. A Pending
+// must not be used after complete(), because its worker then destroys it.
 void PlanApplier::apply(const std::vector<Pending*>& batch) {
     State working = *term_.core.store.snapshot();
     auto& core = term_.core;
@@ -86,8 +86,8 @@ void PlanApplier::apply(const std::vector<Pending*>& batch) {
         });
         if (last) break;
         Changes ignored;
-        // The next plan of the batch is checked on what this one will leave. A plan's command cannot be
-        // refused.
+        // Apply the plan to the working copy, against which the next plan is checked. A plan command cannot
+        // fail.
         (void)apply_command(working, working.index + 1, std::move(ahead), ignored);
     }
 }

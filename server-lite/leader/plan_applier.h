@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// PlanApplier: the one place where plans meet. All plans that wait are checked one after the other, each on
-// the state as the ones before it will leave it, and go into the log together: one disk write for many plans.
-// It has no thread: of the workers that wait for their plans, one does it for all.
+// Validates and commits the scheduler's plans. Queued plans are checked in order, each against the state that
+// the previous ones will produce, and proposed together to share one disk write. There is no dedicated
+// thread: one of the waiting workers processes the batch.
 #pragma once
 #include <condition_variable>
 #include <mutex>
@@ -16,18 +16,18 @@
 namespace drover::server {
 
 struct PlanResult {
-    bool full = true;       // everything asked for is done (and the plan's final evaluations are written)
-    bool progress = false;  // something was done
-    int refused = 0;        // of its placements
+    bool full = true;       // the whole plan was committed, including its evaluation updates
+    bool progress = false;  // at least part of the plan was committed
+    int refused = 0;        // number of rejected placements
 };
 
 class PlanApplier final : public Duty {
  public:
     using Duty::Duty;
     void begin(const State& state) override;
-    void end() override;  // what waits is answered with Cancelled
+    void end() override;  // fails queued plans with Cancelled
 
-    // Blocks until the plan is applied here, or refused.
+    // Blocks until the plan is applied locally or rejected.
     Result<PlanResult> submit(cmd::Plan plan);
     size_t depth() const;
 
@@ -42,9 +42,10 @@ class PlanApplier final : public Duty {
     mutable std::mutex mutex_;
     std::condition_variable changed_;
     PlanQueue<Pending*> queue_;
-    size_t unanswered_ = 0;  // of the batch that is under way
+    size_t unanswered_ = 0;  // plans of the current batch that have no result yet
     bool over_ = false;
-    std::optional<RejectionTracker> rejections_;  // with plan_rejection_tracker; of whoever applies a batch
+    // set if plan_rejection_tracker is enabled; used only in apply()
+    std::optional<RejectionTracker> rejections_;
 };
 
 }  // namespace drover::server

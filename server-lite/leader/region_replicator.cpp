@@ -13,7 +13,7 @@
 namespace drover::server {
 namespace {
 
-constexpr int64_t kRestNs = 100 * kMillisecond;  // between two answers
+constexpr int64_t kRestNs = 100 * kMillisecond;  // minimum time between fetches
 constexpr int64_t kPauseFirstNs = kSecond, kPauseLastNs = 30 * kSecond;
 constexpr int kTokensInEntry = 1000;
 
@@ -46,7 +46,7 @@ void copy_namespaces(const State& state, const cluster::ReplicationResponse& sai
     KeyList namespaces, quotas;
     copy_table<Namespaces>(state, said.namespaces(), *change.mutable_namespaces(), namespaces);
     copy_table<Quotas>(state, said.quotas(), *change.mutable_quotas(), quotas);
-    // What is needed now goes after a later answer.
+    // Namespaces and quotas that are still in use are removed in a later round.
     for (const auto& name : namespaces)
         if (namespace_contents(state, name).empty()) change.add_removed_namespaces(name);
     for (const auto& name : quotas)
@@ -122,7 +122,7 @@ void RegionReplicator::end() {
 
 void RegionReplicator::ask(uint64_t since) {
     auto* cluster = term_.core.cluster.load();
-    if (!cluster) {  // it has only begun
+    if (!cluster) {  // the RPC router has not started yet
         term_.after(kRestNs, [this, since] { ask(since); });
         return;
     }
@@ -148,7 +148,7 @@ void RegionReplicator::ask(uint64_t since) {
 void RegionReplicator::take(uint64_t since, const cluster::ReplicationResponse& said) {
     if (!said.access_control() && term_.core.callers.enabled())
         return fail(Error(Code::FailedPrecondition, "access control is off in the authoritative region"));
-    // It may be another cluster by now, with a shorter log.
+    // A lower index means that the source cluster was replaced, so fetch everything again.
     auto commands =
         said.meta().index() < since ? std::nullopt : replication_commands(*term_.core.store.snapshot(), said);
     const uint64_t next = commands ? said.meta().index() : 0;

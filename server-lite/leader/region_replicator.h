@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// RegionCopy: what the authoritative region says holds here too: namespaces, quotas, policies, roles, auth
-// methods, binding rules and global tokens. While that region cannot be asked, what was last heard holds.
-// Tokens that were made for this region alone are left alone, and so are namespaces that it still needs.
+// Replicates namespaces, quotas, ACL policies, roles, auth methods, binding rules and global tokens from the
+// authoritative region. The last copy stays in effect while that region is unreachable. Local tokens, and
+// namespaces still in use here, are never removed.
 #pragma once
 #include <memory>
 #include <mutex>
@@ -19,7 +19,8 @@ class CancelToken;
 
 namespace drover::server {
 
-// What makes this state the same; pure. nullopt: tokens are missing here that were not sent again.
+// Returns the commands that make `state` match the response. Returns nullopt if an incremental response omits
+// tokens that are missing here.
 std::optional<std::vector<cmd::Command>> replication_commands(const State& state,
                                                               const cluster::ReplicationResponse& said);
 
@@ -30,7 +31,7 @@ class RegionReplicator final : public Duty {
     void end() override;
 
  private:
-    void ask(uint64_t since);  // an index there, 0: everything
+    void ask(uint64_t since);  // `since` is an index in the source region; 0 fetches everything
     void take(uint64_t since, const cluster::ReplicationResponse& said);
     void write(std::shared_ptr<const std::vector<cmd::Command>> commands, size_t next, uint64_t since);
     void fail(const Error& error);
@@ -38,7 +39,7 @@ class RegionReplicator final : public Duty {
     std::mutex mutex_;
     bool over_ = false;
     std::shared_ptr<ports::CancelToken> question_;
-    int64_t pause_ = 0;  // after the last failure
+    int64_t pause_ = 0;
 };
 
 }  // namespace drover::server

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Three servers' cores with their state, scheduler and leader's duties on one replicated log: what a leader
-// has begun is brought to its end by the next.
+// Runs three Cores on one Raft log, and checks that a new leader continues the previous leader's work.
 #include <grpcpp/grpcpp.h>
 
 #include <deque>
@@ -64,7 +63,7 @@ class Replicas : public ::testing::Test {
             if (replica.core && replica.core->leader()) return &replica;
         return nullptr;
     }
-    // Of whoever leads, until it is done.
+    // Proposes the command to the current leader until it is applied.
     void put(const std::function<cmd::Command(Core& core)>& command) {
         ASSERT_TRUE(eventually([&] {
             auto* leads = leader();
@@ -122,13 +121,13 @@ TEST_F(Replicas, OnlyTheLeaderSendsAllocationsAlong) {
     std::deque<RpcRouter> doors;
     for (auto& replica : replicas) {
         auto& door = doors.emplace_back(*replica.core, nullptr);
-        EXPECT_TRUE(eventually([&] {  // another may begin to lead meanwhile
+        EXPECT_TRUE(eventually([&] {  // the leader may change during the call
             const auto news =
                 testing::ask<cluster::NodeClientAllocsResponse>(door, "Node.GetClientAllocs", poll);
             return news.allocs_size() == 1 && news.changed_size() == (leader() == &replica ? 1 : 0);
         }));
     }
-    for (auto& replica : replicas) replica.core->stop();  // while the doors are there
+    for (auto& replica : replicas) replica.core->stop();
 }
 
 TEST_F(Replicas, GoOnWhereTheLeaderWasLost) {

@@ -8,7 +8,7 @@
 namespace drover::server {
 namespace {
 
-constexpr int64_t kReportedNs = 2 * kSecond;  // by then an agent has told of a restart that it was allowed
+constexpr int64_t kReportedNs = 2 * kSecond;  // time for a client to report a granted restart
 
 bool is_restarting(const model::TaskState& state) {
     for (int i = state.events_size() - 1; i >= 0; --i) {
@@ -83,7 +83,7 @@ void RollingRestart::begin(const State& /*state*/) {
 
 bool RollingRestart::is_down(const State& state, const model::TaskGroup& group,
                              const model::Allocation& alloc, int64_t now) const {
-    // A change before this term may have been a turn that the previous leader granted.
+    // An update before this term may have been a restart that the previous leader granted.
     const int64_t stable_for =
         std::min(min_uptime(alloc, now), now - std::min(alloc.modify_time(), term_start_));
     return settling_.contains(alloc.id()) || stable_for < settle_time(group) ||
@@ -125,7 +125,7 @@ void RollingRestart::take(const std::string& alloc_id, const Done& done) {
     }
     given_[group] = alloc.id();
     lock.unlock();
-    cmd::Command command;  // nothing but news of it: from now on it has to get healthy anew
+    cmd::Command command;  // an empty transition updates the modify time, which a new leader sees
     (*command.mutable_alloc_transition()->mutable_transitions())[alloc.id()];
     const int64_t settle = spec ? settle_time(*spec) : 0;
     term_.propose(std::move(command), [this, group, alloc_id, settle, done](const Result<uint64_t>& index) {

@@ -25,14 +25,16 @@ class RollingRestart final : public Duty {
  private:
     bool is_down(const State& state, const model::TaskGroup& group, const model::Allocation& alloc,
                  int64_t now) const;
-    // The ID of an allocation that must be healthy before `alloc` restarts, or empty.
+    // Returns the ID of an allocation that must be healthy before `alloc` restarts, or an empty string.
     std::string blocker(const State& state, const model::Job& job, const model::TaskGroup& group,
                         const model::Allocation& alloc, int64_t now) const;
 
     std::mutex mutex_;
-    int64_t term_start_ = INT64_MAX;            // unix ns
-    std::map<std::string, int64_t> settling_;   // by allocation: until when its last turn counts as downtime
-    std::map<std::string, std::string> given_;  // by group: a turn on its way into the state
+    int64_t term_start_ = INT64_MAX;            // Unix ns
+    // allocation ID -> until when it counts as down after a restart
+    std::map<std::string, int64_t> settling_;
+    // task group -> allocation whose restart is granted but not yet committed
+    std::map<std::string, std::string> given_;
 };
 
 }  // namespace drover::server

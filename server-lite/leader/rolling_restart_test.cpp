@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Allocations of a group that restart one after another (leader/restart_turns.h), as their agents see it.
+// Tests rolling restarts through the RPCs that clients use.
 #include <gtest/gtest.h>
 
 #include "proto/cluster/restart.pb.h"
@@ -35,7 +35,7 @@ class RestartTurnsTest : public ::testing::Test {
         ASSERT_TRUE(client_->report(client_->allocs(), "running"));
         for (const auto& alloc : client_->allocs()) ids_.push_back(alloc.id());
     }
-    // What its agent says of the allocation's task: "Restart Signaled", "Started", "failed".
+    // Reports a task event as the client would: "Restart Signaled", "Started" or "failed".
     bool say(const std::string& id, const std::string& what) {
         NodeUpdateAllocsRequest request;
         request.set_node_id(node_->id());
@@ -48,7 +48,7 @@ class RestartTurnsTest : public ::testing::Test {
         task.set_failed(what == "failed");
         task.add_events()->set_type("Started");
         task.add_events()->set_type(what);
-        const int64_t client_now = runtime().unix_now() - kHour;  // its clock is wrong
+        const int64_t client_now = runtime().unix_now() - kHour;  // simulates clock skew
         if (what == "Started" || !started_.contains(id)) started_[id] = client_now;
         task.set_started_at(started_[id]);
         task.mutable_events(1)->set_time(client_now);
@@ -69,7 +69,7 @@ class RestartTurnsTest : public ::testing::Test {
     bool soon(const std::string& id) {
         return eventually([&] { return take(id).empty(); });
     }
-    // Who is in the way; "": nobody, it restarts now.
+    // Requests a restart. Returns the ID of the blocking allocation, or "" if the restart is granted.
     std::string take(const std::string& id) {
         TakeTurnRequest request;
         request.set_node_id(node_->id());
@@ -112,13 +112,13 @@ TEST_F(RestartTurnsTest, TheOthersHaveToBeHealthyForSomeTime) {
     EXPECT_EQ(take(ids_[0]), ids_[1]);
 }
 
-// What has broken the first one would break the others.
+// The change that broke the first allocation would break the others too.
 TEST_F(RestartTurnsTest, OneThatFailsKeepsTheOthersAsTheyAreUntilItsReplacementIsHealthy) {
     run_healthy(2, 1);
     ASSERT_TRUE(soon(ids_[0]));
     ASSERT_TRUE(say(ids_[0], "failed"));
     EXPECT_EQ(take(ids_[1]), ids_[0]);
-    JobEvaluateRequest replace;  // now, not after the delay of its policy
+    JobEvaluateRequest replace;  // skips the reschedule delay
     replace.set_job_id("web");
     replace.set_force_reschedule(true);
     ask<JobRegisterResponse>(server_->port(), "Job.Evaluate", replace);

@@ -81,7 +81,7 @@ void Signer::look() {
         if (timer_ != 0) term_.cancel(timer_);
         timer_ = term_.after(term_.core.config.root_key_gc_interval(), [this] { look(); });
     }
-    if (state->signing_keys.size() == 0) return;  // nobody asks for identities here
+    if (state->signing_keys.size() == 0) return;  // workload identities are not in use
     state->root_keys.each([&](std::string_view, const RowPtr<RootKeys>& key) {
         const auto& id = key->key_id();
         const bool signs = key->state() == "active" || key->state() == "prepublished";

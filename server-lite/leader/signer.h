@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Signer: the keys that sign identities of workloads. Each root key has one, whose private half it seals, so
-// that a rotation changes both; the first is made when somebody asks for it. A key that signs no more is
-// believed as long as an allocation lives that may have something signed by it: some programs read their
-// token once, at their start.
+// Manages the keys that sign workload identities. Each root key encrypts the private half of one signing key,
+// so they rotate together; the first is created on demand. A retired key stays valid while any allocation may
+// hold a token that it signed, because some programs read their token only at startup.
 #pragma once
 #include <functional>
 #include <map>
@@ -26,18 +25,18 @@ class Signer final : public Duty {
     using Duty::Duty;
     void begin(const State& state) override;
     void changed(const Effects& effects) override;
-    // The key to sign with. Called on the pool, and so is `then`.
+    // Yields the active signing key. Both this method and `then` run on the worker pool.
     void active(Done then);
 
  private:
     Result<jwt::SigningKey> open(const cmd::SigningKey& stored);
     void make(const std::string& root_key, std::function<void(Status)> done);
-    // Is a key to be made in advance, so that others know it when it begins to sign? Is one to be forgotten?
+    // Creates signing keys ahead of their use, so that verifiers know them in time, and removes unused ones.
     void look();
 
     std::mutex mutex_;
-    std::vector<Done> waiting_;                    // for a key that is being made
-    std::map<std::string, jwt::SigningKey> open_;  // by id: unsealed
+    std::vector<Done> waiting_;                    // callers waiting for a key to be created
+    std::map<std::string, jwt::SigningKey> open_;  // decrypted keys by ID
     uint64_t timer_ = 0;
 };
 

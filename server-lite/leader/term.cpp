@@ -22,7 +22,7 @@ void Term::end() {
     for (auto* duty : duties_) duty->end();
 }
 
-// The log knows it before the end is told.
+// Checks the log too: leadership can be lost before end() is called.
 bool Term::over() const {
     if (over_) return true;
     const auto standing = core.log->standing();

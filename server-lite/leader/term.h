@@ -1,9 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Term: the time during which this server leads, and all that it does in it. Made by Core when leadership
-// begins. When it is lost in the middle of anything, nothing is: work and timers of the term are dropped,
-// what it still proposes does not get into the log, and the next leader's duties begin from the state.
-//
-// A new duty is a class in this folder, a member here, and a row in duties_.
+// One period of leadership. Leader duties schedule work and propose commands through it, so that when
+// leadership is lost, their timers and queued work are dropped and their proposals are rejected.
 #pragma once
 #include <array>
 #include <atomic>
@@ -44,19 +41,19 @@ class Term final : public std::enable_shared_from_this<Term> {
     void end();
     uint64_t number() const { return number_; }
 
-    // ---- what duties act through; any thread. Captures of `this` are safe: the term outlives what it runs.
+    // The following methods are thread-safe. Their callbacks keep the duties alive, so they may capture
+    // `this`.
 
-    // On the server's pool, unless the term is over by then.
+    // Runs `work` on the worker pool, unless the term has ended by then.
     void post(std::function<void()> work);
-    // The same, `delay` ns from now. The id is never 0.
+    // Like post(), but after `delay` ns. Returns a non-zero timer ID.
     uint64_t after(int64_t delay, std::function<void()> work);
     void cancel(uint64_t timer) { core.timers.cancel(timer); }
-    // Gets into the log in this term or not at all. When the term is over `done` is told Cancelled: whoever
-    // leads next looks at the state anew.
+    // Appends `command` to the log only in this term. If the term has ended, `done` receives Cancelled.
     void propose(cmd::Command command, raft::Consensus::Done done);
-    void propose_quietly(cmd::Command command, std::string_view what);  // a failure is logged
-    // For what nothing else would write again. A second after a failure `again` runs on the pool: it looks
-    // anew at what is to be written.
+    void propose_quietly(cmd::Command command, std::string_view what);  // only logs a failure
+    // For commands that nothing else would trigger again. One second after a failure, runs `again` on the
+    // worker pool, which should rebuild the command from the current state.
     void propose_with_retry(cmd::Command command, std::string_view what, std::function<void()> again);
 
     Core& core;
@@ -86,7 +83,8 @@ class Term final : public std::enable_shared_from_this<Term> {
     bool over() const;
 
     const uint64_t number_;
-    uint64_t restored_ = 0;  // State.restored, of the state that the duties know
+    // State::restored when the term began; fences off proposals after a snapshot restore
+    uint64_t restored_ = 0;
     std::atomic<bool> over_{false};
     const std::array<Duty*, 20> duties_{&founder,  &plans,    &evaluations, &workers,      &heartbeats,
                                         &locks,    &keys,     &signer,      &deployments,  &drainer,

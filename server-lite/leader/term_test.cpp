@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: a leader that loses its leadership in the middle of anything loses nothing. Method: something is
-// begun, the term ends at once, and a later term of the same server must bring it to its end.
+// Checks that no work is lost with leadership. Each test starts an operation, ends the term, and expects a
+// later term to finish it.
 #include "server-lite/leader/term.h"
 
 #include "server-lite/fsm/apply.h"
@@ -17,14 +17,14 @@ class TermTest : public CoreTest {
  protected:
     explicit TermTest(Runtime& runtime = testing::simulation()) : CoreTest(runtime) {}
 
-    // What was written last is left undone by the term in which it was.
+    // Starts a new term before the current one has reacted to the last write.
     void change_terms() {
         log_->lose();
         EXPECT_EQ(core_->term(), nullptr);
         log_->regain();
         EXPECT_NE(core_->term(), nullptr);
     }
-    // As a client does whose server did not lead, or could not say what became of the request.
+    // Retries a proposal across leader changes, as a client would.
     void insist(const cmd::Command& command) {
         for (;;) {
             std::promise<Result<uint64_t>> promise;
@@ -57,7 +57,7 @@ TEST_F(TermTest, TakesNothingWhileItDoesNotLead) {
     EXPECT_EQ(testing::await(refused.get_future()), Code::Unavailable);
     EXPECT_EQ(old->plans.submit({}).error().code(), Code::Cancelled);
     log_->regain();
-    // What was decided in one term does not get into the log in another.
+    // A proposal from an old term is rejected in the new one.
     old->propose(register_job_command(),
                  [&](const Result<uint64_t>& index) { of_old_term.set_value(index.error().code()); });
     EXPECT_EQ(testing::await(of_old_term.get_future()), Code::Cancelled);
@@ -210,7 +210,7 @@ TEST_F(ThreadedTermTest, MakesAKeyThatTheNextOneUses) {
     }
 }
 
-// A server that fell behind gets the state from another one, and then leads.
+// A lagging server installs a snapshot and then becomes leader.
 TEST_F(TermTest, BeginsWithAStateThatWasInstalledWhileItFollowed) {
     start();
     put(register_node_command());
@@ -272,7 +272,7 @@ TEST_F(ThreadedTermTest, LosesNothingWhileTermsComeAndGoUnderLoad) {
     }
     registered = true;
     terms.join();
-    // Each is placed as often as it was asked for, on the node that is left.
+    // Every job has exactly its count of allocations, all on the remaining node.
     const auto settled = [&] {
         const auto state = core_->store.snapshot();
         return std::all_of(jobs.begin(), jobs.end(), [&](const model::Job& job) {

@@ -82,7 +82,8 @@ void UpgradeWatcher::update() {
     if (std::exchange(logged_blockers_, blockers) != blockers && !blockers.empty())
         log::info(kUpgradeComponent, "new features wait until these servers are upgraded or removed",
                   {{"servers", blockers}});
-    if (level == model::kBaseFeatureLevel) return poll();  // those servers cannot read the command below
+    // servers at the base level cannot read the command below
+    if (level == model::kBaseFeatureLevel) return poll();
 
     cmd::Command command;
     auto& next = *command.mutable_feature_level();

@@ -27,7 +27,7 @@ class UpgradeWatcher final : public Duty {
     std::vector<cmd::KnownServer> servers(const State& state) const;
     void update();
 
-    std::string logged_blockers_;  // used by update() alone
+    std::string logged_blockers_;  // used only by update()
     // Each command replaces the whole server list, so this is held from reading the list to proposing it.
     // Recursive, because a refused proposal calls back at once.
     mutable std::recursive_mutex mutex_;

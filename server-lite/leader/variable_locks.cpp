@@ -25,7 +25,7 @@ void VariableLocks::look(const std::string& key, const cmd::StoredVariable* vari
         return;
     }
     if (found != timers_.end() && found->second.lock_id == variable->lock_id())
-        return;  // only its items changed
+        return;  // the lock is unchanged
     auto& timer = timers_[key];
     timer.lock_id = variable->lock_id();
     const auto& terms = variable->meta().lock();
@@ -56,7 +56,7 @@ void VariableLocks::over(const std::string& key, uint64_t turn) {
         if (found == timers_.end() || found->second.turn != turn)
             return;  // renewed after this timer had fired
         if (found->second.awake != term_.core.awake.since()) return start(key, found->second);
-        found->second.id = 0;  // from now on it cannot be renewed, whatever the log takes to have it
+        found->second.id = 0;  // reject renewals from now on, even before the expiry is committed
         lock_id = found->second.lock_id;
     }
     expire(key, lock_id);

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// VariableLocks: how long the locks of variables are held. A holder that does not renew its lock in time
-// loses it, and after the lock's delay the variable is free for others. Renewals are not stored: after a
-// start, and after the server slept, every lock has its whole time anew.
+// Expires variable locks. A lock that is not renewed within its TTL is released, and can be acquired again
+// after its lock delay. Renewals are not persisted: after an election or a suspend, every TTL restarts.
 #pragma once
 #include <mutex>
 #include <string>
@@ -17,16 +16,17 @@ class VariableLocks final : public Duty {
     using Duty::Duty;
     void begin(const State& state) override;
     void changed(const Effects& effects) override;
-    // False: who asks does not hold the lock any more.
+    // Restarts the lock's TTL. Returns false if `lock_id` no longer holds the lock.
     bool renew(const std::string& key, const std::string& lock_id);
 
  private:
-    void look(const std::string& key, const cmd::StoredVariable* variable);  // null: it is gone
+    // `variable` is null if it was deleted
+    void look(const std::string& key, const cmd::StoredVariable* variable);
     struct Timer {
-        std::string lock_id;  // empty: it is the delay that ends
+        std::string lock_id;  // empty during the lock delay
         int64_t length = 0;
         uint64_t id = 0, turn = 0;
-        int64_t awake = 0;  // since when the server was, as it was started
+        int64_t awake = 0;  // the server's last resume time when the timer started; detects a suspend
     };
     void start(const std::string& key, Timer& timer);
     void over(const std::string& key, uint64_t turn);

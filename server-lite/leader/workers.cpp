@@ -9,13 +9,13 @@
 namespace drover::server {
 namespace {
 
-// What the scheduler cannot know without a clock: how long it took, shared among what it placed.
+// Divides the scheduling time among the placements. The scheduler has no clock to do this itself.
 void share_time(cmd::Plan& plan, int64_t spent) {
     for (auto& alloc : *plan.mutable_placements())
         alloc.mutable_metrics()->set_allocation_time(spent / plan.placements_size());
 }
 
-// One that was blocked has waited for room, not for a worker.
+// Records queue latency only for pending evaluations: a blocked one waited for capacity, not for a worker.
 void measure_delivery(ServerMetrics& measures, const model::Evaluation& eval, Now taken, Now done) {
     measures.observe(ServerMetrics::Timer::BrokerProcess, done.mono - taken.mono);
     if (eval.status() != model::kEvalStatusPending) return;
@@ -28,8 +28,8 @@ void measure_delivery(ServerMetrics& measures, const model::Evaluation& eval, No
 
 Workers::Workers(Term& term) : Duty(term), turns_(term.core.runtime) {}
 
-// On threads of their own: they wait for evaluations and for the log. One that is still busy with an earlier
-// term finds out at its next step.
+// Workers have their own threads, because they block on the broker and the log. A worker from an earlier term
+// exits at its next broker call.
 void Workers::begin(const State& /*state*/) {
     for (unsigned i = 0; i < term_.core.scheduler_threads; ++i)
         term_.core.workers.post([this, self = term_.shared_from_this()] { run(); });
@@ -62,10 +62,12 @@ void Workers::process(const EvalBroker::Delivery& delivery) {
     PlanThrottle::Turn turn;
     for (int attempt = 0; attempt < attempts; ++attempt) {
         if (!turn && job && turns_.needed_for(*job)) {
-            if (!broker.pause(id, delivery.token)) return;  // waiting is not being slow
+            // time spent throttled must not trigger the nack timeout
+            if (!broker.pause(id, delivery.token)) return;
             turn = turns_.take();
         }
-        if (!broker.extend(id, delivery.token, evaluations.now())) return;  // too slow: another worker has it
+        // timed out and redelivered to another worker
+        if (!broker.extend(id, delivery.token, evaluations.now())) return;
         const auto state = core.store.snapshot();
         const auto eval = state->eval(id);
         if (!eval || model::eval_terminal(eval->status())) {
@@ -85,7 +87,8 @@ void Workers::process(const EvalBroker::Delivery& delivery) {
             broker.ack(id, delivery.token, evaluations.now());
             return;
         }
-        // However long the log takes: another worker would not see this plan, and place everything once more.
+        // Pause the nack timer while committing. After a redelivery, another worker would miss this plan and
+        // place duplicates.
         if (!broker.pause(id, delivery.token)) return;
         auto result = term_.plans.submit(std::move(decision.plan));
         core.measures.since(ServerMetrics::Timer::PlanSubmit, decided);
@@ -107,8 +110,8 @@ void Workers::process(const EvalBroker::Delivery& delivery) {
     give_up(delivery);
 }
 
-// Plans were refused again and again: the evaluation fails, and what is left waits for room or for a minute
-// to pass.
+// Fails an evaluation whose plans were rejected too often. A blocked follow-up evaluation retries when
+// capacity is freed, or within a minute.
 void Workers::give_up(const EvalBroker::Delivery& delivery) {
     const auto& eval = delivery.eval;
     cmd::Command command;

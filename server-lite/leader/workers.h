@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Workers: run the scheduler. Each takes an evaluation, decides on the newest state, hands the plan to the
-// plan applier, and begins again when not all of it could be done.
+// The scheduler workers. Each dequeues an evaluation, schedules it against the latest state, submits the plan
+// to the plan applier, and retries if the plan was only partly committed.
 #pragma once
 #include "server-lite/broker/eval_broker.h"
 #include "server-lite/broker/plan_throttle.h"

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Which engine keeps a server's log, and how its configuration becomes the engine's options. An engine is
-// added here, and in raft_io/conformance_test.cpp.
+// Selects and configures the log engine, Raft or etcd. Add a new engine here and to the conformance test.
 #pragma once
 #include <memory>
 
@@ -13,8 +12,8 @@ namespace raft {
 class Network;
 }
 
-// With what is stored applied to the core's state already. `network` reaches the other servers and outlives
-// the log; null: there are none.
+// Opens the log and replays its stored entries into `fsm`. `network` must outlive the log; it is null if
+// there are no other servers.
 Result<std::unique_ptr<raft::Consensus>> open_log(Core& core, raft::Network* network = nullptr);
 
 }  // namespace drover::server

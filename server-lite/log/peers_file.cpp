@@ -67,7 +67,7 @@ Result<raft::Peer> read_peer(const model::Value& value, const raft::Members& kno
     return peer;
 }
 
-// The peers as the log in `dir` has them by now.
+// Replaces the membership stored in `dir` with the peers listed in the file at `path`.
 Status give_members(const std::string& dir, const std::string& path) {
     DROVER_TRY(const auto text, read_file(path, kPeersFileBytesMax));
     if (!path_exists(join_path(dir, "raft.db")))

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The way back when a majority of the servers is gone for good: an operator writes down who is left, as Nomad
-// has it, in `peers.json` or `raft/peers.json` below the server's directory. Read once, before the log is
-// opened.
+// Recovery from a permanent loss of quorum. An operator lists the surviving servers, in Nomad's format, in
+// `peers.json` or `raft/peers.json` under the server directory. The file is read once, before the log opens.
 #pragma once
 #include <string>
 
@@ -10,12 +9,13 @@
 
 namespace drover::server {
 
-// Two forms: [{"id": "...", "address": "host:port", "non_voter": false}], or ["host:port"] of servers that
-// are in `known`. InvalidArgument with the place, what was found and what is expected.
+// Parses [{"id": "...", "address": "host:port", "non_voter": false}], or ["host:port"] for servers in
+// `known`. Fails with InvalidArgument and names the bad entry.
 Result<raft::Members> read_peers(const std::string& text, const raft::Members& known);
 
-// Gives the log in `dir` the members of such a file, if there is one, and renames it to `peers.json.used`.
-// Killed in between, the next start does it again. What is in the log stays as it is.
+// If `dir` has a peers file, replaces the Raft membership with its contents and renames it to
+// `peers.json.used`. After a crash between the two steps, the next start repeats both. Commands in the log
+// are unchanged.
 Status use_peers_file(const std::string& dir);
 
 }  // namespace drover::server

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: who is left of a cluster goes on with all that it has stored, and a file that says something else is
-// refused before anything changes. Method: the log of one of three servers, written by hand.
+// Checks that peers.json recovery keeps the log, and that an invalid file changes nothing. Uses a
+// hand-written log from a three-server cluster.
 #include "server-lite/log/peers_file.h"
 
 #include <gtest/gtest.h>
@@ -68,7 +68,7 @@ TEST_F(PeersFileTest, TheLogGoesOnWithWhoIsLeft) {
     EXPECT_EQ(stored_members(3), alone);
     EXPECT_FALSE(path_exists(join_path(dir_, "peers.json")));
     EXPECT_TRUE(path_exists(join_path(dir_, "peers.json.used")));
-    ASSERT_TRUE(use_peers_file(dir_));  // there is none any more
+    ASSERT_TRUE(use_peers_file(dir_));  // does nothing once the file is renamed
     EXPECT_EQ(stored_members(3), alone);
 }
 

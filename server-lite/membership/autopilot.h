@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the autopilot's configuration means: which server counts as healthy, which gets a vote, and which
-// loses its place. Pure. leader/health.h has the facts, voters.cpp acts.
+// Autopilot's rules, as pure functions: when a server is healthy, becomes a voter, or is removed. The
+// leader's HealthMonitor supplies the inputs, and PeerManager acts on the results.
 #pragma once
 #include <cstdint>
 
@@ -9,19 +9,20 @@
 
 namespace drover::server {
 
-// It is heard of, has heard of this leader a moment ago, and lacks no more of the log than it may.
+// A server is healthy if it is alive in gossip, is in the leader's term, had recent contact with the leader
+// and trails its log by at most max_trailing_logs.
 bool is_healthy(const model::AutopilotConfiguration& config, const cluster::ServerHealth& server,
                 const cluster::ServerHealth& leader);
 
-// Whether a failed server that has a vote may lose its place: when enough others have one. How many that are
-// says min_quorum or, where it says nothing, bootstrap_expect.
+// Returns true if enough voters remain after removing a failed one. The minimum is min_quorum or, if that is
+// unset, bootstrap_expect.
 bool may_let_go(const model::AutopilotConfiguration& config, int64_t voters, int64_t bootstrap_expect);
 
-// For how long a server has to be healthy before it gets a vote. A leader that has led for less than that
-// could not know: then it is enough that the server has most of the log.
+// Returns how long a server must be healthy before it becomes a voter. Returns 0 if the leader is too new to
+// have observed that period; the server then only has to catch up with the log.
 int64_t must_be_stable(const model::AutopilotConfiguration& config, int64_t led_for_ns);
 
-// How many more voters may be lost at any moment.
+// Returns how many more voters can fail without losing quorum.
 int64_t failure_tolerance(int64_t voters, int64_t healthy_voters);
 
 }  // namespace drover::server

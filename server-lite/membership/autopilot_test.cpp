@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: what an operator configures decides over servers. Method: single cases around each limit.
+// Tests autopilot's rules at the boundaries of each setting.
 #include "server-lite/membership/autopilot.h"
 
 #include <gtest/gtest.h>
@@ -40,7 +40,7 @@ TEST(Autopilot, HealthyIsWhoFollowsCloselyEnough) {
 
 TEST(Autopilot, AFailedServerKeepsItsPlaceWhileItIsNeeded) {
     auto config = autopilot();
-    EXPECT_FALSE(may_let_go(config, 3, 3));  // a new one has to come first
+    EXPECT_FALSE(may_let_go(config, 3, 3));  // a replacement must join first
     EXPECT_TRUE(may_let_go(config, 4, 3));
     config.set_min_quorum(2);
     EXPECT_TRUE(may_let_go(config, 3, 3));

@@ -15,7 +15,7 @@ inline constexpr size_t kKnownServersMax = 256;
 
 struct ServerSources {
     std::vector<cmd::KnownServer> stored;
-    std::vector<model::AgentMember> members;  // of this region
+    std::vector<model::AgentMember> members;  // gossip members in this region
     std::vector<raft::Peer> peers;            // voters and non-voters
     std::map<std::string, uint32_t> probed;   // levels from the leader's health probes, by server ID
 };

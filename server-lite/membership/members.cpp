@@ -18,7 +18,7 @@ namespace {
 
 using Tags = std::map<std::string, std::string>;
 
-// Nomad's names, which scripts know.
+// The tag names match Nomad's, because scripts read them.
 Tags own_tags(const Core& core) {
     const auto& config = *core.options.config;
     const std::string address = core.rpc_address();
@@ -43,7 +43,7 @@ Tags own_tags(const Core& core) {
     if (const auto cluster = core.store.snapshot()->cluster_id; !cluster.empty())
         tags["cluster"] = cluster;
     else if (expect == 1 && core.log->peers().size() <= 1)
-        tags["cluster"] = tags["id"];  // it is about to found one
+        tags["cluster"] = tags["id"];  // this server is about to bootstrap its own cluster
     return tags;
 }
 
@@ -70,7 +70,7 @@ std::string_view serf_status(const gossip::Member& member) {
 
 struct RegionServers {
     std::vector<std::string> alive;  // addresses of the cluster RPC
-    std::vector<std::string> gone;   // names
+    std::vector<std::string> gone;   // names of servers that failed or left
 };
 
 std::map<std::string, RegionServers> servers_by_region(const Core& core) {

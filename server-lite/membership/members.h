@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// This server among the others: what it tells of itself by gossip, and what it knows of them.
+// This server's view of the gossip pool: the tags that it advertises, and the other servers and regions.
 #pragma once
 #include <memory>
 #include <string>
@@ -18,17 +18,16 @@ namespace gossip {
 class Gossip;
 }
 
-// Begins when the cluster RPC can be reached. Null without an address for it (addresses.serf), and when
-// its port is taken on a machine where nothing asks for other servers: as long as there is one server,
-// nobody needs it.
+// Call once the cluster RPC is listening. Gossip stays off if addresses.serf is empty, or if its port is in
+// use and this server is configured to run alone.
 Result<std::unique_ptr<gossip::Gossip>> start_gossip(const Core& core);
 
-// As `server members` shows them, this one first.
+// Returns the members for `server members`, this server first.
 model::ServerMembers server_members(const Core& core);
-// Those with a server that is alive, sorted; this server's own is always among them.
+// Returns the regions that have a live server, sorted. Always includes the local region.
 std::vector<std::string> known_regions(const Core& core);
-// Where the living servers of another region are reached (host:port of the cluster RPC). The error says which
-// regions there are, or which servers of this one are gone.
+// Returns the RPC addresses of another region's live servers. The error lists the known regions, or that
+// region's failed servers.
 Result<std::vector<std::string>> servers_of_region(const Core& core, const std::string& region);
 
 }  // namespace drover::server

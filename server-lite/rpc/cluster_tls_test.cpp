@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Who gets into a server whose port speaks TLS, and what the others are told: each side of every refusal.
+// Tests which certificates the RPC port accepts, and the errors that both sides report.
 #include "rpc/cluster_tls.h"
 
 #include <grpcpp/generic/generic_stub.h>
@@ -22,7 +22,7 @@ tls::Authority authority(const std::string& name) {
 
 class ClusterTlsTest : public ::testing::Test {
  protected:
-    // The files of an agent with this name.
+    // Writes a certificate for `name` and configures the agent to use it.
     void describe(agentconfig::AgentConfig& config, const std::string& name, bool tls = true) {
         const auto own = *ca_.issue(name, {"localhost"}, 1);
         const auto path = dir_.path + "/" + name;
@@ -37,7 +37,7 @@ class ClusterTlsTest : public ::testing::Test {
         auto options = testing::options(dir_.path + "/data", [&](auto& config) {
             config.mutable_addresses()->set_rpc("127.0.0.1");
             config.mutable_ports()->set_rpc(0);
-            // One of three, so that it speaks to others about their log.
+            // Expecting peers enables the Raft transport.
             config.mutable_server()->set_bootstrap_expect(3);
             describe(config, name);
             if (say) say(config);
@@ -48,7 +48,7 @@ class ClusterTlsTest : public ::testing::Test {
         server_ = testing::start_threaded(std::move(options));
     }
 
-    // Whatever credentials; the answer to a call of this method with an empty message.
+    // Calls `method` with an empty request and the given credentials.
     grpc::Status call(const std::shared_ptr<grpc::ChannelCredentials>& credentials,
                       const std::string& method) {
         grpc::ChannelArguments arguments;
@@ -69,7 +69,7 @@ class ClusterTlsTest : public ::testing::Test {
         return call_as(*ca_.issue(name, {"localhost"}, 1), method);
     }
 
-    // As agents do; empty: it has been answered.
+    // Calls the server as an agent would. Returns the error message, or "" on success.
     std::string ask(const std::string& name, bool tls = true) {
         agentconfig::AgentConfig config = *testing::options().config;
         describe(config, name, tls);
@@ -93,7 +93,7 @@ TEST_F(ClusterTlsTest, RoleAndRegionAreInTheName) {
     start("server.global.nomad");
     EXPECT_EQ(ask("client.global.nomad"), "");
     EXPECT_EQ(ask("server.global.nomad"), "");
-    EXPECT_EQ(ask("server.eu.nomad"), "");  // it passes on what its own clients ask
+    EXPECT_EQ(ask("server.eu.nomad"), "");  // other regions' servers forward requests
     const std::string expected = "; expected client.global.nomad or server.global.nomad";
     EXPECT_EQ(ask("client.eu.nomad"),
               "it refuses this agent: the certificate is for client.eu.nomad, localhost" + expected);
@@ -197,7 +197,7 @@ TEST_F(ClusterTlsTest, AnOpenPortIsSaidAtEachStart) {
     log::remove_tap(tap);
 }
 
-// Described in a file of its own, which clients on other machines ask for as well.
+// The listener must also serve services that are declared outside cluster.proto.
 TEST_F(ClusterTlsTest, AllServicesOfTheClusterAreAnswered) {
     start("server.global.nomad");
     EXPECT_NE(call_as("client.global.nomad", "/drover.cluster.Restarts/TakeTurn").error_code(),

@@ -12,12 +12,12 @@
 namespace drover::server {
 namespace {
 
-constexpr size_t kCallersMax = 10'000;  // that are remembered; then it begins anew
+constexpr size_t kCallersMax = 10'000;  // all counts are reset at this many addresses
 constexpr int64_t kAskAgainNs = 100 * kMillisecond;
 constexpr uint64_t kTableBytesMax = 64u << 20;
 
 struct Peer {
-    std::string address;  // as the kernel's tables write it; empty for this machine
+    std::string address;  // in /proc/net/tcp format; empty for loopback
     bool v6 = false;
 };
 
@@ -39,7 +39,8 @@ Peer peer_of(int connection) {
 }  // namespace
 
 int64_t count_connections(const std::string& table, uint16_t port, const std::string& address) {
-    // "  12: 0100007F:1226 0500000A:C98B 01 ...": number, this end, the other end, state (01: open).
+    // Rows look like " 12: 0100007F:1226 0500000A:C98B 01 ...": slot, local address, remote address and state
+    // (01 is established).
     const auto own = fmt::format(":{:04X} {}:", port, address);
     int64_t count = 0;
     for (size_t at = table.find(own); at != std::string::npos; at = table.find(own, at + 1)) {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// ConnectionCounts: how many connections each other machine has with the cluster's port. gRPC does not tell
-// when one ends, so the kernel is asked how many there are, but only about a machine that has made more than
-// it may have at a time.
+// Limits the connections per remote address on the RPC port. gRPC does not report closed connections, so the
+// count is read from /proc/net/tcp, but only once an address may have exceeded the limit.
 #pragma once
 #include <cstdint>
 #include <map>
@@ -13,17 +12,17 @@ class Runtime;
 
 class ConnectionLimiter {
  public:
-    // `most` of each address; 0: no limit.
+    // `limit` applies per address; 0 means unlimited.
     ConnectionLimiter(Runtime& runtime, uint16_t port, int64_t most)
         : runtime_(runtime), port_(port), most_(most) {}
 
-    // 0 when this connection, which was just accepted, may stay; else how many its address has with it.
+    // Returns 0 if the newly accepted connection is allowed, otherwise its address's connection count.
     int64_t too_many(int connection);
 
  private:
     struct Caller {
-        int64_t made = 0;        // since the kernel was asked, and what it said then
-        int64_t counted_ns = 0;  // when that was
+        int64_t made = 0;        // the kernel's last count, plus connections accepted since
+        int64_t counted_ns = 0;  // time of the kernel's last count
     };
     Runtime& runtime_;
     const uint16_t port_;
@@ -31,8 +30,8 @@ class ConnectionLimiter {
     std::map<std::string, Caller> callers_;
 };
 
-// Of a table as /proc/net/tcp has it: the open connections of this port with that address, in the table's
-// writing.
+// Counts the established connections from `address` to the local `port`. `table` and `address` are in the
+// format of /proc/net/tcp.
 int64_t count_connections(const std::string& table, uint16_t port, const std::string& address);
 
 }  // namespace drover::server

@@ -12,7 +12,7 @@
 namespace drover::server {
 namespace {
 
-// The kernel's own table: connections of this process, of which some are closed.
+// Opens and closes real connections, and counts them in /proc/net/tcp.
 TEST(ConnectionLimiter, CountsWhatIsOpen) {
     const UniqueFd listener(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
     sockaddr_in address{};
@@ -38,7 +38,7 @@ TEST(ConnectionLimiter, CountsWhatIsOpen) {
     EXPECT_EQ(count(), 2);
     ConnectionLimiter callers(system_runtime(), ntohs(address.sin_port), 1);
     for (int i = 0; i < 5; ++i)
-        EXPECT_EQ(callers.too_many(ends[1].get()), 0);  // this machine may have any number
+        EXPECT_EQ(callers.too_many(ends[1].get()), 0);  // loopback connections are not limited
 }
 
 }  // namespace

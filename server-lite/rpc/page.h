@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a list query wants of a table: a prefix, a filter, an order and a page. Tables are walked from where
-// the page begins to where it is full, and nothing is copied on the way: a list costs what it returns.
+// Pagination for list queries, with prefix, filter and order. Iteration stops when the page is full, and rows
+// outside the page are not copied.
 #pragma once
 #include <algorithm>
 #include <functional>
@@ -19,14 +19,14 @@ using model::Filter;
 
 class Page {
  public:
-    // `meta` gets the token of the next page. InvalidArgument for a bad filter.
+    // `meta` receives the next page's token. Fails with InvalidArgument if the filter is invalid.
     static Result<Page> of(const cluster::QueryOptions& query, std::span<const Filter::View> views,
                            cluster::QueryMeta& meta);
 
-    // Whether the next item of the list is on the page.
+    // Counts the next item, and returns true if it matches the filter and fits on the page.
     bool takes(const Filter::Messages& item, const std::function<std::string()>& token);
     bool full() const { return full_ || !status(); }
-    // To be returned after the last item: if the filter ran out of budget, the list is incomplete.
+    // Check this after the last item: if the filter exceeded its evaluation budget, the list is incomplete.
     const Status& status() const { return filter_.status(); }
 
  private:
@@ -38,8 +38,8 @@ class Page {
     cluster::QueryMeta* meta_;
 };
 
-// Calls fn(key, value) until it answers false, for the keys with `prefix` from `next` on in the order asked
-// for. An empty `next` is where that order begins.
+// Calls fn(key, value) for each key with `prefix`, starting at `next`, until fn returns false. An empty
+// `next` starts at the first key, or at the last if `reverse` is set.
 template <class V, class Fn>
 void each_by_key(const Table<V>& table, const std::string& prefix, const std::string& next, bool reverse,
                  Fn&& fn) {
@@ -56,7 +56,7 @@ void each_by_key(const Table<V>& table, const std::string& prefix, const std::st
     std::all_of(items.rbegin(), items.rend(), [&](const auto& item) { return fn(item.first, *item.second); });
 }
 
-// The place of an item in a list by age, and its token: "<create index>.<id>", with the number padded.
+// An item's position in creation order. Its page token is "<zero-padded create index>.<id>".
 struct Age {
     uint64_t created = 0;
     std::string_view id;
@@ -65,7 +65,8 @@ struct Age {
     static Result<Age> parse(std::string_view token);
 };
 
-// The same in the order of creation, for tables by id. `created(value)` is the create index.
+// Like each_by_key(), but in creation order, for tables keyed by ID. `created(value)` returns the create
+// index.
 template <class V, class Created, class Fn>
 Status each_by_age(const Table<V>& table, const cluster::QueryOptions& query, Created&& created, Fn&& fn) {
     struct Item {
@@ -83,7 +84,7 @@ Status each_by_age(const Table<V>& table, const cluster::QueryOptions& query, Cr
         if (next.id.empty() || (reverse ? age <= next : age >= next)) items.push_back({age, &value});
     });
     auto later = [&](const Item& a, const Item& b) { return reverse ? a.age < b.age : a.age > b.age; };
-    // A heap: only what is looked at has to be in order.
+    // A heap avoids sorting the items beyond the end of the page.
     std::make_heap(items.begin(), items.end(), later);
     for (auto end = items.end(); end != items.begin(); --end) {
         std::pop_heap(items.begin(), end, later);

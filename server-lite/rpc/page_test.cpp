@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: a list costs what it returns. Method: a table of many, and a count of what was looked at.
+// Tests pagination, ordering and early termination of list queries.
 #include "server-lite/rpc/page.h"
 
 #include <gtest/gtest.h>
@@ -55,7 +55,7 @@ TEST(Page, ListsByAgeAsAsked) {
     EXPECT_EQ(ids(query, 2), (Keys{"n500", "n499"}));
     query.set_reverse(true);
     EXPECT_EQ(ids(query, 2), (Keys{"n500", "n501"}));
-    query.set_next_token("500.n500");  // as Nomad's servers write it
+    query.set_next_token("500.n500");  // Nomad's unpadded token format
     EXPECT_EQ(ids(query, 1), Keys{"n500"});
     query.clear_next_token();
     query.set_prefix("n00");

@@ -14,13 +14,15 @@
 namespace drover::server {
 namespace {
 
-constexpr int64_t kLeaderlessNs = 5 * kSecond;       // that a caller waits for a leader, or another region
-constexpr int64_t kRegionNs = 10 * kSecond;          // that a server of another region has for an answer
-constexpr int64_t kLookNs = 50 * kMillisecond;       // how often is looked for one, while somebody waits
-constexpr int64_t kPauseMaxNs = 500 * kMillisecond;  // between two tries at one that does not answer
+// how long a call waits for a leader or an unreachable region
+constexpr int64_t kLeaderlessNs = 5 * kSecond;
+constexpr int64_t kRegionNs = 10 * kSecond;          // timeout for a call forwarded to another region
+constexpr int64_t kLookNs = 50 * kMillisecond;       // how often pending calls are checked
+constexpr int64_t kPauseMaxNs = 500 * kMillisecond;
 constexpr size_t kLeaderlessMax = 100'000;
 constexpr int64_t kCheckBlockedNs = kSecond;
-constexpr int64_t kUnhealthyWaitNs = 3 * kSecond;  // longer than an election, which should move no client
+// longer than an election, so that elections do not make clients switch servers
+constexpr int64_t kUnhealthyWaitNs = 3 * kSecond;
 
 template <class Options>
 const Options* options_of(const google::protobuf::Message& request, const char* name) {
@@ -36,13 +38,12 @@ std::string region_of(const google::protobuf::Message& request) {
     return field ? request.GetReflection()->GetString(request, field) : "";
 }
 
-// A client's own calls: it asks the servers that it was given, whatever region it thinks they are of,
-// and repeats without harm.
+// Client agents' RPCs are idempotent, and are never forwarded to another region.
 bool is_clients(const cluster::Policy& policy) {
     return policy.right() == "client";
 }
 
-// The same question, to be answered at once.
+// Returns a copy of a blocking query that responds immediately.
 std::shared_ptr<const google::protobuf::Message> without_wait(const google::protobuf::Message& request) {
     std::shared_ptr<google::protobuf::Message> copy(request.New());
     copy->CopyFrom(request);
@@ -58,7 +59,7 @@ Error shutting_down() {
 
 }  // namespace
 
-// One call on its way. At any time one thing has it: an endpoint, another server, or those that wait.
+// A call in progress. It has one owner at a time: an endpoint, a forwarded RPC or the retry queue.
 struct RpcRouter::Visit {
     Visit(const google::protobuf::MethodDescriptor& m, std::shared_ptr<const Message> r, int h, Done d)
         : method(m),
@@ -78,16 +79,16 @@ struct RpcRouter::Visit {
     const int hops;
     const Done done;
 
-    std::string request_id;   // of a write
-    std::string region;       // that it is for; empty: this one
-    bool blocks = false;      // a question that may wait for long
-    bool any_server = false;  // need not lead to answer
-    std::string sent_to;      // the server that was asked last
+    std::string request_id;   // set for writes
+    std::string region;       // the target region; empty if local
+    bool blocks = false;      // true for a blocking query
+    bool any_server = false;  // a follower may serve it
+    std::string sent_to;      // address of the last server that it was forwarded to
     int64_t sent_at = 0;
     int64_t wait_until = 0, try_at = 0, pause = kLookNs;
-    std::optional<Error> why;  // it waits
+    std::optional<Error> why;  // returned if the call times out in the retry queue
 
-    // Of the caller's wish to end it, which may come at any time.
+    // Guards the cancellation state, since the caller can cancel from any thread.
     std::mutex mutex;
     bool cancelled = false;
     std::shared_ptr<ports::CancelToken> attempt;
@@ -96,7 +97,7 @@ struct RpcRouter::Visit {
         std::lock_guard lock(mutex);
         return cancelled;
     }
-    // For whoever has the call now.
+    // Returns the cancel token for the next attempt.
     std::shared_ptr<ports::CancelToken> new_attempt() {
         std::lock_guard lock(mutex);
         attempt = std::make_shared<ports::CancelToken>();
@@ -139,7 +140,8 @@ void RpcRouter::call(const google::protobuf::MethodDescriptor& method, std::shar
     if (write) request = ports::with_request_id(std::move(request), [&] { return core_.runtime.new_uuid(); });
     auto visit = std::make_shared<Visit>(method, std::move(request), hops, std::move(done));
     auto region = region_of(*visit->request);
-    // Where no region says for all, each is its own. What another server passes on has found its place.
+    // Without authoritative_region, each region is its own authority. A forwarded request is then served
+    // here, whichever region it names.
     const bool has_home = hops > 0 || !core_.config.authoritative_region().empty();
     if (has_home && method.options().HasExtension(cluster::home) &&
         is_for_authoritative(method, *visit->request, *core_.store.snapshot()))
@@ -165,7 +167,7 @@ void RpcRouter::enter(const VisitPtr& visit) {
             return visit->done(make_error(Code::Unknown,
                                           "this server is of region \"{}\", asked was for \"{}\"",
                                           core_.region, visit->region));
-        // The same one as long as it answers: who asks again and again sees no older state in between.
+        // Stick to one server until it fails, so that repeated reads do not go back in time.
         const auto choice = visit->sent_to.empty() ? choice_ : core_.runtime.random();
         return pass_on(visit, (*servers)[choice % servers->size()]);
     }
@@ -184,7 +186,7 @@ void RpcRouter::enter(const VisitPtr& visit) {
             index ? answer(visit) : answered(visit, index.error());
         });
     }
-    // It may be this one, which has not begun yet.
+    // The known leader may be this server, elected but not yet ready.
     const bool elsewhere =
         standing.leader && standing.leader->id != standing.id && !standing.leader->address.empty();
     if (elsewhere && visit->hops < kHopsMax) return pass_on(visit, standing.leader->address);
@@ -200,7 +202,7 @@ bool RpcRouter::answer_again(const VisitPtr& visit) {
     return true;
 }
 
-// Whether the caller may do this, as far as this server knows.
+// Authorizes the call against this server's state.
 Status RpcRouter::judge(const Visit& visit) const {
     if (!core_.callers.enabled()) return {};
     const auto judge = judges_.find(&visit.method);
@@ -277,18 +279,18 @@ void RpcRouter::interrupted(const VisitPtr& visit) {
 
 void RpcRouter::answered(const VisitPtr& visit, Result<std::unique_ptr<Message>> result) {
     if (result && visit->blocks && !visit->any_server && core_.log->standing().role != raft::Role::Leader) {
-        // It has waited here while another server began to lead: what this one says may be old.
+        // Leadership was lost while the query blocked, so the result may be stale.
         visit->request = without_wait(*visit->request);
         visit->blocks = false;
         return enter(visit);
     }
-    if (result && visit->blocks)  // rights may have changed while it waited
+    if (result && visit->blocks)  // the token's capabilities may have changed while the query blocked
         if (auto allowed = judge(*visit); !allowed) return visit->done(std::move(allowed).error());
     if (result || visit->is_cancelled()) return visit->done(std::move(result));
-    if (answer_again(visit)) return;  // the same request came twice, and the other was faster
+    if (answer_again(visit)) return;  // a concurrent duplicate of this write was applied first
     const auto code = result.error().code();
-    // Refused, or cut off in the middle, because this server does not lead any more, or only begins to.
-    // The leader there is next knows what became of it.
+    // The call failed because this server is no longer, or not yet, the leader. Retrying is safe: the next
+    // leader deduplicates writes.
     if (((code == Code::Unavailable || code == Code::Cancelled) &&
          core_.log->standing().role != raft::Role::Leader) ||
         (code == Code::Unavailable && result.error().message() == ports::kNoLeader))
@@ -317,7 +319,7 @@ void RpcRouter::pass_on(const VisitPtr& visit, const std::string& address) {
         visit->method, visit->request, visit->hops + 1,
         [this, visit, cancel](Result<std::unique_ptr<Message>> result) {
             came_back(visit, std::move(result));
-            // Last: stop() may be waiting for it, and then all of this goes.
+            // This must come last: once stop() is notified, this object may be destroyed.
             std::lock_guard lock(mutex_);
             away_.erase(cancel);
             if (away_.empty()) none_away_.notify_all();
@@ -327,13 +329,13 @@ void RpcRouter::pass_on(const VisitPtr& visit, const std::string& address) {
 
 void RpcRouter::came_back(const VisitPtr& visit, Result<std::unique_ptr<Message>> result) {
     if (result || visit->is_cancelled()) return visit->done(std::move(result));
-    const bool recalled = result.error().code() == Code::Cancelled;  // by look()
+    const bool recalled = result.error().code() == Code::Cancelled;  // canceled by poll_pending()
     if (result.error().code() != Code::Unavailable && !recalled) return visit->done(std::move(result));
-    // Who was served for long and lost the server only now has all the time to wait for the next.
+    // A long-running call that has only now lost its server gets a new retry deadline.
     const auto took = core_.runtime.mono_now() - visit->sent_at;
     if (took > kLeaderlessNs && (visit->region.empty() || visit->blocks)) visit->wait_until = 0;
     const auto& text = result.error().message();
-    if (!visit->region.empty())  // not Unavailable: this server is well, and another one could do no more
+    if (!visit->region.empty())  // not Unavailable, since retrying on another local server would not help
         return try_again_later(
             visit, make_error(Code::Unknown, "region \"{}\" does not answer: {}: {}", visit->region,
                               visit->sent_to, took > kRegionNs ? "it takes too long" : text));
@@ -347,7 +349,7 @@ void RpcRouter::try_again_later(const VisitPtr& visit, Error why) {
     if (visit->wait_until == 0) visit->wait_until = now + kLeaderlessNs;
     visit->try_at = now + visit->pause;
     visit->pause = std::min(2 * visit->pause, kPauseMaxNs);
-    // Another server that has passed it on waits itself.
+    // A forwarded call is retried by the server that first received it.
     if (visit->hops > 0 || now >= visit->wait_until) return visit->done(std::move(why));
     {
         std::lock_guard lock(mutex_);
@@ -361,14 +363,14 @@ void RpcRouter::try_again_later(const VisitPtr& visit, Error why) {
     visit->done(std::move(why));
 }
 
-// The caller holds the mutex.
+// Requires mutex_.
 void RpcRouter::look_later() {
     if (std::exchange(looking_, true)) return;
     core_.timers.schedule(core_.runtime.mono_now() + kLookNs, [this] { look(); });
 }
 
-// Whether there is a leader now for those that wait, or another one than those have asked who are away. What
-// another region does not answer in time is asked of another server there.
+// Retries or times out waiting calls. Also cancels and retries forwarded calls whose leader has changed, or
+// whose remote region has not responded in time.
 void RpcRouter::look() {
     const auto standing = core_.log->standing();
     const std::string leader = standing.leader ? standing.leader->address : "";

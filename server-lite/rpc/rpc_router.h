@@ -1,16 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-// Door: what every call passes before an endpoint sees it, whoever calls: this process or another, over
-// gRPC. Applies what the method says of itself in cluster.proto (its Policy): who answers, and when.
+// Routes every RPC, in-process or gRPC, according to its method's policy option:
+// 1. Forwards it if it is for another region.
+// 2. Forwards it to the leader if it needs one, waiting through an election.
+// 3. Waits for a log barrier if it is a consistent read.
+// 4. Authorizes the caller.
+// 5. Replays the earlier response if it is a duplicate write, and otherwise calls the endpoint.
 //
-//     call -> another region?    a server of that region
-//             needs the leader?  this server, if it leads; else the one that does; while none does, wait
-//             consistent?        barrier
-//             may the caller?    403, with access control
-//             done before?       the same answer again
-//             endpoint
-//
-// What fails because a leader was lost is asked again, of the next one, under the same request_id: so it is
-// done once. A blocking query does not stay on a server that is cut off (check_blocked). Thread-safe.
+// A write interrupted by a leader change is retried under the same request_id, so it is applied once.
+// Blocking queries are interrupted if this server is partitioned. Thread-safe.
 #pragma once
 #include <condition_variable>
 #include <functional>
@@ -37,10 +34,10 @@ class Endpoints;
 
 class RpcRouter final : public ports::ClusterPort {
  public:
-    // Where servers of another region are (host:port), at least one; or why it cannot be asked.
+    // Returns at least one server address (host:port) in another region, or an error.
     using Region = std::function<Result<std::vector<std::string>>(const std::string& region)>;
 
-    static constexpr int kHopsMax = 2;  // into another region, and to its leader
+    static constexpr int kHopsMax = 2;  // one hop to another region, and one to its leader
 
     RpcRouter(Core& core, Region region);
     ~RpcRouter() override;
@@ -48,11 +45,10 @@ class RpcRouter final : public ports::ClusterPort {
               Done done, std::shared_ptr<ports::CancelToken> cancel) override {
         call(method, std::move(request), 0, std::move(done), cancel);
     }
-    // `hops` servers have passed it on to this one.
+    // `hops` is the number of times that the request has been forwarded.
     void call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
               int hops, Done done, const std::shared_ptr<ports::CancelToken>& cancel);
-    // What waits is answered with Cancelled, and what comes later too. Blocks until no other server has
-    // a call of this one.
+    // Fails pending and later calls with Cancelled. Blocks until all forwarded calls have ended.
     void stop();
 
  private:
@@ -84,12 +80,12 @@ class RpcRouter final : public ports::ClusterPort {
     const std::unique_ptr<Endpoints> endpoints_;
     std::unordered_map<const google::protobuf::MethodDescriptor*, Authorizer> judges_;
     const Region region_;
-    const uint64_t choice_;  // among the servers of another region
+    const uint64_t choice_;  // selects the preferred server in other regions
     std::mutex mutex_;
     std::condition_variable none_away_;
     bool stopped_ = false, looking_ = false;
-    std::vector<VisitPtr> waiting_;  // for a leader, or to ask another region again
-    // At another server, by what calls it back.
+    std::vector<VisitPtr> waiting_;  // calls waiting for a leader or for a retry
+    // Calls in flight at other servers, keyed by their cancel token.
     std::map<std::shared_ptr<ports::CancelToken>, VisitPtr> away_;
     std::map<std::string, std::shared_ptr<ports::ServerChannel>> channels_;
     std::map<uint64_t, Blocked> blocked_;

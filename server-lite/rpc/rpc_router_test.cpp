@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Goal: whichever server is asked, the right one answers, once. Method: a server that leads and listens,
-// and beside it the door of one whose log says that another leads.
+// Checks that each RPC reaches the right server and is applied once. A real server is the leader, and the
+// router under test runs on a fake follower log.
 #include "server-lite/rpc/rpc_router.h"
 
 #include <regex>
@@ -20,14 +20,14 @@ namespace {
 using namespace cluster;
 using testing::ask;
 
-// The log of a follower, as far as it concerns a door.
+// A fake log that reports a configurable leader.
 class Follower final : public raft::Consensus {
  public:
-    void follow(std::string address) {  // empty: nobody
+    void follow(std::string address) {  // an empty address means no leader
         std::lock_guard lock(mutex_);
         leader_ = std::move(address);
     }
-    // Believes that it leads, until a barrier shows that the one at this address does.
+    // Claims leadership until a barrier reveals that the server at `address` is the leader.
     void believe_to_lead(std::string address) {
         std::lock_guard lock(mutex_);
         leader_ = std::move(address);
@@ -105,7 +105,7 @@ class DoorTest : public ::testing::Test {
         request.mutable_write()->set_request_id(request_id);
         return request;
     }
-    // What a server says at once, that another one has asked.
+    // Calls the router as if another server had forwarded the request.
     template <class Response, class Request>
     Result<Response> passed_on(std::string_view method, const Request& request, int hops) {
         std::promise<Result<Response>> answer;
@@ -205,7 +205,7 @@ TEST_F(DoorTest, WhoHasWaitedAtAServerThatLeadsNoMoreIsAnsweredByTheNextLeader) 
     std::promise<Result<JobListResponse>> answer;
     ports::call<JobListResponse>(*door_, "Job.List", request,
                                  [&](auto result) { answer.set_value(std::move(result)); });
-    log_->barrier([](const auto&) {});  // shows who leads
+    log_->barrier([](const auto&) {});  // reveals the real leader
     const auto jobs = answer.get_future().get();
     ASSERT_TRUE(jobs) << jobs.error().message();
     EXPECT_EQ(jobs->jobs_size(), 1);
@@ -247,7 +247,7 @@ TEST_F(DoorTest, WaitsWhileThereIsNoLeader) {
 
 TEST_F(DoorTest, GoesToTheNextLeaderWithWhatTheLastOneLeft) {
     auto next = start_listening();
-    ListRequest request;  // waits for a job, at one leader after the other
+    ListRequest request;  // a blocking query that spans the leader change
     request.mutable_query()->set_min_index(1);
     request.mutable_query()->set_max_wait_ns(kMinute);
     std::promise<Result<JobListResponse>> answer;
@@ -259,12 +259,12 @@ TEST_F(DoorTest, GoesToTheNextLeaderWithWhatTheLastOneLeft) {
     const auto jobs = answer.get_future().get();
     ASSERT_TRUE(jobs) << jobs.error().message();
     EXPECT_EQ(jobs->jobs_size(), 1);
-    door_->stop();  // before the leader that it knows
+    door_->stop();  // must stop before `next` does
 }
 
 TEST_F(DoorTest, DoesOnceWhatIsAskedTwice) {
     auto request = registration("web", new_uuid());
-    request.set_enforce_index(true);  // there must be no such job
+    request.set_enforce_index(true);  // fails if the job already exists
     const auto first = ask<JobRegisterResponse>(*door_, "Job.Register", request);
     ASSERT_FALSE(first.eval_id().empty());
     const auto again = ask<JobRegisterResponse>(*door_, "Job.Register", request);

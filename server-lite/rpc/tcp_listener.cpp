@@ -14,15 +14,15 @@
 namespace drover::server {
 namespace {
 
-constexpr int kRestMs = 100;  // out of descriptors or the like: others may close theirs soon
-constexpr int kSilentS = 5;   // who calls speaks first
+constexpr int kRestMs = 100;  // delay after running out of file descriptors or memory
+constexpr int kSilentS = 5;   // how long to wait for a connection's first byte
 
 void turn_on(int fd, int level, int option, int value) {
     (void)::setsockopt(fd, level, option, &value, sizeof value);
 }
 
 uint16_t port_of(int fd) {
-    sockaddr_in6 address{};  // the port is at the same place in both families
+    sockaddr_in6 address{};  // the port has the same offset in IPv4 and IPv6 addresses
     socklen_t length = sizeof address;
     (void)::getsockname(fd, reinterpret_cast<sockaddr*>(&address), &length);
     return ntohs(address.sin6_port);
@@ -47,14 +47,14 @@ Result<std::unique_ptr<TcpListener>> TcpListener::open(const std::string& host, 
     for (const auto* one = found; one != nullptr; one = one->ai_next) {
         UniqueFd fd(::socket(one->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
         turn_on(fd.get(), SOL_SOCKET, SO_REUSEADDR, 1);
-        turn_on(fd.get(), IPPROTO_TCP, TCP_NODELAY, 1);  // accepted ones have it from here
+        turn_on(fd.get(), IPPROTO_TCP, TCP_NODELAY, 1);  // inherited by accepted sockets
         turn_on(fd.get(), IPPROTO_TCP, TCP_DEFER_ACCEPT,
-                kSilentS);  // they are accepted with their first bytes
+                kSilentS);  // accept only once data has arrived
         if (one->ai_family == AF_INET6) turn_on(fd.get(), IPPROTO_IPV6, IPV6_V6ONLY, 0);
         reinterpret_cast<sockaddr_in6*>(one->ai_addr)->sin6_port = htons(listener->port_);
         if (!fd || ::bind(fd.get(), one->ai_addr, one->ai_addrlen) != 0 ||
             ::listen(fd.get(), SOMAXCONN) != 0) {
-            error = errno;  // "localhost" is ::1 as well, also where there is no IPv6
+            error = errno;  // "localhost" resolves to ::1 even on hosts without IPv6
             continue;
         }
         listener->port_ = port_of(fd.get());
@@ -92,14 +92,14 @@ void TcpListener::run(const Take& take) {
     std::vector<pollfd> all{{stop_.get(), POLLIN, 0}};
     for (const auto& socket : sockets_) all.push_back({socket.get(), POLLIN, 0});
     for (;;) {
-        if (::poll(all.data(), all.size(), -1) < 0) continue;  // interrupted
+        if (::poll(all.data(), all.size(), -1) < 0) continue;  // interrupted by a signal
         if (all[0].revents != 0) return;
         for (size_t i = 1; i < all.size(); ++i) {
             if (all[i].revents == 0) continue;
             UniqueFd connection(::accept4(all[i].fd, nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
             if (connection) {
                 char first = 0;
-                // Whoever has gone already (health checks do) is nobody's business.
+                // Ignore connections that are already closed, such as TCP health checks.
                 if (::recv(connection.get(), &first, 1, MSG_PEEK) != 0)
                     take(all[i].fd, std::move(connection), first);
             } else if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM) {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// TcpListener: takes connections for the gRPC server, which by itself would answer on IPv6 too when it is
-// told to listen on 0.0.0.0, past a firewall that knows of IPv4 only. It also looks at the first byte of
-// each: who speaks TLS and who does not come to the same port.
+// Accepts connections for the gRPC server. gRPC's own listener also binds IPv6 when given 0.0.0.0, which
+// bypasses IPv4-only firewalls. This one also peeks at the first byte, so that TLS and plaintext can share a
+// port.
 #pragma once
 #include <cstdint>
 #include <functional>
@@ -17,15 +17,15 @@ namespace drover::server {
 
 class TcpListener {
  public:
-    // Listens on the addresses that the host stands for, and on `::` for both families. Port 0: a free one.
-    // Unavailable, with the reason, when none can be bound.
+    // Listens on every address that `host` resolves to; `::` is dual-stack. Port 0 picks a free port. Fails
+    // with Unavailable if no address can be bound.
     static Result<std::unique_ptr<TcpListener>> open(const std::string& host, uint16_t port);
-    ~TcpListener();  // no connection is handed over any more when it returns
+    ~TcpListener();  // joins the accept thread
     uint16_t port() const { return port_; }
-    bool beyond_this_machine() const;  // others can reach it
+    bool beyond_this_machine() const;  // true if bound to a non-loopback address
 
-    // Once. `take` is called on a thread of the listener's own; it must not block. `first`: the byte that the
-    // connection begins with, which is still to be read; 0 when there is none after some seconds.
+    // Runs on the accept thread and must not block. `first` is the connection's first byte, still unread, or
+    // 0 if none arrived within a few seconds.
     using Take = std::function<void(int listener, UniqueFd connection, char first)>;
     void start(Take take);
 

@@ -9,7 +9,7 @@
 namespace drover::server {
 namespace {
 
-constexpr int kChainLengthMax = 32;  // allocations in a row that never started
+constexpr int kChainLengthMax = 32;  // limits consecutive replacements that never started
 constexpr int kPreviousLink = model::Allocation::kPreviousAllocationFieldNumber;
 constexpr int kNextLink = model::Allocation::kNextAllocationFieldNumber;
 
@@ -40,10 +40,11 @@ model::Handover::Predecessor describe_predecessor(const State& state, const Allo
                                                   const AllocRecord& replacement) {
     model::Handover::Predecessor out;
     out.set_alloc_id(std::string(previous.brief.id));
-    if (previous.brief.node_id == replacement.brief.node_id) return out;  // the client orders these itself
+    // on one node, the client handles the handover itself
+    if (previous.brief.node_id == replacement.brief.node_id) return out;
     const auto node = state.node(previous.brief.node_id);
     const bool reachable = !is_cut_off(node.get());
-    // A `disconnect` replacement has a predecessor that was not told to stop.
+    // The predecessor of a `disconnect` replacement keeps running, so there is nothing to wait for.
     out.set_stopping(reachable && previous.brief.server_terminal && !previous.brief.client_terminal);
     if (!disk_block(replacement).migrate()) {
         out.set_disk_error("it is on another node, and ephemeral_disk.migrate is not set");

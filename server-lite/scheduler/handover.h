@@ -6,7 +6,8 @@
 
 namespace drover::server {
 
-// Contains disk tokens, so it is only for the allocation's own client.
+// Returns the allocation's predecessors and disk locations. The result contains tokens for fetching disks, so
+// send it only to the allocation's own client.
 model::Handover handover_of(const State& state, const AllocRecord& record);
 
 // True while a replacement needs this finished allocation, for its disk or as a link to earlier predecessors.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Chains of replacements, on a state that the test writes directly.
+// Tests chains of replacement allocations on a hand-built state.
 #include "server-lite/scheduler/handover.h"
 
 #include <gtest/gtest.h>

@@ -15,7 +15,8 @@ bool has_ended(const Machine::Task& task) {
     return task.finished_at != 0;
 }
 
-// Most machines hear of the same job one after the other. A real one would parse it on cores of its own.
+// Caches the last parsed job. Many simulated machines receive the same job, and unlike real ones they share a
+// CPU.
 const model::Job& job_of(std::string_view alloc_bytes) {
     thread_local std::pair<std::string, model::Job> last;
     if (const auto bytes = model::wire_text(alloc_bytes, model::Allocation::kJobFieldNumber);
@@ -133,7 +134,7 @@ void Machine::join() {
     ask<cluster::NodeHeartbeatResponse>("Node.Register", std::move(request), joined, &Machine::join);
 }
 
-// After a failure it registers again: the servers may have forgotten it.
+// Registers again after a failure, because the servers may have garbage-collected the node.
 void Machine::beat() {
     cluster::NodeUpdateStatusRequest request;
     request.set_node_id(node_.id());
@@ -159,7 +160,7 @@ void Machine::poll() {
 void Machine::fetch(const cluster::NodeClientAllocsResponse& list) {
     const uint64_t index = list.meta().index();
     if (index < polled_)
-        return after(kMachineRetry, [this] { poll(); });  // of a leader that is none any more
+        return after(kMachineRetry, [this] { poll(); });  // a stale response from a former leader
     if (!list.only_changes())
         std::erase_if(tasks_, [&](const auto& one) { return !list.allocs().contains(one.second->id); });
     for (const auto& id : list.removed()) tasks_.erase(id);
@@ -192,7 +193,7 @@ void Machine::take(std::string_view alloc_bytes) {
         task->status = alloc.client_terminal ? model::kAllocClientComplete : model::kAllocClientPending;
         task->is_batch = model::runs_to_completion(job.type());
         tasks_.emplace(task->id, task);
-        // It has ended without this machine, which has nothing to say about it.
+        // The allocation ended before this machine ran it, so there is nothing to report.
         if (alloc.client_terminal) task->finished_at = site_.runtime.unix_now();
         after(site_.start_time, task, [this](const TaskPtr& it) { start(it); });
     }
@@ -243,7 +244,7 @@ void Machine::send_reports() {
     request.set_node_id(node_.id());
     request.set_secret_id(node_.secret_id());
     for (const auto& one : unreported_) {
-        const auto& task = *one.lock();  // tasks_ holds it
+        const auto& task = *one.lock();  // tasks_ keeps the task alive
         auto& update = *request.add_allocs();
         update.set_id(task.id);
         update.set_client_status(std::string(task.status));

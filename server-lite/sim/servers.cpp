@@ -9,7 +9,7 @@
 namespace drover::server::sim {
 namespace {
 
-// Twenty times the real one: elections take 10 to 20 s, and a day is over sooner.
+// Twenty times the real tick, so that simulated days run faster. Elections then take 10 to 20 s.
 constexpr int64_t kSimulatedRaftTick = kSecond;
 constexpr uint64_t kOneMessageLostOf = 200;
 
@@ -38,7 +38,7 @@ class ObservedStateMachine final : public raft::StateMachine {
 
 }  // namespace
 
-// Messages overtake one another, and some never arrive.
+// A Raft transport that reorders and drops messages.
 class Servers::Wire final : public raft::Network {
  public:
     explicit Wire(Servers& all) : all_(all) {}
@@ -65,7 +65,7 @@ struct Servers::One {
     Disk disk = Disk::Healthy;
     bool dies = false;
     std::unique_ptr<raft::StateMachine> machine;
-    std::unique_ptr<Core> core;  // null: it is dead
+    std::unique_ptr<Core> core;  // null while the server is down
     std::unique_ptr<RpcRouter> door;
 };
 
@@ -129,7 +129,7 @@ Status Servers::revive(size_t which) {
     return {};
 }
 
-// Nothing that it says while it stops reaches the others.
+// Stops the network first, so that peers see a crash rather than a clean shutdown.
 void Servers::kill(size_t which) {
     auto& one = *servers_[which];
     if (!one.core) return;
@@ -149,7 +149,8 @@ void Servers::set_disk(size_t which, Disk disk) {
     servers_[which]->disk = disk;
 }
 
-// On the thread of that server's log, while all else stands still.
+// Simulates the latency and faults of a disk write. Runs on the server's log thread, while the rest of the
+// simulation is paused.
 Status Servers::pass_disk(One& one) {
     std::mutex mutex;
     std::condition_variable never;
@@ -194,7 +195,7 @@ void Servers::call(const google::protobuf::MethodDescriptor& method, std::shared
         for (size_t i = 0; i < size(); ++i)
             if (const auto& one = *servers_[(first + i) % size()]; one.leads())
                 return one.door->call(method, request, RpcRouter::kHopsMax, back,
-                                      cancel);  // so it is not passed on
+                                      cancel);  // kHopsMax prevents forwarding
         back(Core::not_leading());
     });
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Servers: the servers of a region on simulated time, network and disks. Each is the product's own Core,
-// Raft and door; left out are gossip, and calls that one server passes on to another.
+// A region's servers on simulated time, network and disks. Each runs the real Core, Raft and RpcRouter.
+// Gossip and RPC forwarding are not simulated.
 #pragma once
 #include <map>
 #include <memory>
@@ -14,14 +14,14 @@
 
 namespace drover::server::sim {
 
-// As a port it is the way to whoever thinks that it leads.
+// As a ClusterPort, sends each call to a server that believes it is the leader.
 class Servers final : public ports::ClusterPort {
  public:
     // Called for each log entry that a server applies, including replays after a restart.
     using OnApply = std::function<void(size_t server, const raft::Entry& entry)>;
 
-    // Each server keeps its log in a folder of its own below options.data_dir. Only one that is alone, and
-    // never killed, can do without.
+    // Each server stores its log in its own directory under options.data_dir. The data_dir may be empty only
+    // for a single server that is never killed.
     static Result<std::unique_ptr<Servers>> start(SimulatedRuntime& world, ServerOptions options,
                                                   size_t count, OnApply on_apply = nullptr);
     ~Servers() override;
@@ -29,18 +29,18 @@ class Servers final : public ports::ClusterPort {
     size_t size() const { return servers_.size(); }
     void kill(size_t which);
     Status revive(size_t which);
-    void set_partitioned(size_t which, bool cut);  // from the other servers
-    // Until it is Sound again, what the log writes hangs, or is refused. A kill loses what hangs.
+    void set_partitioned(size_t which, bool cut);  // isolates it from the other servers
+    // Hanging blocks log writes, and Full rejects them. Killing a server loses its blocked writes.
     enum class Disk { Healthy, Hanging, Full };
     void set_disk(size_t which, Disk disk);
 
-    std::vector<raft::Standing> standings() const;  // of those that live
-    StatePtr state() const;                         // of the newest leader; null without one
+    std::vector<raft::Standing> standings() const;  // running servers only
+    StatePtr state() const;                         // the newest leader's state; null if there is no leader
 
     void call(const google::protobuf::MethodDescriptor& method, std::shared_ptr<const Message> request,
               Done done, std::shared_ptr<ports::CancelToken> cancel) override;
 
-    // Lets time pass until the answer is there.
+    // Advances simulated time until the response arrives.
     template <class Response, class Request>
     Result<Response> call_sync(std::string_view method, Request request) {
         std::optional<Result<Response>> answer;

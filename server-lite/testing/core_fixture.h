@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// For tests of what the leader does: a core without a network, one node and one job, and the log entries of
-// their lives, to be put in any order. Time is simulated unless a subclass passes system_runtime().
+// A fixture for leader tests: a Core without a network, one node, one job, and commands that tests can apply
+// in any order. Time is simulated unless a subclass passes system_runtime().
 #pragma once
 #include <gtest/gtest.h>
 
@@ -32,7 +32,7 @@ class CoreTest : public ::testing::Test {
         ASSERT_TRUE(core_->start(std::move(log)));
         if (testing::active_simulation) testing::run_until_idle();
     }
-    // Refuses, as a full disk does, the first command that `refused` holds for.
+    // Simulates a full disk for the first command that matches `refused`.
     void refuse(std::function<bool(const cmd::Command&)> refused) {
         log_->refuse([refused = std::move(refused)](std::string_view bytes) {
             cmd::Command command;
@@ -40,7 +40,6 @@ class CoreTest : public ::testing::Test {
             return refused(command);
         });
     }
-    // Until those that are due have fired.
     void run_due_timers() {
         std::promise<void> passed;
         core_->timers.schedule(runtime_.mono_now(), [&] { passed.set_value(); });
@@ -60,7 +59,7 @@ class CoreTest : public ::testing::Test {
         *command.mutable_eval_upsert()->add_evals() = core_->new_eval(job_, model::kTriggerJobRegister);
         put(std::move(command));
     }
-    // The job's evaluation waits, and nobody is about to look at it.
+    // Returns true if the job's evaluation is blocked and is not about to be processed.
     bool is_blocked() const {
         const auto stats = core_->term()->evaluations.broker.stats();
         return core_->term()->evaluations.blocked.size() == 1 &&
@@ -73,7 +72,7 @@ class CoreTest : public ::testing::Test {
     AllocPtr alloc() const { return core_->store.snapshot()->alloc(alloc_id_); }
     bool lost() const { return alloc()->alloc->client_status() == model::kAllocClientLost; }
 
-    // Nothing of these speaks of an evaluation.
+    // None of these commands creates an evaluation.
     cmd::Command register_job_command() const {
         cmd::Command command;
         *command.mutable_job_upsert()->mutable_job() = job_;
@@ -101,7 +100,7 @@ class CoreTest : public ::testing::Test {
         placed.set_client_status("pending");
         return command;
     }
-    // The placement as part of deployment "d".
+    // Like placement(), but as part of deployment "d".
     cmd::Command rollout() const {
         auto command = placement();
         auto& deployment = *command.mutable_plan()->mutable_deployment();
@@ -136,7 +135,7 @@ class CoreTest : public ::testing::Test {
     model::Node node_;
     model::Job job_;
     std::unique_ptr<Core> core_;
-    raft::FaultyLog* log_ = nullptr;  // the core's
+    raft::FaultyLog* log_ = nullptr;  // owned by core_
 };
 
 }  // namespace drover::server

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What people and the server decide about a deployment that is under way, on a whole server: promote, pause,
-// fail, and the way back. What becomes of each allocation then, tests/golden/scheduler tells.
+// Tests canary deployments on a whole server: promote, pause, fail and revert. tests/golden/scheduler covers
+// the effects on individual allocations.
 #include <gtest/gtest.h>
 
 #include "base/clock.h"
@@ -14,7 +14,7 @@ namespace {
 using namespace cluster;
 using namespace testing;
 
-// A job that runs in its version 0, and what would change it.
+// Runs version 0 of a job, and updates it with one canary.
 class Canaries : public ::testing::Test {
  protected:
     Canaries() : server_(start()), client_(server_->port()), job_(testing::service_job("web", 2)) {
@@ -28,7 +28,7 @@ class Canaries : public ::testing::Test {
         ASSERT_TRUE(client_.report_healthy(old_));
         ASSERT_TRUE(eventually([&] { return latest().status() == "successful"; })) << latest().DebugString();
     }
-    // Answers with the canary.
+    // Submits version 1 and returns its canary.
     model::Allocation update() {
         (*job_.mutable_task_groups(0)->mutable_tasks(0)->mutable_env())["NEW"] = "1";
         run(*server_, job_);
@@ -50,7 +50,7 @@ class Canaries : public ::testing::Test {
         request.set_pause(on);
         return decide("Rollouts.Pause", request);
     }
-    // Of the first version.
+    // Counts the allocations of version 0 that should still run.
     size_t old_running() {
         size_t running = 0;
         for (const auto& before : old_)
@@ -138,7 +138,7 @@ TEST_F(Canaries, AreSkippedByAnAutomaticRevert) {
               "the stable file");
 }
 
-// Back to the version before, where its allocations never stopped; and only once.
+// The job reverts once, and the previous version's allocations never stop.
 TEST_F(Canaries, ThatFailLeaveTheJobAsItWas) {
     rules().set_auto_revert(true);
     rules().set_progress_deadline(0);

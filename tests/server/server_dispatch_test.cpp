@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Jobs that others are the pattern of: what is dispatched with which parameters, and that periodic ones are
-// launched when they are due, once, whatever becomes of the leader.
+// Tests dispatching parameterized jobs, and that periodic jobs launch exactly once across leader changes.
 #include "proto/cluster/dispatch.pb.h"
 #include "server-lite/testing/core_fixture.h"
 
@@ -59,7 +58,7 @@ TEST_F(Dispatch, MakesAJobWithItsParameters) {
     ASSERT_TRUE(client.report(allocs, "complete"));
     EXPECT_TRUE(eventually([&] { return children("convert").dead() == 1; }));
     EXPECT_EQ(children("convert").running() + children("convert").pending(), 0);
-    // Ended runs are collected, what they come from is not.
+    // Finished children are garbage-collected, but the parent is not.
     const auto second = dispatch();
     EXPECT_TRUE(eventually([&] {
         ask<WriteMeta>(server_->port(), "Cluster.GarbageCollect", StatusRequest());
@@ -104,7 +103,7 @@ TEST_F(Dispatch, OneTokenMakesOneJob) {
     EXPECT_EQ(again.eval_id(), "");
     request_.set_idempotency_token("order 8");
     EXPECT_NE(dispatch().dispatched_job_id(), first.dispatched_job_id());
-    // An answer that got lost is given once more.
+    // A retried request receives the same response.
     request_.clear_idempotency_token();
     request_.mutable_write()->set_request_id("r");
     const auto third = dispatch();
@@ -168,7 +167,7 @@ class Periodic : public CoreTest {
     std::vector<JobPtr> launched() const {
         return core_->store.snapshot()->job_children(job_.namespace_(), job_.id());
     }
-    // As if the last launch had been this long ago, and nobody had led since.
+    // Returns a launch dated `ago` ns in the past, as if there had been no leader since.
     cmd::Command last_led(int64_t ago) const {
         const auto state = core_->store.snapshot();
         const auto job = state->job(job_.namespace_(), job_.id());
@@ -208,7 +207,7 @@ TEST_F(Periodic, IsLaunchedOnceForAllThatWasMissed) {
         run_until_idle();
         EXPECT_EQ(launched().size(), 2 * i);
     }
-    // One that another leader has decided, or this one twice, is not launched again.
+    // A duplicate launch command has no effect.
     const auto twice = last_led(kSecond);
     put(twice);
     const size_t count = launched().size();
@@ -216,7 +215,7 @@ TEST_F(Periodic, IsLaunchedOnceForAllThatWasMissed) {
     EXPECT_EQ(launched().size(), count);
 }
 
-// Of a release that launched none: what it missed for months is not made up for.
+// A job stored by a release without periodic launches does not catch up on missed ones.
 TEST_F(Periodic, OfAnOlderReleaseIsDueFromNowOn) {
     start();
     job_ = batch_job("nightly", 1);

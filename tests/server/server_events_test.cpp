@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What followers of the event stream are told, and when they are cut off.
+// Tests which events subscribers receive, and when a subscription is closed.
 #include "server-lite/leader/core.h"
 #include "server-lite/rpc/rpc_router.h"
 #include "server-lite/testing/server_fixture.h"
@@ -15,7 +15,7 @@ class EventsTest : public ::testing::Test {
     void SetUp() override {
         ASSERT_TRUE(core_.start());
         door_ = std::make_unique<RpcRouter>(core_, nullptr);
-        // The name and the settings of a new cluster are written.
+        // Wait for the new cluster's initial log entries.
         ASSERT_TRUE(eventually([&] { return core_.store.snapshot()->index >= 2; }));
     }
     void TearDown() override {
@@ -34,7 +34,7 @@ class EventsTest : public ::testing::Test {
     Result<EventListResponse> list(const EventListRequest& request) {
         return testing::call_rpc<EventListResponse>(*door_, "Event.List", request);
     }
-    // "Type Topic key", of the next events until there are as many.
+    // Reads at least `count` events, each formatted as "Type Topic key".
     std::vector<std::string> follow(const std::vector<std::string>& topics, uint64_t after, size_t count) {
         std::vector<std::string> out;
         while (out.size() < count) {
@@ -49,7 +49,7 @@ class EventsTest : public ::testing::Test {
         }
         return out;
     }
-    // One log entry with so many changes.
+    // Writes `count` evaluations in one log entry.
     uint64_t write_evals(int count, const std::string& name = "other") {
         cmd::Command command;
         for (int i = 0; i < count; ++i) {
@@ -82,7 +82,7 @@ TEST_F(EventsTest, TellWhatWasDoneToAJobInOrder) {
                                                "PlanResult Allocation " + alloc.id(),
                                                "AllocationUpdated Allocation " + alloc.id()};
     std::vector<std::string> told = follow({"Evaluation:web", "Allocation:" + alloc.id()}, before, 4);
-    // The evaluation is completed by the plan, before or after the allocation in it.
+    // The plan also completes the evaluation; that event's position is unspecified.
     std::erase(told, "PlanResult Evaluation " + registered.eval_id());
     EXPECT_EQ(told, expected);
     EXPECT_EQ(follow({"Job"}, before, 2),
@@ -122,7 +122,7 @@ TEST_F(EventsTest, WhoFellTooFarBehindIsToldSo) {
     EXPECT_EQ(late.error().code(), Code::OutOfRange);
     EXPECT_EQ(late.error().message().substr(0, 62),
               "subscription closed by server, client should resubscribe: it h");
-    // A new one begins with what there is.
+    // A new subscription starts at the oldest retained event.
     const auto fresh = list(request({}, first - 1, false));
     ASSERT_TRUE(fresh);
     EXPECT_GT(fresh->meta().index(), first);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Signed identities as agents ask for them, and as the servers judge who shows one.
+// Tests signing workload identities, and authorizing requests that present them.
 #include <gtest/gtest.h>
 
 #include "base/log.h"
@@ -28,7 +28,8 @@ class IdentitiesTest : public ::testing::Test {
             testing::ask<TokenResponse>(server_->port(), "Access.Bootstrap", AccessBootstrapRequest())
                 .token()
                 .secret_id();
-        (*node_.mutable_attributes())["nomad.version"] = "2.0.0";  // jobs with identities ask for it
+        // jobs with identities have a version constraint
+        (*node_.mutable_attributes())["nomad.version"] = "2.0.0";
         NodeRegisterRequest request;
         *request.mutable_node() = node_;
         testing::ask<NodeHeartbeatResponse>(server_->port(), "Node.Register", request);
@@ -48,7 +49,7 @@ class IdentitiesTest : public ::testing::Test {
         return response ? "" : response.error().message();
     }
 
-    // The id of its allocation.
+    // Runs a job and returns its allocation's ID.
     std::string run(const std::string& id) {
         JobRegisterRequest request;
         *request.mutable_job() = service_job(id, 1);
@@ -203,7 +204,7 @@ TEST_F(IdentitiesTest, ANodeReadsVariablesWithTheRightsOfItsTask) {
             text += fmt::format("{}:{} ", one.path(), one.items_size());
         return text;
     };
-    EXPECT_EQ(read(), "nomad/jobs/web:1 ");  // released clients send no selector
+    EXPECT_EQ(read(), "nomad/jobs/web:1 ");  // older clients send neither a path nor a prefix
     request.set_prefix("");
     EXPECT_EQ(read(), "listed:0 nomad/jobs/web:0 ");
     for (const auto* path : {"nomad/jobs", "listed", "other", "absent", ""}) {
@@ -231,7 +232,7 @@ TEST_F(IdentitiesTest, WhatIsNotSignedForARunningTaskIsRefusedAlike) {
         EXPECT_EQ(read_variable("nomad/jobs/none", bad), kRefused);
     }
 
-    // Rotation takes nothing from who has a token; a key that is taken out by force does.
+    // Tokens stay valid after a key rotation, but not after their key is force-removed.
     const auto before = keys().all();
     ASSERT_EQ(before.size(), 1u);
     ASSERT_EQ(refusal<KeyringRotateResponse>("Keyring.Rotate", KeyringRotateRequest(), management_), "");

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a whole server takes for a job, and what a job may become.
+// Tests job validation and the allowed job updates on a whole server.
 #include <gtest/gtest.h>
 
 #include "base/clock.h"
@@ -56,7 +56,7 @@ TEST(ServerJobs, AJobThatRunsDoesNotBecomeOneToBeDispatched) {
     const auto refused = call_rpc<JobRegisterResponse>(server->port(), "Job.Register", request);
     ASSERT_FALSE(refused);
     EXPECT_EQ(refused.error().message(), "cannot update non-parameterized job to being parameterized");
-    // Once it is stopped it may; and then it does not become what it was, either.
+    // The change is allowed once the job is stopped. Reverting it while the job is active is rejected.
     JobDeregisterRequest stop;
     stop.set_job_id("tool");
     ask<JobDeregisterResponse>(server->port(), "Job.Deregister", stop);
@@ -80,7 +80,7 @@ TEST(ServerJobs, KeepTheirTypeAlsoWhileStopped) {
     EXPECT_TRUE(call_rpc<JobRegisterResponse>(server->port(), "Job.Register", request));
 }
 
-// Libraries for Nomad's API look into these without asking whether they are there.
+// Nomad API client libraries dereference these fields without a null check.
 TEST(ServerJobs, HaveTheObjectsThatClientsLookInto) {
     auto server = start();
     run(*server, testing::batch_job("tool", 1));

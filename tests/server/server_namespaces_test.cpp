@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a whole server makes of namespaces, and of the quotas that their jobs share.
+// Tests namespaces and quotas on a whole server.
 #include <gtest/gtest.h>
 
 #include "proto/cluster/namespaces.pb.h"
@@ -15,7 +15,7 @@ class ServerNamespaces : public ::testing::Test {
  protected:
     void SetUp() override { ASSERT_TRUE(client_.register_node()); }
 
-    // Why a request is refused; empty: it is not.
+    // Returns the request's error message, or "" on success.
     template <class Response, class Request>
     std::string refusal(std::string_view method, const Request& request) {
         const auto answer = call_rpc<Response>(server_->port(), method, request);
@@ -89,7 +89,7 @@ TEST_F(ServerNamespaces, SayWhatTheirJobsMayHave) {
     job.mutable_task_groups(0)->mutable_networks(0)->set_mode("bridge");
     EXPECT_EQ(submit(job), "");
 
-    // What was allowed once is not run anew when it is not any more.
+    // Revert and plan check the namespace's current restrictions.
     job.set_priority(70);
     ASSERT_EQ(submit(job), "");
     team.mutable_capabilities()->add_disabled_network_modes("bridge");
@@ -188,7 +188,7 @@ TEST_F(ServerNamespaces, HaveJobsThatWaitForTheirQuota) {
 TEST_F(ServerNamespaces, KeepTheirQuotaWhoeverSchedulesAtOnce) {
     constexpr int kJobs = 40, kAllowed = 7;
     ASSERT_EQ(allow(kAllowed), "");
-    for (const char* name : {"east", "west"}) {  // they share it
+    for (const char* name : {"east", "west"}) {  // both namespaces share the quota
         model::Namespace one;
         one.set_name(name);
         one.set_quota("small");
@@ -218,7 +218,7 @@ TEST_F(ServerNamespaces, RefuseQuotasThatCannotBeKept) {
               "quota \"small\", region \"global\": Storage cannot be limited; CPU, Cores, MemoryMB, "
               "MemoryMaxMB, Devices "
               "and Allocations can");
-    EXPECT_EQ(put_quota([](auto& quota) {  // as clients say that they want none
+    EXPECT_EQ(put_quota([](auto& quota) {  // API clients send 0 for an unset limit
                   auto& storage = *quota.mutable_limits(0)->mutable_region_limit()->mutable_storage();
                   (*storage.mutable_map_value()->mutable_fields())["VariablesMB"].set_int_value(0);
               }),

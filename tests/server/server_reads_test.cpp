@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What users ask a server, and that it keeps nobody else waiting.
+// Tests read RPCs, and that they do not delay writes or clients.
 #include "base/strings.h"
 #include "proto/agent/config.pb.h"
 #include "proto/cluster/search.pb.h"
@@ -20,7 +20,7 @@ TEST(Reads, WritesAndNodesDoNotWaitForThem) {
     Core core{testing::options()};
     ASSERT_TRUE(core.start());
     RpcRouter door(core, nullptr);
-    // Everybody who answers questions is busy.
+    // Block every thread of the read pool.
     std::promise<void> go_on;
     const auto held = go_on.get_future().share();
     for (unsigned i = 0; i < 2 * std::max(2u, std::thread::hardware_concurrency()); ++i)
@@ -34,7 +34,7 @@ TEST(Reads, WritesAndNodesDoNotWaitForThem) {
     testing::FakeClient client(door);
     ASSERT_TRUE(client.register_node());
     EXPECT_EQ(client.wait_for_allocs(1).size(), 1u);
-    // Nor does who asks for one thing, or for a list of few, wait for them.
+    // Single-row reads and short lists bypass the read pool too.
     JobGetRequest one;
     one.set_job_id("j");
     EXPECT_TRUE(ask<JobGetResponse>(door, "Job.Get", one).has_job());
@@ -135,7 +135,7 @@ TEST(Reads, FiltersSeeMoreThanListsShow) {
     EXPECT_EQ(jobs("Nonsense == 1"), -1);
 }
 
-// Without waiting for the list to change.
+// An invalid blocking query fails without waiting for a change.
 TEST(Reads, ABadQuestionIsRefusedAtOnce) {
     auto server = start();
     ListRequest request;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Counts that are changed without the job's file, as an autoscaler does it.
+// Tests scaling a task group through the API, as an autoscaler does.
 #include <gtest/gtest.h>
 
 #include "proto/cluster/scaling.pb.h"

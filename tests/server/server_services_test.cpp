@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The catalogue of services, as agents fill it and others read it.
+// Tests registering and querying services in the catalog.
 #include "server-lite/testing/server_fixture.h"
 
 namespace drover::server {
@@ -9,7 +9,7 @@ using namespace testing;
 
 class ServicesTest : public ::testing::Test {
  protected:
-    // A running job with `count` instances, on the client's node.
+    // Runs a job with `count` allocations on the client's node.
     void run_job(const std::string& id, int64_t count) {
         run(*server_, service_job(id, count));
         client_.wait_until(
@@ -49,7 +49,7 @@ class ServicesTest : public ::testing::Test {
         if (change) change(request);
         return ask<cluster::ServiceInstancesResponse>(server_->port(), "Service.Instances", request);
     }
-    // What is left when `act` is done; asked before it, as a follower does.
+    // Starts a blocking query, runs `act`, and returns the query's response.
     cluster::ServiceInstancesResponse after(const std::function<void()>& act) {
         cluster::ServiceInstancesRequest request;
         request.set_service_name("web");
@@ -95,7 +95,7 @@ TEST_F(ServicesTest, AreListedWithWhatTheirAllocationsSay) {
     EXPECT_EQ(listed.namespaces(0).services(0).service_name(), "web");
     EXPECT_EQ(listed.namespaces(0).services(0).tags_size(), 2);
 
-    // Said again it is no news; another status is.
+    // An identical registration does not advance the query index, but a status change does.
     EXPECT_EQ(update({first, second}).meta().index(), found.meta().index() + 1);
     EXPECT_EQ(instances().meta().index(), found.meta().index());
     first.mutable_checks(0)->set_status("passing");
@@ -128,7 +128,7 @@ TEST_F(ServicesTest, ANodeThatWasAwayReplacesAllOfItsServices) {
     const auto allocs = allocs_of_job("shop");
     update({service(allocs[0]), service(allocs[0], "admin"), service(allocs[1])});
     server_->stop();
-    server_ = nullptr;  // its catalogue is on disk
+    server_ = nullptr;  // the catalog must survive a restart
     server_ = start(dir_.path);
     EXPECT_EQ(instances().services_size(), 2);
     update({service(allocs[1])}, true);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Variables, their locks and keys, as agents and the HTTP API meet them.
+// Tests variables, variable locks and root key rotation through the RPCs.
 #include "base/log.h"
 #include "server-lite/leader/core.h"
 #include "server-lite/testing/server_fixture.h"
@@ -196,7 +196,7 @@ TEST(Variables, OnlyTheHolderOfALockWrites) {
     EXPECT_TRUE(as("", VariableWriteRequest::LOCK));
 }
 
-// The API takes no lock for less than ten seconds, the log does.
+// Proposes commands directly, because the API rejects lock TTLs under ten seconds.
 TEST(Variables, ALockThatIsNotRenewedEndsAfterItsTimeAndDelay) {
     Core core(testing::simulated(testing::options()));
     ASSERT_TRUE(core.start());
@@ -223,7 +223,7 @@ TEST(Variables, ALockThatIsNotRenewedEndsAfterItsTimeAndDelay) {
     const auto written = stored()->meta().modify_index();
     change.set_lock_id("second");
     EXPECT_FALSE(propose(lock));
-    // First the holder loses it; others wait for the delay.
+    // The lock expires first. Others can acquire it only after the lock delay.
     EXPECT_TRUE(eventually([&] { return stored()->lock_id().empty(); }));
     const int64_t expired_at = core.runtime.mono_now();
     EXPECT_GE(expired_at - locked_at, change.lock().ttl());
@@ -251,7 +251,7 @@ TEST(Variables, AFullRotationLeavesOldKeysWithoutUse) {
     EXPECT_EQ(remove_key(*server, first).error().code(), Code::FailedPrecondition);
     EXPECT_EQ(remove_key(*server, second).error().code(), Code::FailedPrecondition);
 
-    // Killed in the middle of it, as far as the log can tell: the next start goes on.
+    // Stop the server during re-encryption. It must resume after the restart.
     cluster::KeyringRotateRequest full;
     full.set_full(true);
     ASSERT_TRUE(testing::await(  // rotate() would let the re-encryption finish

@@ -16,7 +16,7 @@ namespace {
 
 using http::escape_segment;
 
-constexpr int64_t kAwayNs = 10 * kMinute;  // that somebody may take at the provider
+constexpr int64_t kAwayNs = 10 * kMinute;  // time allowed for logging in at the provider
 
 std::string base64_url(std::string_view bytes) {
     auto text = replace_all(replace_all(base64_encode(bytes), "+", "-"), "/", "_");
@@ -30,7 +30,7 @@ std::optional<std::string> from_base64_url(std::string_view text) {
     return base64_decode(usual);
 }
 
-// What the other end must know of a login: it fits no other one.
+// Returns the AEAD associated data that binds the encrypted state to one login.
 template <class Request>
 std::string about_login(const Request& request) {
     return join({"login", request.auth_method(), request.redirect_uri(), request.client_nonce()},
@@ -70,7 +70,7 @@ Error not_ours() {
                  "the login was begun elsewhere, or more than 10 minutes ago: begin again");
 }
 
-// The PKCE verifier of the login that this state is of.
+// Decrypts the `state` parameter and returns its PKCE verifier.
 Result<std::string> open_state(const Core& core, const cluster::OidcCompleteRequest& request) {
     const auto dot = request.state().find('.');
     if (dot == std::string::npos) return not_ours();
@@ -101,7 +101,7 @@ Result<jwt::Claims> ask_provider(IdentityProviders& providers, http::Request req
     return make_error(Code::Aborted, "{} answers {}", url, answer.status);
 }
 
-// The code is good for one try.
+// Never retried: an authorization code can be used only once.
 Result<jwt::Claims> exchange_code(IdentityProviders& providers, const OidcDiscovery& provider,
                                   const model::ACLAuthMethodConfig& config,
                                   const cluster::OidcCompleteRequest& request, const std::string& verifier) {
@@ -123,7 +123,7 @@ Result<jwt::Claims> exchange_code(IdentityProviders& providers, const OidcDiscov
     return ask_provider(providers, std::move(asked), discovery_ca(config));
 }
 
-// What the provider tells more of somebody than is signed.
+// Adds claims from the provider's UserInfo endpoint that the ID token lacks.
 Status add_user_info(IdentityProviders& providers, const OidcDiscovery& provider,
                      const model::ACLAuthMethodConfig& config, const std::string& access_token,
                      jwt::Claims& claims) {
@@ -189,7 +189,7 @@ void oidc_complete(Core& core, const AuthMethodPtr& method, const cluster::OidcC
     };
     discover(providers, method, [&providers, go_on, done](Result<OidcDiscovery> provider) {
         if (!provider) return done(std::move(provider).error());
-        // Not here: this may be the thread of somebody who does not wait for providers.
+        // The code exchange blocks, and this callback may be running on an RPC thread.
         if (auto posted = providers.post([go_on, provider = *provider] { go_on(provider); }); !posted)
             done(std::move(posted).error());
     });

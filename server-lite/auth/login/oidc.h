@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// The login at an OIDC provider: authorization code flow with PKCE, state and nonce. What must be known again
-// when somebody comes back from there travels with them, sealed by a root key: a server remembers nothing, so
-// a login goes on when its leader is lost, and nobody can fill the memory with logins that never end.
+// OIDC login: the authorization code flow with PKCE, state and nonce. The session data travels in the `state`
+// parameter, encrypted with a root key. Servers store nothing, so a login survives a leader change and
+// abandoned logins use no memory.
 #pragma once
 #include "server-lite/auth/login/jwt_verifier.h"
 #include "server-lite/leader/core.h"
@@ -13,10 +13,10 @@ class OidcUrlRequest;
 
 namespace drover::server {
 
-// Where to send the browser.
+// Yields the provider's authorization URL, to which the browser is redirected.
 void oidc_url(Core& core, const AuthMethodPtr& method, const cluster::OidcUrlRequest& request,
               ResultCallback<std::string> done);
-// The claims of who has come back. Errors as of check_proof().
+// Exchanges the authorization code, verifies the ID token and yields the user's claims.
 void oidc_complete(Core& core, const AuthMethodPtr& method, const cluster::OidcCompleteRequest& request,
                    ResultCallback<jwt::Claims> done);
 

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the endpoints of access control and namespaces share: changes that are answered with the row
-// they have written.
+// Helpers shared by the ACL, login and namespace endpoints, whose writes respond with the written row.
 #pragma once
 #include <algorithm>
 
@@ -38,7 +37,7 @@ inline cluster::WriteMeta written_meta(uint64_t index) {
     return meta;
 }
 
-// Proposes the change, and answers what `then` makes of its index.
+// Proposes the change, and responds with `then(index)` once it is applied.
 template <class Response, class Made>
 void change(Core& core, const cluster::WriteOptions& write, Made made, Then<Response> done,
             std::function<Response(uint64_t index)> then) {
@@ -56,7 +55,7 @@ void change(Core& core, const cluster::WriteOptions& write, Made made, Then<clus
     change<cluster::WriteMeta>(core, write, std::move(made), std::move(done), written_meta);
 }
 
-// What an entry of the log has written, for who asks again.
+// Returns a response with the row that the log entry at `index` wrote.
 template <class Response, class T>
 Response written_at(const State& state, uint64_t index, typename T::Row* (Response::*row)()) {
     Response response;

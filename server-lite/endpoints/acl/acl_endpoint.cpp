@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Access service: policies, tokens and roles. What a caller may not see is not there for it.
+// The Access service: ACL policies, tokens and roles. Lists omit objects that the caller may not read.
 #include "server-lite/auth/authorizer.h"
 
 #include "acl/policy_parser.h"
@@ -60,7 +60,7 @@ void bootstrap(Core& core, const cluster::AccessBootstrapRequest& r, Then<cluste
                                    });
 }
 
-// Fills in what a request leaves to the servers, and says what is wrong with the rest.
+// Validates a token and fills in the fields that servers generate.
 Status complete(const Core& core, const State& state, ACLToken& token) {
     const auto before = state.access_tokens.get(token.accessor_id());
     const bool is_new = token.accessor_id().empty() || (!before && !token.secret_id().empty());
@@ -83,7 +83,8 @@ Status complete(const Core& core, const State& state, ACLToken& token) {
         link.set_id(role->id());
         link.set_name(role->name());
     }
-    if (token.expiration_time() != 0) token.clear_expiration_ttl();  // Nomad shows both
+    // Nomad returns both fields, so clients may send both back
+    if (token.expiration_time() != 0) token.clear_expiration_ttl();
     if (!is_new) {
         if (token.global() != before->global())
             return invalid("a token stays global, or local, as it was made");
@@ -180,7 +181,7 @@ void put_role(Core& core, const cluster::PutRoleRequest& r, Then<cluster::RoleRe
                                   [&core](uint64_t index) { return role_at(*core.store.snapshot(), index); });
 }
 
-// ---- what a caller sees
+// ---- visibility
 
 bool has_policy(const State& state, const Caller& caller, std::string_view name) {
     if (caller.rights.management() || name == "anonymous") return true;
@@ -205,7 +206,7 @@ bool has_role(const Caller& caller, std::string_view id) {
                        [&](const auto& link) { return link.id() == id; });
 }
 
-// Whether what runs in a task of the allocation runs as on the node itself.
+// Returns true if the task runs without isolation (raw_exec). An empty `name` matches any task.
 bool is_on_the_node(const AllocRecord& record, const std::string& name) {
     const auto* group = model::find_group(*record.job, record.alloc->task_group());
     if (!group) return true;
@@ -263,7 +264,7 @@ void register_access_endpoints(Endpoints& e) {
             if (!need) return invalid(fmt::format("right \"{}\" is none", r.right()));
             DROVER_TRY(const auto who, core.callers.of(s, r.query().auth_token()));
             auto alloc = s.alloc(r.alloc_id());
-            // Who may look here is told the same of an allocation elsewhere as of none.
+            // An allocation in an unreadable namespace must look the same as one that does not exist.
             if (alloc && !who->rights.may(*need, alloc->alloc->namespace_())) alloc = nullptr;
             if (alloc && need->any_of == acl::capability(acl::Scope::Namespace, "alloc-exec") &&
                 is_on_the_node(*alloc, r.task()) && !who->rights.may(on_the_node, alloc->alloc->namespace_()))

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Identities service: what runs on a node proves by a signed token who it is.
+// The Identities service: signs workload identity JWTs and publishes the verification keys.
 #include "base/clock.h"
 #include "jwt/token.h"
 #include "model/status.h"
@@ -14,16 +14,16 @@ namespace {
 using cluster::SignIdentityRequest;
 using model::WorkloadIdentity;
 
-// Where nobody says it for Vault and Consul.
+// The default TTL of Vault and Consul identities.
 constexpr int64_t kNeighbourLifeNs = kHour;
-// With these and the rest, in base64, a token is still short enough to be accepted.
+// Keeps the base64-encoded token, with its standard claims, under the size limit.
 constexpr size_t kExtraClaimsBytesMax = jwt::kTokenBytesMax / 2;
 
 std::string cluster_or_default(const std::string& name) {
     return name.empty() ? "default" : name;
 }
 
-// What the configuration of the servers says of tokens for a Vault or Consul.
+// Returns the default identity that the server configuration defines for a Vault or Consul cluster.
 template <class Clusters, class Get>
 WorkloadIdentity configured(const Clusters& clusters, const std::string& name, const char* audience,
                             Get get) {
@@ -39,7 +39,7 @@ WorkloadIdentity configured(const Clusters& clusters, const std::string& name, c
     return out;
 }
 
-// With what it says of a Vault or Consul besides.
+// An identity with its additional claims, such as the Vault role.
 struct Found {
     WorkloadIdentity identity;
     jwt::Claims more = jwt::Claims::object();
@@ -93,7 +93,8 @@ std::optional<Found> of_task(const agentconfig::AgentConfig& config, const model
 
 using ClaimTexts = std::map<std::string, std::string>;
 
-// "${job.id}" and the like. What is unknown stays, and what was put in is not looked at again.
+// Substitutes variables such as "${job.id}". Unknown variables are kept, and substituted values are not
+// expanded again.
 std::string filled_claim(std::string_view text, const ClaimTexts& facts) {
     std::string out;
     while (out.size() <= kExtraClaimsBytesMax) {
@@ -107,7 +108,7 @@ std::string filled_claim(std::string_view text, const ClaimTexts& facts) {
     return out.append(text);
 }
 
-// `vault`: the task's block, when the identity is for that Vault.
+// Returns the variables for claim templates. `vault` is the task's vault block if the identity is for Vault.
 ClaimTexts claim_facts(const Core& core, const AllocRecord& record, const model::Node& node,
                        const std::string& task, const model::Vault* vault) {
     const auto& alloc = *record.alloc;
@@ -130,7 +131,8 @@ ClaimTexts claim_facts(const Core& core, const AllocRecord& record, const model:
     return facts;
 }
 
-// What the namespace and the servers' configuration want said besides. A job only chooses among these.
+// Adds the extra claims that the namespace and the server configuration define. A job can only select among
+// them.
 Status add_extra_claims(const Core& core, const State& state, const SignIdentityRequest& r,
                         const AllocRecord& record, const model::Task* task, Found& found) {
     ClaimTexts wanted;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Login service: auth methods, binding rules, and the tokens that people and machines get by them.
+// The Login service: auth methods, binding rules, JWT and OIDC logins, and one-time tokens.
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/strings.h"
@@ -78,7 +78,7 @@ Status check_config(const std::string& type, const model::ACLAuthMethodConfig& c
     return {};
 }
 
-// What an update leaves out stays as it is.
+// Keeps the stored values of fields that an update omits.
 void take_over(const model::ACLAuthMethod& before, model::ACLAuthMethod& method) {
     if (method.type().empty()) method.set_type(before.type());
     if (method.token_locality().empty()) method.set_token_locality(before.token_locality());
@@ -186,7 +186,7 @@ Result<AuthMethodPtr> method_for(const Core& core, const std::string& name, std:
     return method;
 }
 
-// A token for who has proved to be the one that the claims are of.
+// Issues an ACL token for verified claims, according to the binding rules.
 void give_token(Core& core, const model::ACLAuthMethod& method, const cluster::WriteOptions& write,
                 const jwt::Claims& claims, Then<TokenResponse> done) {
     if (method.config().verbose_logging()) {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Checks of requests that depend on the schema, or on a state that only an older version or a race produces.
+// Tests request validation that depends on the schema, or on states that only an older version or a race
+// produces.
 #include <gtest/gtest.h>
 
 #include "model/server_fields.h"
@@ -12,7 +13,7 @@ namespace {
 
 TEST(ServerFields, AreClearedAtAnyDepth) {
     cluster::JobRegisterRequest request;
-    request.set_job_modify_index(7);  // the check-and-set index is the user's
+    request.set_job_modify_index(7);  // users may set the check-and-set index
     request.mutable_job()->add_task_groups();
     auto& scaling = *request.mutable_job()->add_task_groups()->mutable_scaling();
     scaling.set_max(3);

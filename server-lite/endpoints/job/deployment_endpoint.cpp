@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// What people decide about deployments: the Rollouts service, and the health of allocations. Reading them is
-// in eval_endpoint.cpp.
+// Operator actions on deployments: promote, pause, fail, unblock and set allocation health. The read methods
+// are in eval_endpoint.cpp.
 #include "model/status.h"
 #include "proto/cluster/rollouts.pb.h"
 #include "server-lite/endpoints/endpoints.h"
@@ -14,7 +14,7 @@ namespace {
 using cluster::DeploymentUpdateResponse;
 using DeploymentDone = std::function<void(Result<DeploymentUpdateResponse>)>;
 
-// The one that is meant, if it is still under way. `what` cannot be done with another: "pause".
+// Returns the deployment if it is active. `what` names the action in the error, for example "pause".
 Result<DeploymentPtr> under_way(const State& state, const std::string& id, std::string_view what) {
     if (id.empty()) return make_error(Code::InvalidArgument, "missing deployment ID");
     auto deployment = state.deployment(id);
@@ -138,7 +138,7 @@ void set_alloc_health(Core& core, const cluster::DeploymentAllocHealthRequest& r
     decide(core, std::move(update), r.write().request_id(), std::move(done));
 }
 
-// What is answered to a request that the log entry of this index has done before.
+// Rebuilds the response for a duplicate request that was applied at `index`.
 template <class Request>
 DeploymentUpdateResponse decided_before(const Request& r, const State& s, uint64_t index) {
     DeploymentUpdateResponse response;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Dispatch service: jobs that others are the pattern of, when somebody asks for one.
+// The Dispatch service: dispatches parameterized jobs and force-launches periodic jobs.
 #include "base/clock.h"
 #include "base/strings.h"
 #include "model/status.h"
@@ -19,7 +19,7 @@ using model::Job;
 
 constexpr size_t kPayloadBytesMax = 16 << 10;
 
-// For requests that are repeated.
+// Returns the child job that the log entry at `index` created, or null.
 template <class Request>
 JobPtr child_made_at(const Request& request, const State& state, uint64_t index) {
     for (const auto& child : state.job_children(namespace_of(request.write()), request.job_id()))
@@ -27,7 +27,7 @@ JobPtr child_made_at(const Request& request, const State& state, uint64_t index)
     return nullptr;
 }
 
-// What is answered when the log entry of this index has made the child; null: it was purged since.
+// Builds the response for the child created at `index`. `child` is null if it has been purged since.
 JobDispatchResponse dispatched(const JobPtr& child, const State& state, uint64_t index) {
     JobDispatchResponse response;
     response.mutable_meta()->set_index(index);
@@ -53,7 +53,7 @@ PeriodicForceResponse forced_at(const PeriodicForceRequest& request, const State
     return response;
 }
 
-// The job that is to be launched, unless it is stopped or there is none.
+// Returns the parent job. Fails if it is missing or stopped.
 template <class Request>
 Result<JobPtr> pattern_of(const State& state, const Request& request) {
     if (state.config().reject_job_registration())
@@ -121,7 +121,7 @@ Result<cmd::JobLaunch> launch_of(const Core& core, const Job& parent, const JobD
     if (request.priority() > 0) child.set_priority(request.priority());
     for (const auto& [key, value] : request.meta()) (*child.mutable_meta())[key] = value;
     for (const auto& key : parent.parameterized_job().meta_optional())
-        (*child.mutable_meta())[key];  // or empty
+        (*child.mutable_meta())[key];  // optional keys default to ""
     *launch.mutable_eval() = core.new_eval(child, model::kTriggerJobRegister);
     return launch;
 }
@@ -134,7 +134,7 @@ void dispatch_job(Core& core, const std::shared_ptr<const JobDispatchRequest>& r
         return done(make_error(Code::InvalidArgument, "job \"{}\" is not parameterized: run it instead",
                                request->job_id()));
     if (auto fits = check_parameters(**parent, *request); !fits) return done(std::move(fits).error());
-    // The job that was dispatched with the same token; false: there is none.
+    // Responds with the job already dispatched under this idempotency token. Returns false if there is none.
     const auto answer_known = [&core, request, done] {
         if (request->idempotency_token().empty()) return false;
         const auto state = core.store.snapshot();
@@ -158,7 +158,8 @@ void dispatch_job(Core& core, const std::shared_ptr<const JobDispatchRequest>& r
     *command.mutable_job_launch() = std::move(*launch);
     core.propose(std::move(command), [&core, request, id, done, answer_known](const Result<uint64_t>& index) {
         if (!index) {
-            if (!answer_known()) done(index.error());  // another request with the token was faster
+            // a concurrent request with the same idempotency token may have won
+            if (!answer_known()) done(index.error());
             return;
         }
         const auto state = core.store.snapshot();

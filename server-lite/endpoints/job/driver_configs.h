@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// DriverConfigs: checks what the tasks of a job say to their drivers, by the schemas that nodes have sent
-// with their fingerprints. So a mistake is found when the job is submitted, not when a task fails.
-// Thread-safe.
+// Validates tasks' driver configs against the schemas that nodes report in their fingerprints, so that errors
+// surface at job submission rather than at task start. Thread-safe.
 #pragma once
 #include <map>
 #include <mutex>
@@ -16,21 +15,22 @@ namespace drover::server {
 
 class DriverConfigs {
  public:
-    using Places = google::protobuf::Map<std::string, std::string>;  // as requests have them
+    // config path -> position in the job file
+    using Places = google::protobuf::Map<std::string, std::string>;
 
     explicit DriverConfigs(const ServerOptions& options) : options_(options) {}
-    // One for each task that no node's driver would take. While plugins are upgraded the nodes differ, and
-    // what one of them takes is right.
+    // Returns an error for each task whose config no node's driver accepts. One match is enough, because
+    // schemas differ between nodes during a plugin upgrade.
     std::vector<std::string> mistakes(const State& state, const model::Job& job, const Places& places);
 
  private:
-    // By driver. The empty one takes everything: it is of an agent that sends none.
+    // Keyed by driver name. An empty schema, from an agent that reports none, accepts any config.
     using Schemas = std::map<std::string, std::set<std::string>>;
     std::shared_ptr<const Schemas> schemas(const State& state);
 
     const ServerOptions& options_;
     std::mutex mutex_;
-    uint64_t index_ = 0;  // of the nodes that schemas_ are of
+    uint64_t index_ = 0;  // node table index at which schemas_ was built
     std::shared_ptr<const Schemas> schemas_;
 };
 

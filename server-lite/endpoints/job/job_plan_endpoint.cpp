@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the Job service says of a job without registering it: plan and validate.
+// The Job service's dry runs: plan and validate.
 #include "model/canonicalize.h"
 #include "model/diff.h"
 #include "model/next_launch.h"
@@ -20,7 +20,7 @@ namespace {
 
 using model::Job;
 
-// Preemption reaches into other namespaces: of those that the caller may not read it learns only how many.
+// Removes preempted allocations in namespaces that the caller may not read. Only their count remains visible.
 void hide_victims(const Redactor& onlooker, model::PlanAnnotations& plan) {
     auto& victims = *plan.mutable_preempted_allocs();
     victims.erase(std::remove_if(victims.begin(), victims.end(),
@@ -29,7 +29,7 @@ void hide_victims(const Redactor& onlooker, model::PlanAnnotations& plan) {
     for (auto& one : victims) one = onlooker.shown(std::move(one));
 }
 
-// Of each group, the first that is placed: where, and how the best nodes scored.
+// Reports the node and the top node scores for each task group's first placement.
 void explain_placements(const State& state, const Redactor& onlooker, const cmd::Plan& plan,
                         cluster::JobPlanResponse& response) {
     std::set<std::string> told;
@@ -48,7 +48,7 @@ void explain_placements(const State& state, const Redactor& onlooker, const cmd:
     }
 }
 
-// The scheduler on a private copy in which the job is registered: what it would do, and nothing else happens.
+// Registers the job in a private copy of the state, runs the scheduler on it and reports the plan.
 void job_plan(Core& core, const cluster::JobPlanRequest& request,
               std::function<void(Result<cluster::JobPlanResponse>)> done) {
     auto copy = std::make_shared<State>(*core.store.snapshot());
@@ -73,8 +73,7 @@ void job_plan(Core& core, const cluster::JobPlanRequest& request,
     Changes ignored;
     if (auto status = apply_command(*copy, copy->index + 1, command, ignored); !status)
         return done(std::move(status).error());
-    // Also of periodic and parameterized jobs, as if an instance were launched: Nomad's CLI needs the
-    // annotations.
+    // Periodic and parameterized jobs are planned as if launched, because Nomad's CLI needs the annotations.
     const auto eval = copy->eval(upsert.eval().id());
     auto decision = schedule({copy, eval, core.runtime.unix_now(), std::hash<std::string>()(eval->id())});
     const Redactor onlooker(core.callers, *copy, request.write().auth_token());

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The JobStatuses service.
+// The JobStatuses service: lists jobs with their allocations and latest deployment.
 #include "base/strings.h"
 #include "model/status.h"
 #include "proto/cluster/job_statuses.pb.h"
@@ -69,7 +69,7 @@ void show_in_row(const State& state, const model::Job& job, JobStatusRow& out) {
         show_in_row(*deployment, *out.mutable_latest_deployment());
 }
 
-// In the order of the answer.
+// Returns the matching jobs, most recently modified first unless the query is reversed.
 std::vector<JobPtr> jobs_by_change(const cluster::JobStatusesRequest& r, const State& state,
                                    const ListFilter& sight) {
     std::set<std::string> named;
@@ -100,7 +100,7 @@ Status list_job_statuses(const cluster::JobStatusesRequest& r, const State& stat
     const auto skipped = parse_uint(dot == std::string::npos ? "0" : token.substr(dot + 1));
     if (!token.empty() && (!from || !skipped))
         return make_error(Code::InvalidArgument, "next_token is {:?}: a modify index is expected", token);
-    uint64_t index = 0, alike = 0;  // of the job, and how many before it have the same
+    uint64_t index = 0, alike = 0;  // the job's modify index, and how many earlier jobs share it
     for (const auto& job : jobs_by_change(r, state, sight)) {
         alike = std::exchange(index, job->modify_index()) == job->modify_index() ? alike + 1 : 0;
         if (from && (index == *from ? alike < *skipped : r.query().reverse() == (index < *from))) continue;

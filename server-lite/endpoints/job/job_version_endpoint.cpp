@@ -35,7 +35,7 @@ Result<cmd::Command> tag_command(const State& state, const cluster::JobTagReques
         mark.set_untag(name);
         return command;
     }
-    // `job revert` takes a number for a version, and all else for a tag.
+    // A tag must not be numeric, because `job revert` treats a number as a version.
     if (name.size() > kTagBytesMax || name.find_first_not_of("0123456789") == std::string::npos)
         return make_error(Code::InvalidArgument,
                           "the tag is {:?}: a name of at most {} bytes is expected, not a number", name,

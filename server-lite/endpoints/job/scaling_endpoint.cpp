@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Scaling service: the counts of a job's groups, and the policies that an autoscaler changes them by.
+// The Scaling service: changes task group counts, and lists scaling policies for autoscalers.
 #include "base/hash.h"
 #include "model/status.h"
 #include "model/validate.h"
@@ -25,7 +25,7 @@ JobRegisterResponse scaled_at(const JobScaleRequest& request, const State& state
     return response;
 }
 
-// The job with the new count.
+// Returns a job update that sets the count of the task group `name`.
 Result<cmd::JobUpsert> with_count(const Core& core, const State& state, const model::Job& job,
                                   const std::string& name, const JobScaleRequest& request) {
     if (request.error())
@@ -102,7 +102,7 @@ void scale(Core& core, const std::shared_ptr<const JobScaleRequest>& request,
     });
 }
 
-// Without canaries: they are there beside the count.
+// Excludes canaries, which run in addition to the group's count.
 Result<uint64_t> scale_status(const cluster::JobGetRequest& request, const State& state,
                               cluster::JobScaleStatusResponse& response) {
     const auto ns = namespace_of(request.query());
@@ -138,8 +138,8 @@ Result<uint64_t> scale_status(const cluster::JobGetRequest& request, const State
     return index;
 }
 
-// Policies are not stored apart from their jobs. Their ids follow from what they scale, so they stay the same
-// over all versions.
+// Calls fn(policy) for each scaling policy in the job. IDs are derived from the policy's target, so they are
+// stable across job versions.
 template <class Fn>
 void each_policy(const model::Job& job, Fn&& fn) {
     const auto visit = [&](model::ScalingPolicy policy, const std::string& group, const std::string& task) {
@@ -152,7 +152,7 @@ void each_policy(const model::Job& job, Fn&& fn) {
         policy.set_modify_index(job.job_modify_index());
         fn(std::move(policy));
     };
-    if (!job.parent_id().empty()) return;  // its runs are not scaled, the job itself is
+    if (!job.parent_id().empty()) return;  // only parent jobs are scaled
     for (const auto& group : job.task_groups()) {
         if (group.has_scaling()) visit(group.scaling(), group.name(), "");
         for (const auto& task : group.tasks())
@@ -173,7 +173,7 @@ Status list_policies(const cluster::ScalingPolicyQuery& r, const State& s, const
     return {};
 }
 
-// The autoscaler asks by the id alone, whatever the namespace.
+// Searches all namespaces, because the autoscaler sends only the policy ID.
 Result<uint64_t> find_policy(const Endpoints& e, const cluster::ScalingPolicyQuery& r, const State& s,
                              cluster::ScalingPoliciesResponse& out) {
     auto query = r.query();

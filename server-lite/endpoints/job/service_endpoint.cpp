@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Service service, and what nodes say of the services that they run.
+// The service catalog: registration by nodes, queries and deletion.
 #include "base/hash.h"
 #include "base/strings.h"
 #include "model/status.h"
@@ -10,13 +10,13 @@ namespace {
 
 using model::ServiceRegistration;
 
-// In one call, and of one service: outputs are cut, what else is longer is not taken.
+// Limits per request and per service. Long check output is truncated; anything else over a limit is rejected.
 constexpr int kServicesMax = 20'000;
 constexpr size_t kNameBytesMax = 512;
 constexpr size_t kOutputBytesMax = 4 << 10;
 constexpr size_t kServiceBytesMax = 64 << 10;
 
-// Why it cannot be registered, whatever its allocation does; empty when it can.
+// Returns why the registration is invalid, or an empty string.
 std::string fault_of(const ServiceRegistration& service) {
     if (service.id().empty() || service.id().size() > kNameBytesMax)
         return fmt::format("the ID has {} bytes: 1 to {} are expected", service.id().size(), kNameBytesMax);
@@ -42,7 +42,7 @@ void cut_outputs(ServiceRegistration& service) {
         if (check.status() == model::kServicePassing) output.clear();
         if (output.size() <= kOutputBytesMax) continue;
         size_t end = kOutputBytesMax;
-        while (end > 0 && (output[end] & 0xc0) == 0x80) --end;  // not in the middle of a character
+        while (end > 0 && (output[end] & 0xc0) == 0x80) --end;  // do not split a UTF-8 character
         output.resize(end);
     }
 }
@@ -101,7 +101,8 @@ void delete_service(Core& core, const cluster::ServiceDeleteRequest& r,
 
 Status list_services(const cluster::ListRequest& r, const State& s, const ListFilter& sight,
                      cluster::ServiceListResponse& out) {
-    std::map<std::string, std::map<std::string, std::set<std::string>>> found;  // namespace, name, tags
+    // namespace -> service name -> tags
+    std::map<std::string, std::map<std::string, std::set<std::string>>> found;
     s.services.each([&](std::string_view, const ServicePtr& service) {
         if (!sight.sees(service->namespace_()) || !service->service_name().starts_with(r.query().prefix()))
             return;
@@ -120,8 +121,8 @@ Status list_services(const cluster::ListRequest& r, const State& s, const ListFi
     return {};
 }
 
-// "N|KEY": of each instance and the key a number is made, and the N lowest are taken (rendezvous hashing). So
-// who has the same key gets the same instances, and another one only for one that is gone.
+// Implements `choose=N|KEY` by rendezvous hashing: keeps the N instances with the lowest hash of key and ID.
+// A key's selection therefore changes little when instances come and go.
 Status choose(const std::string& text, std::vector<ServicePtr>& services) {
     const auto bar = text.find('|');
     const auto count = parse_uint(std::string_view(text).substr(0, bar));
@@ -143,7 +144,7 @@ Status choose(const std::string& text, std::vector<ServicePtr>& services) {
     return {};
 }
 
-// The smallest group that has all that is asked for: what to look at, and what to wait for.
+// The most selective secondary index for a request, used both to read and to watch.
 struct Narrowest {
     explicit Narrowest(const cluster::ServiceInstancesRequest& r) {
         const auto ns = namespace_of(r.query());
@@ -181,7 +182,7 @@ Result<uint64_t> instances(const cluster::ServiceInstancesRequest& r, const Stat
         s.services.each([&](std::string_view, const ServicePtr& service) { add(service); });
 
     DROVER_TRY(auto page, Page::of(r.query(), kViews, *out.mutable_meta()));
-    std::map<std::string, ServicePtr> in_order;  // by token
+    std::map<std::string, ServicePtr> in_order;  // by page token
     for (const auto& service : found) in_order.emplace(service->namespace_() + "." + service->id(), service);
     found.clear();
     const auto& next = r.query().next_token();

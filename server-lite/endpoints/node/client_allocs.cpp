@@ -7,7 +7,7 @@
 namespace drover::server {
 namespace {
 
-// The clients of one plan ask one after the other, so each thread remembers the last job.
+// Caches the last serialized job per thread, because a plan's clients fetch the same job in quick succession.
 const std::string& job_bytes(const JobPtr& job) {
     thread_local std::pair<JobPtr, std::string> last;
     if (last.first != job) last = {job, full_job(*job).SerializeAsString()};
@@ -18,14 +18,15 @@ const std::string& job_bytes(const JobPtr& job) {
 
 std::string client_alloc(const State& state, const AllocRecord& record, std::string_view asker) {
     using model::Allocation;
-    auto bytes = record.alloc.bytes_without(kAllocMetrics);  // of no use to a client
+    auto bytes = record.alloc.bytes_without(kAllocMetrics);  // clients do not use placement metrics
     if (!record.job) return bytes;
     model::add_wire_text(bytes, Allocation::kJobFieldNumber, job_bytes(record.job));
     if (record.brief.node_id != asker) return bytes;
     const auto handover = handover_of(state, record);
     if (const auto text = handover.SerializeAsString(); !text.empty())
         model::add_wire_text(bytes, Allocation::kHandoverFieldNumber, text);
-    if (handover.predecessors_size() > 0 && handover.predecessors(0).has_disk())  // for feature level 1
+    // clients at feature level 1 read this field
+    if (handover.predecessors_size() > 0 && handover.predecessors(0).has_disk())
         model::add_wire_text(bytes, Allocation::kPreviousDiskFieldNumber,
                              handover.predecessors(0).disk().SerializeAsString());
     return bytes;

@@ -43,7 +43,8 @@ void sanitize_registration(const State& state, model::Node& node) {
 Status check_introduction(const Core& core, const State& state, const model::Node& node,
                           const cluster::NodeRegisterRequest& request) {
     if (core.config.client_introduction().enforcement() == "none") return {};
-    // An identity counts only for a removed node, or an old one would undo a move to another pool.
+    // A node identity only readmits a removed node. Otherwise an old identity could undo a move to another
+    // pool.
     const auto known = state.node(node.id());
     if (known && known->node_pool() == node.node_pool()) return {};
     if (!known && !request.identity().empty() && verify_node_identity(core, state, request.identity(), node))

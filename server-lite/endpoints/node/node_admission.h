@@ -14,7 +14,7 @@ void sanitize_registration(const State& state, model::Node& node);
 Status check_introduction(const Core& core, const State& state, const model::Node& node,
                           const cluster::NodeRegisterRequest& request);
 
-// The name of a pool that a node can be in.
+// Fails unless `name` is a valid name for a pool that nodes can join.
 Status check_node_pool_name(const std::string& name);
 
 }  // namespace drover::server

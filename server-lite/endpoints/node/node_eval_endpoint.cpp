@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The NodeEvals service.
+// The NodeEvals service: forces evaluations for the jobs on a node.
 #include "model/status.h"
 #include "proto/cluster/node_evals.pb.h"
 #include "server-lite/endpoints/endpoints.h"

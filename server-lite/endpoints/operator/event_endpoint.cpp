@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Event service: changes as Nomad's event stream tells them.
+// The Event service: reports state changes in the format of Nomad's event stream.
 #include "proto/agent/config.pb.h"
 #include "server-lite/endpoints/endpoints.h"
 #include "server-lite/state/csi_plugins.h"
@@ -7,12 +7,12 @@
 namespace drover::server {
 namespace {
 
-constexpr size_t kEntriesLooked = 256;    // in one go
-constexpr size_t kAnswerBytes = 4 << 20;  // where an answer ends
-// After so many changes that it does not want, a follower is told to go on from there.
+constexpr size_t kEntriesLooked = 256;    // log entries scanned per request
+constexpr size_t kAnswerBytes = 4 << 20;  // a response ends once it exceeds this size
+// After this many non-matching changes, an empty response advances the subscriber's index.
 constexpr size_t kUnwantedMax = 100;
 
-// Nomad's other topics: followers may ask for them, and nothing happens there.
+// Nomad topics that subscribers may request, but for which drover emits no events.
 constexpr std::string_view kQuiet[] = {"NodePool",       "Operator",   "ACLToken",
                                        "ACLPolicy",      "ACLRole",    "ACLAuthMethod",
                                        "ACLBindingRule", "HostVolume", "CSIPlugin"};
@@ -55,7 +55,7 @@ const std::string& namespace_of_row(const auto& row) {
     return row.namespace_();
 }
 
-// What a caller needs to be told of a row.
+// These return true if the caller may receive events about the row.
 bool may_see(const Caller& caller, const model::Node&) {
     static const auto kNeed = acl::RequiredCapability::parse("node:read").value();
     return caller.rights.may(kNeed);
@@ -73,7 +73,7 @@ bool may_see(const Caller& caller, const auto& row) {
     return caller.rights.may(kNeed, namespace_of_row(row));
 }
 
-// The topics and ids that a follower asks for.
+// The topics and keys that a subscriber requested.
 class Wanted {
  public:
     static Result<Wanted> parse(const cluster::EventListRequest& request, CallerPtr caller = nullptr) {
@@ -114,7 +114,8 @@ class Wanted {
         return false;
     }
 
-    // A topic that the caller may not follow is refused; of all topics it gets what it may see, if anything.
+    // Fails if the caller may not read a requested topic. "*" needs read access to jobs or nodes, and its
+    // events are filtered individually.
     Status permitted() const {
         const auto& rights = caller_->rights;
         const auto may = [&](std::string_view right) {
@@ -145,7 +146,7 @@ class Wanted {
     }
     CallerPtr caller_;
     std::string namespace_;
-    std::map<std::string, std::set<std::string>, std::less<>> keys_;  // by topic; "*": all
+    std::map<std::string, std::set<std::string>, std::less<>> keys_;  // by topic; "*" matches all
 };
 
 void tell_change(const Change& change, const Wanted& wanted, const Redactor& onlooker, model::Events& out) {
@@ -156,7 +157,8 @@ void tell_change(const Change& change, const Wanted& wanted, const Redactor& onl
             auto& event = *out.add_events();
             event.set_topic(std::string(T::kTopic));
             event.set_type(std::string(change.cause));
-            if constexpr (std::is_same_v<T, ServiceRegistrations>)  // also when its allocation has ended
+            // the type does not depend on which command caused the change
+            if constexpr (std::is_same_v<T, ServiceRegistrations>)
                 event.set_type(after ? "ServiceRegistration" : "ServiceDeregistration");
             const auto ids = T::event_keys(row);
             event.set_key(ids[0]);
@@ -205,7 +207,7 @@ Result<uint64_t> list_events(const Core& core, const cluster::EventListRequest& 
         if (bytes > kAnswerBytes) break;
     }
     if (!out.entries().empty() || looked > kUnwantedMax) return from;
-    // Nothing yet: wait. A new follower is told where it begins.
+    // There are no events yet. A new subscriber receives its start index; others keep blocking.
     return r.query().min_index() == 0 ? std::max(from, state.index)
                                       : std::max(r.query().min_index(), part.lost);
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Keyring service: what operators see of the root keys, and do to them.
+// The Keyring service: lists, rotates and removes root keys.
 #include "proto/cluster/root_keys.pb.h"
 #include "server-lite/endpoints/endpoints.h"
 #include "server-lite/leader/term.h"
@@ -46,7 +46,7 @@ void register_keyring_endpoints(Endpoints& e) {
         });
     e.write<KeyringRotateRequest, KeyringRotateResponse>(
         "Keyring.Rotate", [&core](auto r, auto done) { rotate(core, *r, std::move(done)); });
-    // By other servers alone (grpc_listener.cpp).
+    // Only servers may call these two; rpc/grpc_listener.cpp enforces that.
     e.answer<RootKeyBytes, RootKeyStored>("RootKeys.Store", [&core](auto r, auto done) {
         if (auto taken = core.keyring->import_key(*r); !taken) return done(std::move(taken).error());
         done(RootKeyStored());

@@ -25,7 +25,7 @@ std::string text_of_names(const Texts& names) {
     return join({names.begin(), names.end()}, ", ");
 }
 
-// `what`: "task driver".
+// `what` names the setting in the error, for example "task driver".
 Status check_allowed(const model::Job& job, std::string_view what, const std::string& used,
                      const Texts& enabled, const Texts& disabled) {
     if ((enabled.empty() || among(enabled, used)) && !among(disabled, used)) return {};
@@ -45,7 +45,7 @@ Status check_pool(const model::Job& job, const model::NamespaceNodePoolConfigura
     const auto& pool = job.node_pool();
     const std::string first =
         pools.default_().empty() ? std::string(model::kNodePoolDefault) : pools.default_();
-    // Who is in "all" is on the nodes of the denied pools too.
+    // The "all" pool includes the nodes of denied pools.
     const bool denied =
         fits_any(pools.denied(), pool) || (pool == model::kNodePoolAll && !pools.denied().empty());
     if (pool == first || (!denied && (pools.allowed().empty() || fits_any(pools.allowed(), pool)))) return {};
@@ -57,7 +57,7 @@ Status check_pool(const model::Job& job, const model::NamespaceNodePoolConfigura
                       job.id(), pool, job.namespace_(), allowed);
 }
 
-// Clients write out what they do not set.
+// Treats zero values as unset, because API clients send them for fields that they do not use.
 bool is_said(const model::Value& value) {
     const auto any = [](const auto& values) { return std::any_of(values.begin(), values.end(), is_said); };
     switch (value.kind_case()) {
@@ -78,7 +78,7 @@ bool is_said(const model::Value& value) {
     }
 }
 
-// What the schema has as a free value is there to be refused.
+// Rejects unsupported limits, which the schema declares as untyped values.
 Status check_kept(const google::protobuf::Message& limits, std::string_view where) {
     std::vector<const google::protobuf::FieldDescriptor*> fields;
     limits.GetReflection()->ListFields(limits, &fields);

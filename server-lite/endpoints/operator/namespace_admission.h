@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Whether a namespace or a quota may be stored, and whether a job may be in its namespace. Pure.
+// Validates namespaces and quotas, and checks jobs against their namespace's restrictions.
 #pragma once
 #include "base/result.h"
 #include "model/fwd.h"
@@ -13,11 +13,11 @@ namespace drover::server {
 struct State;
 
 Status admit_namespace(const model::Namespace& one);
-// Fills in the hashes of its limits.
+// Also computes the hash of each limit.
 Status admit_quota(model::QuotaSpec& quota);
 
-// What the namespace lets its jobs have: task drivers, network modes, node pools. The error says what is
-// allowed. Jobs that run stay.
+// Checks the job's task drivers, network modes and node pool against its namespace. The error lists the
+// allowed values. Jobs that already run are not checked again.
 Status admit_to_namespace(const State& state, const model::Job& job);
 
 }  // namespace drover::server

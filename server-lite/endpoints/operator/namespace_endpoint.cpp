@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Namespaces and Quotas services. What a caller may not see is not there for it.
+// The Namespaces and Quotas services. Lists omit objects that the caller may not read.
 #include "base/log.h"
 #include "base/strings.h"
 #include "model/status.h"
@@ -14,7 +14,7 @@ namespace {
 
 using cluster::WriteMeta;
 
-// Asks all regions whether they still need a namespace, and removes it when none does.
+// Deletes a namespace after checking that no reachable region still uses it.
 class Deletion : public std::enable_shared_from_this<Deletion> {
  public:
     Deletion(Endpoints& endpoints, cluster::DeleteByNameRequest request, Then<WriteMeta> done)
@@ -70,10 +70,10 @@ class Deletion : public std::enable_shared_from_this<Deletion> {
     Then<WriteMeta> done_;
     std::mutex mutex_;
     size_t waited_for_ = 0;
-    std::map<std::string, std::vector<std::string>> left_;  // what -> regions
+    std::map<std::string, std::vector<std::string>> left_;  // kind of remaining object -> regions
 };
 
-// fn(quota) for those with the prefix that the caller sees.
+// Calls fn(quota) for each quota that matches `prefix` and that the caller may read.
 template <class Fn>
 void each_quota(const State& state, const ListFilter& sight, const std::string& prefix, Fn&& fn) {
     state.quotas.scan_prefix(prefix, [&](std::string_view name, const RowPtr<Quotas>& quota) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Operator service: who keeps the log, and what becomes of failed servers.
+// The Operator service: Raft peers, leadership transfer, autopilot and server health.
 #include "base/clock.h"
 #include "base/strings.h"
 #include "model/feature_level.h"
@@ -14,7 +14,7 @@ namespace {
 
 using cluster::RaftServer;
 
-// The servers that keep the log, with the names by which gossip knows them.
+// Returns the Raft peers, with their names from gossip.
 cluster::RaftConfiguration raft_configuration(const Core& core) {
     cluster::RaftConfiguration out;
     const auto standing = core.log->standing();
@@ -123,7 +123,8 @@ void register_operator_endpoints(Endpoints& e) {
         ProgressResponse response;
         response.set_feature_level(model::kFeatureLevel);
         response.set_last_contact_ns(standing.last_contact_ns);
-        response.set_last_term(standing.outdated ? 0 : standing.term);  // 0 makes it unhealthy
+        // term 0 makes autopilot treat this server as unhealthy
+        response.set_last_term(standing.outdated ? 0 : standing.term);
         response.set_last_index(standing.last_index);
         if (!standing.failure.empty()) return done(Error(Code::Internal, standing.failure));
         done(std::move(response));

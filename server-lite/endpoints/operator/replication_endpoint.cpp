@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Replication service: what other regions copy from this one (leader/region_copy.h).
+// The Replication service: serves the data that other regions replicate (leader/region_replicator.h).
 #include "proto/cluster/replication.pb.h"
 #include "server-lite/endpoints/endpoints.h"
 
@@ -29,7 +29,7 @@ void register_replication_endpoints(Endpoints& e) {
             copy_rows<AccessRoles>(s, *out.mutable_roles());
             copy_rows<AuthMethods>(s, *out.mutable_auth_methods());
             copy_rows<BindingRules>(s, *out.mutable_binding_rules());
-            // Rows of a restored state are as old as they were.
+            // Restored rows keep their old indexes, so send all tokens after a snapshot restore.
             const auto since = s.restored > r.query().min_index() ? 0 : r.query().min_index();
             s.access_tokens.each([&](std::string_view, const RowPtr<AccessTokens>& token) {
                 if (!token->global()) return;

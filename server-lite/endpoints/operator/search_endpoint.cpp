@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Search: by the beginning of an id, and by a part of a name (the Searches service). What a caller may not
-// see is not found.
+// Prefix search on IDs and fuzzy search on names. Results omit objects that the caller may not read.
 #include "proto/cluster/search.pb.h"
 
 #include <set>
@@ -15,7 +14,7 @@ namespace {
 
 constexpr int kMatchesMax = 20;
 
-// Which contexts are searched: the one that was asked for, or all.
+// Selects the contexts (object types) to search: the requested one, or all.
 class Contexts {
  public:
     static Result<Contexts> of(const Endpoints& e, const cluster::QueryOptions& query,
@@ -26,7 +25,8 @@ class Contexts {
         return Contexts(asked.empty() ? "all" : asked, std::move(jobs), std::move(nodes),
                         std::move(variables));
     }
-    // Without the right, one context is refused, and of all it is left out.
+    // Returns true if the context `name` should be searched. Without permission, it is skipped in a search of
+    // all contexts, and makes end() fail if it was requested by name.
     bool in(std::string_view name, bool may_look = true) {
         if (asked_ != "all" && asked_ != name) return false;
         known_ = true;
@@ -57,7 +57,7 @@ class Contexts {
     bool known_, refused_ = false;
 };
 
-// ---- by the beginning of an id
+// ---- prefix search
 
 template <class Value>
 void match(const Table<Value>& table, const std::string& prefix, cluster::SearchResponse::Matches& out,
@@ -73,7 +73,7 @@ void match(const Table<Value>& table, const std::string& prefix, cluster::Search
     });
 }
 
-// Of tables whose keys begin with something else.
+// For tables not keyed by ID: adds `id` if it matches. Returns false when the result is full.
 bool add_id(const std::string& id, const std::string& prefix, cluster::SearchResponse::Matches& out) {
     if (!id.starts_with(prefix)) return true;
     if (out.ids_size() == kMatchesMax) {
@@ -133,9 +133,9 @@ Result<uint64_t> search(const Endpoints& e, const cluster::SearchRequest& r, con
     return s.index;
 }
 
-// ---- by a part of a name
+// ---- fuzzy search
 
-// Of all names that have the text in them, the best few: where it stands near the beginning of a short name.
+// Keeps the best substring matches per context, ranked by match position and then by name length.
 class Closest {
  public:
     Closest(std::string_view text, size_t most) : text_(to_lower(text)), most_(most) {}
@@ -171,7 +171,7 @@ class Closest {
     std::map<std::string, Found> found_;
 };
 
-// The parts of jobs that have names of their own, as contexts.
+// The search contexts for named parts of a job.
 using Parts = std::set<std::string_view>;
 constexpr std::string_view kParts[] = {"groups", "services", "tasks", "images", "commands", "classes"};
 
@@ -230,7 +230,7 @@ Result<uint64_t> search_names(const Endpoints& e, const agentconfig::Search& rul
     if (contexts.in("nodes", contexts.nodes.may_look()))
         s.nodes.each(
             [&](std::string_view, const NodePtr& node) { closest.add("nodes", node->name(), {node->id()}); });
-    // These have only ids.
+    // Evaluations and deployments have no names, so they match by ID prefix.
     if (contexts.in("evals", jobs.may_look()))
         s.evals.scan_prefix(r.text(), [&](std::string_view id, const EvalPtr& eval) {
             if (jobs.sees(eval->namespace_())) closest.add("evals", id);

@@ -84,7 +84,7 @@ void register_snapshot_endpoints(Endpoints& e) {
         if (!written) return done(std::move(written).error());
         done(Empty());
     });
-    // A large file takes long, so it stays off the threads for writes.
+    // Restoring a large snapshot is slow, so it runs on the read pool rather than delaying writes.
     e.write<RestoreRequest, WriteMeta>("Operator.Restore", [&core, files](auto r, auto done) {
         if (!core.reads.post([&core, files, r, done] { done(restore_upload(core, *files, *r)); }))
             done(Error(Code::Cancelled, "the server is shutting down"));

@@ -26,7 +26,7 @@ Status check_path(std::string_view path) {
             "invalid path {:?}: 1 to {} letters, digits, \"-\", \"_\", \"~\" and \"/\" are expected", path,
             kPathBytesMax);
     if (path != "nomad" && !path.starts_with("nomad/")) return {};
-    // What stands there means something to the cluster.
+    // Paths under "nomad/" are reserved.
     constexpr std::string_view kTemplates = "nomad/job-templates/";
     const bool of_jobs = path == "nomad/jobs" || path.starts_with("nomad/jobs/");
     const bool of_templates = path.starts_with(kTemplates) && path.size() > kTemplates.size() &&

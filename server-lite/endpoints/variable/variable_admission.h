@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What a variable may be called and may hold. Pure.
+// Validates a variable's path, items and lock.
 #pragma once
 #include "base/result.h"
 #include "proto/cluster/cluster.pb.h"
@@ -8,7 +8,7 @@ namespace drover::server {
 
 struct State;
 
-// Also completes the request: the namespace, and how long a new lock is held. InvalidArgument.
+// Also fills in the default namespace, lock TTL and lock delay. Fails with InvalidArgument.
 Status admit_variable(const State& state, cluster::VariableWriteRequest& request);
 
 }  // namespace drover::server

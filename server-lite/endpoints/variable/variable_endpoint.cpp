@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Variable service. Only here are variables in plain text: what goes into the log is sealed before, and
-// what comes from the state is opened for an answer.
+// The Variable service. Items are in plaintext only here: they are encrypted before they enter the log, and
+// decrypted for responses.
 #include "base/uuid.h"
 #include "model/own_variables.h"
 #include "model/status.h"
@@ -51,7 +51,7 @@ bool may_read_variable(const Caller& caller, std::string_view ns, std::string_vi
     return caller.rights.may_use_variable(*acl::capability(acl::Scope::Variables, "read"), ns, path);
 }
 
-// A write on its way. All of it runs on the pool, but for the first moment of the log's answer.
+// A variable write in progress. Its steps run on the worker pool.
 class Write : public std::enable_shared_from_this<Write> {
  public:
     using Done = std::function<void(Result<VariableWriteResponse>)>;
@@ -77,15 +77,14 @@ class Write : public std::enable_shared_from_this<Write> {
         });
     }
 
-    // It was done before, by the log entry of this index.
+    // Rebuilds the response for a duplicate request that was applied at `index`.
     VariableWriteResponse again(uint64_t index) {
         if (request_.action() == VariableWriteRequest::LOCK) set_lock_id();
         return written(found(), index);
     }
 
  private:
-    // That of the request, when it has one: so who asks again learns what the first answer would have
-    // said.
+    // Uses the request ID as the lock ID, so that a retried request receives the same one.
     void set_lock_id() {
         const auto id = request_.write().request_id();
         request_.mutable_variable()->mutable_lock()->set_id(id.empty() ? core_.runtime.new_uuid() : id);
@@ -145,12 +144,12 @@ class Write : public std::enable_shared_from_this<Write> {
         if (index) return done_(written(found(), *index));
         if (index.error().code() == Code::Aborted) return refuse();
         constexpr int kAttemptsMax = 5;
-        // The keyring was rotated after this was sealed.
+        // The root key was rotated after the items were encrypted.
         if (index.error().code() == Code::FailedPrecondition && ++attempts_ < kAttemptsMax) return run();
         done_(index.error());
     }
 
-    // `stored` may be of another write that came after this one, or gone.
+    // Builds the success response. `stored` may reflect a later write, or be null after a delete.
     VariableWriteResponse written(const RowPtr<Variables>& stored, uint64_t index) {
         VariableWriteResponse response;
         response.mutable_meta()->set_index(index);
@@ -198,7 +197,7 @@ Status list(const cluster::ListRequest& r, const State& s, const ListFilter& sig
             cluster::VariableListResponse& out) {
     static const Filter::View kViews[] = {{model::VariableMetadata::descriptor(), ""}};
     const auto& query = r.query();
-    // "NAMESPACE.PATH": neither has a dot.
+    // The page token is "NAMESPACE.PATH"; neither part can contain a dot.
     const auto dot = query.next_token().find('.');
     if (!query.next_token().empty() && dot == std::string::npos)
         return make_error(Code::InvalidArgument,
@@ -289,7 +288,7 @@ void register_variable_endpoints(Endpoints& e) {
             std::make_shared<Write>(core, std::move(request), std::move(done))->run();
         },
         [&core](auto request, const State& state, uint64_t index) {
-            (void)admit_variable(state, request);  // as it did then
+            (void)admit_variable(state, request);  // fills in the same defaults as for the original request
             return Write(core, std::move(request), nullptr).again(index);
         });
     e.read<VariableGetRequest, VariableGetResponse>(

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// The CSIController service: what operators ask of a storage plugin. The plugin acts first and the log hears
-// of it afterwards; when a leader is lost in between, the same request finds what the plugin has done.
+// The CSIController service: operator requests that call a storage plugin. The plugin acts first, and the
+// result is committed afterwards. If the leader changes in between, the request can be retried, because CSI
+// calls are idempotent.
 #include "base/uuid.h"
 #include "model/csi.h"
 #include "server-lite/endpoints/endpoints.h"
@@ -20,7 +21,8 @@ template <class T>
 using CsiDone = std::function<void(Result<T>)>;
 using CsiText = google::protobuf::Map<std::string, std::string>;
 
-// The term in which to ask the plugin, if a controller of it runs that `can` do `what`.
+// Returns the leader's CSI relay if the plugin has a running controller with the capability `can`. `what`
+// names the operation in the error.
 Result<std::shared_ptr<Term>> able_controller(const Core& core, const std::string& plugin_id,
                                               bool (CSIControllerInfo::*can)() const, std::string_view what) {
     DROVER_CHECK(model::check_csi_id("plugin_id", plugin_id));
@@ -54,7 +56,7 @@ CSIVolumeWriteResponse csi_volume_written(const CSIVolumeWriteRequest& r, const 
     return response;
 }
 
-// One request on its way: the steps call one another as the plugin answers.
+// A create or register request in progress. Each step starts the next when the plugin responds.
 class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
  public:
     CsiVolumeWrite(Core& core, std::shared_ptr<const CSIVolumeWriteRequest> request,
@@ -163,7 +165,7 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
         DROVER_TRY(const auto term,
                    able_controller(core_, volume_.plugin_id(), &CSIControllerInfo::supports_create_delete,
                                    "make volumes: register one that exists"));
-        bool taken = false;  // a plugin knows its volumes by name, and would answer with the other one
+        bool taken = false;  // CreateVolume is idempotent by name, so it would return the existing volume
         core_.store.snapshot()->csi_volumes.each([&](std::string_view, const RowPtr<CsiVolumes>& other) {
             return !(taken = other->plugin_id() == volume_.plugin_id() && other->name() == volume_.name());
         });
@@ -213,7 +215,7 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
         return {};
     }
 
-    // Many plugins confirm nothing and say nothing, which is no refusal.
+    // Many plugins return neither a confirmation nor a message. Treat that as success.
     Status validated(const csi::ValidateVolumeCapabilitiesResponse& answer) {
         if (!answer.has_confirmed() && !answer.message().empty())
             return make_error(Code::InvalidArgument, "plugin {:?} refuses the capabilities: {}",
@@ -258,7 +260,8 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
         return {};
     }
 
-    // A node that misses this does it when it next mounts the volume.
+    // Expands the volume on each attached node in turn. A node that misses the call expands it at the next
+    // mount.
     void expand_on_node(int at) {
         const auto term = core_.term();
         if (!term || !volume_.node_expansion() || !stored_ || at >= stored_->attachments_size())
@@ -294,7 +297,7 @@ class CsiVolumeWrite : public std::enable_shared_from_this<CsiVolumeWrite> {
 
 // ---- delete
 
-// The volume is marked first, so that no allocation gets it while its plugin deletes it.
+// Marks the volume first, so that no allocation claims it while the plugin deletes it.
 Status delete_csi_volume(Core& core, const std::shared_ptr<const cluster::CSIRequest>& r,
                          const CsiDone<cluster::WriteMeta>& done) {
     DROVER_CHECK(may_read_plugins(core, r->write().auth_token()));
@@ -330,7 +333,7 @@ Status delete_csi_volume(Core& core, const std::shared_ptr<const cluster::CSIReq
     return {};
 }
 
-// ---- what only the storage system keeps
+// ---- snapshots and external volumes, which only the storage system tracks
 
 model::CSISnapshot snapshot_of_plugin(const csi::Snapshot& told, const std::string& plugin_id) {
     model::CSISnapshot out;
@@ -454,7 +457,7 @@ Status list_external_volumes(Core& core, const std::shared_ptr<const cluster::CS
     return {};
 }
 
-// `begin` answers later, unless it returns an error.
+// Adapts a handler that either returns an error or calls `done` later.
 template <class Request, class Response>
 Endpoints::Act<Request, Response> begun_by(Core& core,
                                            Status (*begin)(Core&, const std::shared_ptr<const Request>&,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What operators ask of the CSI service, which the state alone can answer.
+// The CSI service's operator methods that need no call to a plugin.
 #include "base/uuid.h"
 #include "model/csi.h"
 #include "model/status.h"
@@ -26,7 +26,7 @@ model::CSIVolume with_its_plugin(const model::CSIVolume& stored, const model::CS
     return volume;
 }
 
-// Those of the ids whose jobs the caller may read.
+// Adds stubs for the allocations in `ids` that the caller may read.
 template <class Answer>
 void add_csi_allocs(const Redactor& onlooker, const State& state, const std::set<std::string>& ids,
                     Answer& out) {
@@ -63,7 +63,7 @@ Status list_csi_plugins(const CSIQuery& r, const State& s, const ListFilter&,
                         cluster::CSIPluginsResponse& out) {
     for (auto& [id, plugin] : csi_plugins(s)) {
         if (!id.starts_with(r.query().prefix())) continue;
-        plugin.clear_controllers();  // for who may read it
+        plugin.clear_controllers();  // these details need plugin:read
         plugin.clear_nodes();
         *out.add_plugins() = std::move(plugin);
     }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What nodes ask of the CSI service: claims for their allocations, and the calls for their plugins.
+// The CSI service's client methods: volume claims, and polling for plugin calls.
 #include "base/uuid.h"
 #include "model/csi.h"
 #include "model/status.h"
@@ -12,7 +12,8 @@ namespace {
 using cluster::CSIClaimRequest;
 using cluster::CSIClaimResponse;
 
-// What the allocation's blocks ask of the volume; one that writes speaks for all.
+// Builds the claim from the allocation's volume blocks. If several use the volume, a writable one takes
+// precedence.
 Result<model::CSIClaim> claim_of_alloc(const State& state, const CSIClaimRequest& r) {
     const auto record = state.alloc(r.alloc_id());
     if (!record || record->alloc->node_id() != r.node_id() || record->alloc->namespace_() != r.namespace_() ||
@@ -41,7 +42,7 @@ CSIClaimResponse claim_waits(std::string why) {
     return response;
 }
 
-// Of a claim that was granted.
+// Returns the response for a granted claim, which tells the client to wait until the volume is attached.
 CSIClaimResponse claim_stands(const model::CSIVolume& volume, const model::CSIClaim& claim) {
     const auto& attachment = *model::find_csi_attachment(volume, claim.node_id());
     if (attachment.state() != model::CSIAttachment::ATTACHED)
@@ -93,7 +94,7 @@ void claim_csi_volume(Core& core, const std::shared_ptr<const CSIClaimRequest>& 
     });
 }
 
-// Written also when this leader knows no such claim: a request for it may still be on its way into the log.
+// Proposes the release even if the claim is not in the state, because it may be about to be committed.
 void release_csi_volume(Core& core, const CSIClaimRequest& r,
                         const std::function<void(Result<cluster::WriteMeta>)>& done) {
     const auto state = core.store.snapshot();

@@ -19,8 +19,9 @@ Result<std::set<std::string>> hidden_external_ids(const Core& core, const std::s
 Status authorize_external_id(const Core& core, const std::string& token, const std::string& plugin_id,
                              const std::string& external_id);
 
-// The same for a snapshot's source volume, which it asks the plugin for. If the plugin cannot tell, the token
-// needs the capability for all of the plugin's volumes. Calls `done` once, possibly before it returns.
+// Like authorize_external_id(), for a snapshot's source volume, which it gets from the plugin. If the plugin
+// does not report one, the token needs the capability for all of the plugin's volumes. Calls `done` once,
+// possibly before returning.
 void authorize_csi_snapshot(const Core& core, const std::string& token, const std::string& plugin_id,
                             const std::string& snapshot_id,
                             const google::protobuf::Map<std::string, std::string>& secrets,

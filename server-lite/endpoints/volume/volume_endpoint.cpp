@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Volumes service: host volumes that are made while the cluster runs, and the claims on them.
+// The Volumes service: dynamic host volumes and their claims.
 #include "base/uuid.h"
 #include "model/status.h"
 #include "model/volumes.h"
@@ -19,7 +19,7 @@ RowPtr<Volumes> volume_in(const State& state, const std::string& ns, const std::
     return found && found->namespace_() == ns ? found : nullptr;
 }
 
-// Why the volume cannot be made there; empty when it can.
+// Returns why the volume cannot be created on `node`, or an empty string.
 std::string volume_misfit(const State& state, const HostVolume& volume, const model::Node& node) {
     const auto& pool = volume.node_pool();
     if (!pool.empty() && pool != model::kNodePoolAll && pool != node.node_pool())
@@ -41,7 +41,7 @@ std::string volume_misfit(const State& state, const HostVolume& volume, const mo
     return "";
 }
 
-// Of those that suit, the one with the fewest volumes.
+// Returns the feasible node with the fewest volumes.
 Result<NodePtr> node_for_volume(const State& state, const HostVolume& volume) {
     NodePtr best;
     size_t fewest = SIZE_MAX;
@@ -72,7 +72,7 @@ Result<HostVolume> admit_volume(Core& core, const cluster::VolumeWriteRequest& r
         volume.clear_plugin_id();
     } else {
         volume.clear_host_path();
-        volume.clear_capacity_bytes();  // the plugin says it
+        volume.clear_capacity_bytes();  // reported by the plugin
         if (volume.plugin_id().empty()) volume.set_plugin_id(std::string(model::kMkdirPlugin));
     }
     DROVER_CHECK(model::validate_volume(volume));
@@ -183,7 +183,8 @@ void volume_work(Core& core, const cluster::VolumeWorkRequest& r,
         const auto volume = state->volumes.get(one.id());
         if (!volume || volume->node_id() != r.node_id()) continue;
         if (one.modify_index() ==
-            0) {  // made again unasked: that counts if it is news, and nothing else is wanted
+            // the node recreated the volume itself; store that only if it changed and no operation is pending
+            0) {
             if (model::awaits_node(*volume) ||
                 (one.error() == volume->error() && one.host_path() == volume->host_path() &&
                  one.capacity_bytes() == volume->capacity_bytes()))

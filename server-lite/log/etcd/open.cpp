@@ -15,8 +15,8 @@ struct Nobody final : raft::Leadership {
     void end() override {}
 };
 
-// The state of a server's own log goes to the machine, and from there to etcd. A server alone knows what is
-// committed when it leads.
+// Replays the local Raft log into `fsm`, from which etcd is then seeded. The log is started briefly, because
+// a single server learns its commit index only by becoming leader.
 Status take_over(Core& core, const std::string& dir, EtcdLogOptions& options) {
     raft::RaftLogOptions before;
     before.dir = dir;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// How `server { log { } }` becomes an EtcdLog, and what a server that had a log of its own brings along.
+// Opens an EtcdLog from the `server { log { } }` block, and migrates an existing Raft log to etcd.
 #pragma once
 #include <memory>
 
@@ -11,11 +11,11 @@ struct Core;
 
 namespace drover::server::etcd {
 
-// For open_log alone. `dir` is where the server keeps its log, or kept it until now; empty: nowhere.
+// `dir` is the server's local log directory, or empty if it stores nothing on disk.
 Result<std::unique_ptr<raft::Consensus>> open(Core& core, const std::string& dir,
                                               uint64_t snapshot_threshold);
 
-// FailedPrecondition when the log of this directory has gone to etcd: what is there is old.
+// Fails with FailedPrecondition if the log in `dir` was migrated to etcd, which makes the local copy stale.
 Status check_not_in_etcd(const std::string& dir);
 
 }  // namespace drover::server::etcd
